@@ -11,6 +11,7 @@ import type { HearsayError } from '../errors.ts'
 import type { Collection, KindMutation, KindWritten, ValueKind } from './data-types.ts'
 import { count, hex32, text, texts, wallClock } from './fields.ts'
 import type { HeldMap, Resynced } from './held-maps.ts'
+import type { KeyRestore, SkipCause } from './key-restore.ts'
 import type { LeafFilter, LeafList } from './leaves.ts'
 import type { MapProblem } from './map-status.ts'
 import type { Membership, PeerId } from './membership.ts'
@@ -36,6 +37,7 @@ import type {
 
 export type { KindMutation, KindWritten } from './data-types.ts'
 export type * from './held-maps.ts'
+export type { KeyRestore } from './key-restore.ts'
 export type * from './leaves.ts'
 export type { LeafStatus, LeavesStatus, MapProblem, MapStatus } from './map-status.ts'
 export type { MapAccess, MapRole } from './maps.ts'
@@ -113,6 +115,9 @@ export type Mutation =
 /** Any write. */
 export type Operation = Mutation | KindMutation
 
+/** A write in a block. */
+export type BlockOperation = Operation | KeyRestore
+
 /** The result of every write. */
 export const WriteResult = z.strictObject({
   dot: DotView.describe(
@@ -130,8 +135,8 @@ export const WriteResult = z.strictObject({
 export interface Written extends z.infer<typeof WriteResult>, KindWritten {}
 
 export interface BlockWritten {
-  /** For each write: whether it has changed anything, or why it was refused. */
-  outcomes: (boolean | HearsayError)[]
+  /** For each write: whether it has changed anything, why it was refused, or why a restore was skipped. */
+  outcomes: (boolean | HearsayError | SkipCause)[]
   /** As in `Written`, for any of the writes. */
   clockDoubt?: string
 }
@@ -331,7 +336,7 @@ export interface DaemonMap {
    * Independent writes in their order, for bulk work: a refused one does not stop the others, and
    * none gets a token. Resolves when all are on disk. After STORE_FAILED, some of them may be.
    */
-  writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten>
+  writeBlock(operations: readonly BlockOperation[], stream?: object): Promise<BlockWritten>
   /** Writes a value, as `write` does. Without a token it replaces all values that this daemon has of the key. */
   put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written>
   /** Deletes a key of any type, as `write` does. */

@@ -7,12 +7,12 @@ export const hearsay: JsonForm = {
   matches: isImportable,
   read(object, skipReport) {
     const { missing, ...imported } = parseImportedKey(object)
-    const { key, siblings, operations } = imported
+    const { key, siblings, kind, parts } = imported
     if (missing > 0) skipReport.add('concurrent value', ', which "list" does not write', missing)
-    if (operations !== undefined) {
+    if (kind !== undefined) {
       const beside = siblings.length - 1
       if (beside > 0) skipReport.add('value', ' beside a counter or a collection', beside)
-      if (operations.length > 0) return { ...imported, siblings: siblings.slice(0, 1) }
+      if (parts?.length !== 0) return { ...imported, siblings: siblings.slice(0, 1) }
       skipReport.add('collection', ', because only "export" writes what is in it')
       return { key, siblings: [] }
     }

@@ -1,32 +1,32 @@
 /**
- * Import: each key of a file becomes mutations in one streaming write request. Many are sent before the first is answered,
- * so that they share transactions and commits. Memory holds the unanswered mutations and what the reader of the file holds.
+ * Writes the keys of an import or a backup, each as a `KeyRestore`: the daemon decides about it in the transaction that
+ * writes it. Many are sent before the first is answered, so that they share commits.
  *
- * A key replaces the value that the map has. A key with several values must end up with them as siblings. So only the first
- * replaces what is there. The others are written with a version token that was taken before: then no value replaces another.
- * The winner is written last, so that it wins again. To learn that token, everything sent before must be answered first; keys
- * of this kind are few.
- *
- * Reading ends at the first line that cannot be read, and at the first line that the daemon refuses. Mutations sent before
- * a bad line are always answered and counted. After a refused line some more may have been sent already: they are written,
+ * Reading ends at the first line that cannot be read, and at the first key that the daemon refuses. Keys sent before
+ * a bad line are always answered and counted. After a refused key some more may have been sent already: they are written,
  * so they are counted too.
  */
 import type { ControlClient } from '../control/client/client.ts'
 import type { GroupedWriteResult } from '../control/client/streaming-writes.ts'
-import type { ImportedKey } from '../control/format/import-json.ts'
-import type { Operation } from '../api/daemon.ts'
+import { RESTORE_BYTES } from '../control/format/limits.ts'
+import type { KeyRestore, SkipCause } from '../api/key-restore.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
+import { restoreWithPlainWrites, writesWholeKeys } from './older-daemon.ts'
+import { RestoreBuilder } from './restores.ts'
+import type { FileRestore } from './restores.ts'
 import { quoteBytes } from '../text/escapes.ts'
 import { formatCount } from '../text/quantities.ts'
+import { formatTruncatedList } from '../text/some-of.ts'
 
-/** A mutation that was sent: its line, its key, and whether it is the last of that key. */
-interface SentMutation {
+/** A write that was sent: the first line of its key, and whether it is the first and the last of that key. */
+interface SentWrite {
   line: number
   key: Uint8Array
-  lastOfKey: boolean
+  isFirst: boolean
+  isLast: boolean
 }
 
 interface Failure {
@@ -66,22 +66,44 @@ function resumeAdvice(code: ErrorCode, line: number): string {
   return `To resume, ${remedy === undefined ? '' : `${remedy} and `}import again with --from-line ${line}`
 }
 
+function quoteKey(key: Uint8Array): string {
+  return quoteBytes(Buffer.from(key))
+}
+
+type Keys = AsyncIterable<FileKey> | Iterable<FileKey>
+
 interface ImportOptions {
   /** Whether the source has lines at which an import can resume. */
   lines: boolean
+  existing: 'keep' | 'replace'
+  onWarning?: (text: string) => void
   /** Called at most once, at the end, if values with a TTL were written while the daemon doubted its clock. */
   onClockDoubt?: (reason: string) => void
 }
 
 export class ImportRun {
+  /** How many keys the daemon has not written, by its reason. */
+  readonly skipped: Record<SkipCause, number> = {
+    exists: 0,
+    expired: 0,
+    superseded: 0,
+    unfinished: 0,
+  }
   readonly #client: ControlClient
   readonly #source: string
-  readonly #hasLines: boolean
-  readonly #onClockDoubt: ImportOptions['onClockDoubt']
+  readonly #options: ImportOptions
+  readonly #builder: RestoreBuilder
   /** Sent and not yet answered, by number. The daemon bounds how many there are, but there may be very many. */
-  readonly #inFlight = new Map<number, SentMutation>()
+  readonly #inFlight = new Map<number, SentWrite>()
   #sent = 0
-  #whenIdle: (() => void) | undefined
+  /** What the answers so far say of the key that was answered last. */
+  #outcome: SkipCause | 'written' | 'refused' = 'written'
+  /** The key that is answered up to one of its writes, but not the last. */
+  #openKey: SentWrite | undefined
+  /** Large keys that may lack parts because this run has failed. */
+  readonly #cutShort = new Set<string>()
+  /** Large keys that another run has left unfinished. */
+  readonly #unfinished: string[] = []
   #failure: Failure | undefined
   /** Why the source ended early, if no line is to blame. */
   #readError: HearsayError | undefined
@@ -92,58 +114,91 @@ export class ImportRun {
   #keysAfterFailure = 0
 
   /** `source` is the name of the file in messages. */
-  constructor(client: ControlClient, source: string, { lines, onClockDoubt }: ImportOptions) {
+  constructor(client: ControlClient, source: string, options: ImportOptions) {
     this.#client = client
     this.#source = source
-    this.#hasLines = lines
-    this.#onClockDoubt = onClockDoubt
+    this.#options = options
+    const bytesMax = RESTORE_BYTES[client.isRemote ? 'url' : 'socket']
+    this.#builder = new RestoreBuilder(options.existing, bytesMax)
   }
 
   /** How far the import has come, for the message after an error or an interrupt. */
   get progressMessage(): string {
     const [oldest] = this.#inFlight.values()
+    const line = oldest?.line ?? this.#builder.openLine
     const advice =
-      oldest === undefined || !this.#hasLines
+      line === undefined || !this.#options.lines
         ? ''
-        : `; to resume, import again with --from-line ${oldest.line}`
-    return `imported until then: ${formatCount(this.#keys, 'key')}${advice}`
+        : `; to resume, import again with --from-line ${line}`
+    return `imported until then: ${formatCount(this.#keys, 'key')}${this.#incompleteKeys}${advice}`
+  }
+
+  get #incompleteKeys(): string {
+    const open = this.#openKey === undefined ? [] : [this.#openKey]
+    const large = [...open, ...this.#inFlight.values()].filter((one) => !one.isFirst || !one.isLast)
+    const names = new Set([...this.#cutShort, ...large.map(({ key }) => quoteKey(key))])
+    if (names.size === 0) return ''
+    return `; too large for one commit, and maybe incomplete until the next run: ${formatTruncatedList([...names])}`
   }
 
   /** How many keys were written. Throws BAD_IMPORT_LINE, or the code of the daemon's refusal, naming the line. */
-  async run(
-    keys: AsyncIterable<FileKey> | Iterable<FileKey>,
-    progressed: (keys: number) => void,
-  ): Promise<number> {
+  async run(keys: Keys, progressed: (keys: number) => void): Promise<number> {
     try {
-      const answers = this.#client.writeBlocks(this.#generateMutations(keys), { anySiblings: true })
-      for await (const answer of answers) {
+      for await (const answer of await this.#write(this.#generateRestores(keys))) {
         this.#onResponse(answer)
-        if (this.#inFlight.size === 0) this.#whenIdle?.()
         progressed(this.#keys)
       }
     } catch (error) {
       throw this.#addProgressToError(error)
     }
-    if (this.#clockDoubt !== undefined) this.#onClockDoubt?.(this.#clockDoubt)
+    if (this.#clockDoubt !== undefined) this.#options.onClockDoubt?.(this.#clockDoubt)
     if (this.#failure !== undefined) throw this.#rejectionError(this.#failure)
-    if (this.#readError === undefined) return this.#keys
-    const { code, message } = this.#readError
-    throw new HearsayError(code, `${this.#source}: ${message}; ${this.progressMessage}`, {
-      cause: this.#readError,
-    })
+    if (this.#readError !== undefined) {
+      const { code, message } = this.#readError
+      throw new HearsayError(code, `${this.#source}: ${message}; ${this.progressMessage}`, {
+        cause: this.#readError,
+      })
+    }
+    if (this.#unfinished.length === 0) return this.#keys
+    const message = `left incomplete by an interrupted run with another source: ${formatTruncatedList(this.#unfinished)}. Repeat that run, or add --overwrite`
+    throw new HearsayError('BAD_REQUEST', `${message}; ${this.progressMessage}`)
+  }
+
+  async #write(restores: AsyncIterable<KeyRestore>): Promise<AsyncIterable<GroupedWriteResult>> {
+    const { version } = await this.#client.id()
+    if (writesWholeKeys(version)) return this.#client.restoreKeys(restores)
+    const runs = `hearsayd still runs version ${version}`
+    const remedy = 'restart hearsayd to run the installed version'
+    if (this.#options.existing === 'keep') {
+      const message = `${runs}, which would replace what clients write meanwhile: ${remedy}`
+      throw new HearsayError('BAD_REQUEST', message)
+    }
+    this.#options.onWarning?.(
+      `${runs}, on which an interruption can leave a part of any key: ${remedy}`,
+    )
+    return restoreWithPlainWrites(this.#client, restores)
   }
 
   #onResponse(answer: GroupedWriteResult): void {
-    if ('error' in answer)
-      return this.#fail({ ...this.#takeSentMutation(answer.line), error: answer.error })
-    this.#clockDoubt ??= answer.clockDoubt
-    for (let number = answer.line - answer.writes + 1; number <= answer.line; number++) {
-      const { line, lastOfKey } = this.#takeSentMutation(number)
-      if (lastOfKey) this.#countImportedKey(line)
+    const isError = 'error' in answer
+    if (!isError) this.#clockDoubt ??= answer.clockDoubt
+    for (
+      let number = answer.line - (isError ? 0 : answer.writes - 1);
+      number <= answer.line;
+      number++
+    ) {
+      const sent = this.#takeSentWrite(number)
+      if (isError) this.#fail({ ...sent, error: answer.error })
+      if (sent.isFirst || this.#outcome === 'written') {
+        this.#outcome = isError ? 'refused' : (answer.skipped ?? 'written')
+        if (isError && !(sent.isFirst && sent.isLast)) this.#cutShort.add(quoteKey(sent.key))
+      }
+      this.#openKey = !sent.isLast && this.#outcome === 'written' ? sent : undefined
+      if (sent.isLast) this.#count(sent)
     }
   }
 
-  #takeSentMutation(sequenceNumber: number): SentMutation {
+  #takeSentWrite(sequenceNumber: number): SentWrite {
     const sent = this.#inFlight.get(sequenceNumber)
     if (sent === undefined)
       throw new HearsayError('DAEMON_FAILED', 'the daemon answered a write that was not sent')
@@ -151,85 +206,49 @@ export class ImportRun {
     return sent
   }
 
+  #count({ line, key }: SentWrite): void {
+    const outcome = this.#outcome
+    if (outcome === 'refused') return
+    if (outcome === 'written') return this.#countImportedKey(line)
+    this.skipped[outcome]++
+    if (outcome === 'unfinished') this.#unfinished.push(quoteKey(key))
+    if (outcome !== 'superseded') return
+    this.#options.onWarning?.(
+      `${quoteKey(key)} is left out: another client deleted or replaced it while it was written`,
+    )
+  }
+
   #countImportedKey(line: number): void {
     const failed = this.#failure?.line ?? Number.POSITIVE_INFINITY
     if (line < failed) this.#keys++
-    else if (line > failed) this.#keysAfterFailure++
+    else this.#keysAfterFailure++
   }
 
   #fail(failure: Failure): void {
     if (this.#failure === undefined || failure.line < this.#failure.line) this.#failure = failure
-    this.#whenIdle?.()
   }
 
-  async *#generateMutations(
-    keys: AsyncIterable<FileKey> | Iterable<FileKey>,
-  ): AsyncGenerator<Operation> {
-    let firstLine = 0
-    for await (const { line, key } of this.#readUntilError(keys)) {
-      if (this.#failure !== undefined) return
-      if (key.continued !== true || firstLine === 0) firstLine = line
-      // A push that is repeated adds its element twice. So a list resumes at its first line, which empties it.
-      const isPush = key.operations?.some(({ op }) => op === 'rpush') === true
-      const hasSiblings = key.operations === undefined && key.siblings.length > 1
-      const token = hasSiblings ? await this.#fetchVersionToken(key.key) : undefined
-      // `yield*` would add promises for each mutation.
-      for (const one of this.#keyMutations(isPush ? firstLine : line, key, token)) yield one
-    }
-  }
-
-  async *#readUntilError(
-    keys: AsyncIterable<FileKey> | Iterable<FileKey>,
-  ): AsyncGenerator<FileKey> {
+  async *#generateRestores(keys: Keys): AsyncGenerator<KeyRestore> {
+    const builder = this.#builder
     try {
-      yield* keys
+      for await (const key of keys) {
+        if (this.#failure !== undefined) return
+        for (const one of builder.add(key)) yield this.#noteSent(one)
+      }
     } catch (error) {
       // The request ends in order, so that every write that was sent is counted.
       if (error instanceof BadLine) this.#fail({ line: error.line, error })
       else if (error instanceof HearsayError) this.#readError = error
       else throw error
+      if (builder.isOpenKeyIncomplete) return
     }
+    for (const one of builder.flush()) yield this.#noteSent(one)
   }
 
-  *#keyMutations(
-    line: number,
-    { key, siblings, operations, continued }: ImportedKey,
-    token: string | undefined,
-  ): Generator<Operation> {
-    if (operations !== undefined) {
-      for (const [i, operation] of operations.entries()) {
-        if (this.#failure !== undefined) return
-        const lastOfKey = i === operations.length - 1 && continued !== true
-        this.#inFlight.set(++this.#sent, { line, key, lastOfKey })
-        yield operation
-      }
-      return
-    }
-    for (const [i, { value, expiresAt, fixed }] of siblings.toReversed().entries()) {
-      if (this.#failure !== undefined) return
-      this.#inFlight.set(++this.#sent, { line, key, lastOfKey: i === siblings.length - 1 })
-      yield {
-        op: 'put',
-        key,
-        value,
-        ...(expiresAt === undefined ? {} : { expiresAt }),
-        ...(fixed && { fixed }),
-        // Without a token, because a token may not name all values that are there.
-        ...(token === undefined || i === 0 ? {} : { token }),
-      }
-    }
-  }
-
-  /** A token for all values of the key. If the key is not there, a delete that removes nothing gives one. */
-  async #fetchVersionToken(key: Uint8Array): Promise<string> {
-    while (this.#inFlight.size > 0 && this.#failure === undefined) {
-      await new Promise<void>((resolve) => (this.#whenIdle = resolve))
-    }
-    // From a listing: it does not bring the values, which may be very large.
-    for await (const listed of await this.#client.list({ prefix: key, limit: 1 })) {
-      if (Buffer.compare(listed.key, key) === 0) return listed.token
-    }
-    return (await this.#client.delete(key)).token
+  #noteSent({ line, restore }: FileRestore): KeyRestore {
+    const { key, offset = 0, more = false } = restore
+    this.#inFlight.set(++this.#sent, { line, key, isFirst: offset === 0, isLast: !more })
+    return restore
   }
 
   #rejectionError({ line, key, error }: Failure): HearsayError {
@@ -237,10 +256,11 @@ export class ImportRun {
       this.#keysAfterFailure === 0
         ? ''
         : `, and ${formatCount(this.#keysAfterFailure, 'key')} after it, which had been sent already`
-    const before = `imported before this ${this.#hasLines ? 'line' : 'key'}: ${formatCount(this.#keys, 'key')}${after}`
-    const advice = this.#hasLines ? `. ${resumeAdvice(error.code, line)}` : ''
-    const place =
-      this.#hasLines || key === undefined ? line : ` key ${quoteBytes(Buffer.from(key))}`
+    const before = `imported before this ${this.#options.lines ? 'line' : 'key'}: ${formatCount(this.#keys, 'key')}${after}${this.#incompleteKeys}`
+    const advice = this.#options.lines
+      ? `. ${resumeAdvice(error.code, Math.min(line, this.#builder.openLine ?? line))}`
+      : ''
+    const place = this.#options.lines || key === undefined ? line : ` key ${quoteKey(key)}`
     const message = `${this.#source}:${place}: ${error.message}; ${before}${advice}`
     return new HearsayError(error.code, message, { cause: error })
   }

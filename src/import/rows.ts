@@ -1,6 +1,5 @@
 /** What `--key` does for CSV and JSON alike: each row becomes a hash, under a key that is made of some of its cells. */
 import type { ImportedKey } from '../control/format/import-json.ts'
-import { buildRestoreOperations } from '../control/format/restore-operations.ts'
 
 /** How many columns one message names. */
 const SHOWN_MAX = 20
@@ -33,17 +32,12 @@ export function formatColumnNames(names: readonly string[]): string {
 /** `fields` is called when the row is written: for all rows at once they would take many times the memory of the file. */
 export function rowToHashKey(keyCells: readonly string[], fields: () => Field[]): ImportedKey {
   const key = Buffer.from(keyCells.every((cell) => cell.trim() === '') ? '' : keyCells.join('/'))
-  const value = new Uint8Array(0)
   return {
     key,
-    siblings: [{ value }],
-    get operations() {
-      return buildRestoreOperations(key, {
-        kind: 'hash',
-        value,
-        parts: fields(),
-        continued: false,
-      })!
+    siblings: [{ value: new Uint8Array(0) }],
+    kind: 'hash',
+    get parts() {
+      return fields()
     },
   }
 }

@@ -2,8 +2,8 @@
 import type { ImportedKey } from '../control/format/import-json.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
 import { encodeSubkey } from '../core/data-types/keys/subkeys.ts'
-import { COLLECTION_TYPES } from '../api/data-types.ts'
-import type { CollectionType, Part } from '../api/data-types.ts'
+import { COLLECTIONS, isCollection } from '../api/data-types.ts'
+import type { CollectionType } from '../api/data-types.ts'
 import { lengthWithoutDbPrefix } from '../core/map/key-length.ts'
 import { latin1Of } from '../util/latin1.ts'
 import { BadLine } from './file-key.ts'
@@ -25,15 +25,19 @@ export function checkSizes({ line, key }: FileKey): void {
   if (reason !== undefined) throw new BadLine(line, reason)
 }
 
-function describeExceededLimit({ key, siblings, operations }: ImportedKey): string | undefined {
+function describeExceededLimit({
+  key,
+  siblings,
+  kind,
+  parts = [],
+}: ImportedKey): string | undefined {
   const over = (what: string, bytes: number, max: number) =>
     bytes > max ? `${what} ${bytes} bytes, at most ${max} are possible` : undefined
   let value = siblings.reduce((max, one) => Math.max(max, one.value.length), 0)
   let subkey = 0
-  for (const one of operations ?? []) {
-    const type = COLLECTION_TYPES.find(({ add }) => add === one.op)
-    if (type === undefined) continue
-    const part = one as Part
+  for (const part of parts) {
+    if (!isCollection(kind)) break
+    const type = COLLECTIONS[kind]
     const name = type.name === undefined ? 0 : part[type.name]!.length
     subkey = Math.max(subkey, elementKeyOverheadBytes(latin1Of(key), type) + name)
     value = Math.max(value, part.value?.length ?? 0)

@@ -9,7 +9,6 @@ import { databaseOf, databasePrefix } from '../core/data-types/keys/databases.ts
 import { HearsayError } from '../errors.ts'
 import { latin1Of } from '../util/latin1.ts'
 import { errorCodeOf } from '../store/durable-files.ts'
-import { withDefaultExpiry } from './default-ttl.ts'
 import { BadLine, SkipReport } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
 import { readKeys, readPropertiesFile } from './read-file.ts'
@@ -104,20 +103,19 @@ export class ImportSource {
   /** Skips expired values. Written, they would only delete the value that exists now. */
   async *keys(): AsyncGenerator<FileKey> {
     const { fromLine, prefix, ttlMs } = this.#options
-    let keyReadAt: number | undefined
+    let readAt: number | undefined
     for await (const { line, key } of this.#read.keys) {
       this.lines = line
       if (line < fromLine) continue
-      const now = Date.now()
-      const siblings = key.siblings.filter(
-        ({ expiresAt }) => expiresAt === undefined || expiresAt > now,
-      )
+      // All lines of a large collection share one moment, so that it is kept or left out as a whole.
+      if (key.continued !== true || readAt === undefined) readAt = Date.now()
+      const now = readAt
+      const siblings = key.siblings
+        .map((one) => (ttlMs === undefined ? one : { expiresAt: now + ttlMs, ...one }))
+        .filter(({ expiresAt }) => expiresAt === undefined || expiresAt > now)
       if (key.continued !== true) this.expired += key.siblings.length - siblings.length
       if (siblings.length === 0) continue
-      // All lines of a large collection share one expiry.
-      if (key.continued !== true || keyReadAt === undefined) keyReadAt = now
-      let living: FileKey['key'] = { ...key, siblings }
-      if (ttlMs !== undefined) living = withDefaultExpiry(living, keyReadAt + ttlMs)
+      const living = { ...key, siblings }
       yield { line, key: prefix === undefined ? living : withPrefix(living, prefix) }
     }
   }
@@ -200,10 +198,9 @@ export class ImportSource {
 
 /** The key stays in its database. An empty key stays empty, so that it is still refused. */
 function withPrefix(imported: FileKey['key'], prefix: Uint8Array): FileKey['key'] {
-  const { key: old, operations } = imported
+  const { key: old } = imported
   if (old.length === 0) return imported
   const at = databasePrefix(databaseOf(latin1Of(old))).length
   const key = Buffer.concat([old.subarray(0, at), prefix, old.subarray(at)])
-  if (operations === undefined) return { ...imported, key }
-  return { ...imported, key, operations: operations.map((operation) => ({ ...operation, key })) }
+  return { ...imported, key }
 }

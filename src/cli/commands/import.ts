@@ -1,6 +1,7 @@
 import { Command, Option } from 'commander'
 
 import type { Status } from '../../api/daemon.ts'
+import type { Part } from '../../api/data-types.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
@@ -92,8 +93,9 @@ Reads what "export" writes, with all concurrent values, and:
 The file may be compressed with gzip. The output names the format that was
 recognised, and counts what was left out. --dry-run needs no daemon.
 
-Imported keys replace existing ones. Other keys stay, and expired values are
-skipped. An error ends the import with exit code 1, and says what was written.
+Imported keys replace existing ones, each as a whole and with its TTL. Other
+keys stay, and expired values are skipped. An error ends the import with exit
+code 1, and says what was written.
 A counter or a collection waits for a daemon that is syncing, because it would
 merge with the one that arrives later; after --timeout the exit code is 5.`,
     )
@@ -118,7 +120,7 @@ async function runImport(file: string, options: Options): Promise<void> {
   const { ImportSource } = await import('../../import/source.ts')
   const source = new ImportSource(file, {
     ...flags,
-    onWarning: (text) => printToStderr(`warning: ${text}`),
+    onWarning: warn,
     fromLine: fromLine === undefined ? 1 : parseCount(fromLine, '--from-line'),
     ...(document === undefined ? {} : { document: parseCount(document, '--document') }),
     ...(ttl === undefined ? {} : { ttlMs: parseDurationFlag('--ttl', ttl, TTL) }),
@@ -146,6 +148,10 @@ async function runImport(file: string, options: Options): Promise<void> {
   if (options.json === true) return printJson({ keys, lines, form, expired })
   const done = options.dryRun === true ? 'would import' : 'imported'
   printToStderr(`${done} ${formatCount(keys, 'key')}, read as ${form}`)
+}
+
+function warn(text: string): void {
+  printToStderr(`warning: ${text}`)
 }
 
 function checkFlags(options: Options): void {
@@ -205,12 +211,16 @@ async function importIntoDaemon(
     await openSource(source, format?.active !== 2)
     run = new ImportRun(client, source.name, {
       lines: source.isLineOriented,
+      existing: 'replace',
+      onWarning: warn,
       onClockDoubt: warnIfClockSuspect,
     })
     progress = new Progress('importing', source.progress.total)
-    return await run.run(delayNonStringKeys(source.keys(), waitForInitialSync), (keys) =>
+    const written = await run.run(delayNonStringKeys(source.keys(), waitForInitialSync), (keys) =>
       progress?.update(source.progress.done, keys),
     )
+    source.expired += run.skipped.expired
+    return written
   } finally {
     progress?.stop()
     removeHandler()
@@ -224,7 +234,7 @@ async function* delayNonStringKeys(
 ): AsyncGenerator<FileKey> {
   let hasWaited = false
   for await (const one of keys) {
-    if (!hasWaited && one.key.operations !== undefined) {
+    if (!hasWaited && one.key.kind !== undefined) {
       await waitForInitialSync()
       hasWaited = true
     }
@@ -257,16 +267,11 @@ async function previewKeys(
 }
 
 /** One for each value, field, member or element, with the key before it. */
-function formatValueLines({ key, siblings, operations }: FileKey['key']): string[] {
-  const shown = (bytes: Uint8Array): string => formatValue(bytes, 'text')
-  const rows =
-    operations?.map((one) => [
-      ...('field' in one ? [shown(one.field)] : []),
-      ...('member' in one ? [shown(one.member)] : []),
-      ...('value' in one ? [shown(one.value)] : []),
-      ...('score' in one ? [String(one.score)] : []),
-    ]) ?? siblings.map(({ value }) => [shown(value)])
-  return rows
-    .filter((row) => row.length > 0)
-    .map((row) => [formatKey(key, 'text'), ...row].join('\t'))
+function formatValueLines({ key, siblings, parts }: FileKey['key']): string[] {
+  const all: Part[] = parts ?? siblings
+  return all.map(({ field, member, value, score }) => {
+    const bytes = [field, member, value].filter((one) => one !== undefined)
+    const shown = bytes.map((one) => formatValue(one, 'text'))
+    return [formatKey(key, 'text'), ...shown, ...(score === undefined ? [] : [score])].join('\t')
+  })
 }

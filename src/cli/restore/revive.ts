@@ -1,14 +1,13 @@
-/** Writes values of a backup again through the daemon, as if a person had typed them. */
+/** Writes values of a backup again through the daemon, as an import does. */
+import { createHash } from 'node:crypto'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
+import { RESTORE_ID_LENGTH } from '../../api/key-restore.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import {
-  restorableSiblings,
-  buildRestoreOperations,
-} from '../../control/format/restore-operations.ts'
+import { restorableSiblings } from '../../control/format/export-lines.ts'
 import { paginateElements, toOneWritePerSibling } from '../../control/format/collection-json.ts'
 import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
-import { isNonStringItem, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
+import { userKeyOf } from '../../core/data-types/keys/subkeys.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/item-rewrite.ts'
 import { readVisibleValues } from '../../core/data-types/read/visible-values.ts'
 import { DATABASES_PREFIX } from '../../core/data-types/keys/databases.ts'
@@ -34,7 +33,7 @@ import { withBackup } from './with-backup.ts'
 
 export interface Revived {
   keys: number
-  /** Keys that were skipped because they have a value now. */
+  /** Keys that were skipped because they had a value when their turn came. */
   present: number
   /** Values that were skipped because they have expired. */
   expired: number
@@ -55,30 +54,22 @@ export function restoreKeysFromBackup(
   const awaitWholeMap = createInitialSyncWaiter(options)
   return withBackup(map, async (backup) => {
     await client.ready()
-    const { replica, expired } = await loadBackupKeys(backup, toBinaryString(prefix))
+    const replica = await loadBackupKeys(backup, toBinaryString(prefix))
     await awaitWholeMap(client)
     if (options.force !== true && !isOtherMap) await throwIfDaemonBehindBackup(client, backup)
-    const keys = new Set(keysWithPrefix(replica, toBinaryString(prefix)))
-    const before = keys.size
-    if (!overwrite) {
-      for (const one of prefix.length === 0
-        ? [prefix, fromBinaryString(DATABASES_PREFIX)]
-        : [prefix]) {
-        for await (const { key } of await client.list({ prefix: one }))
-          keys.delete(toBinaryString(key))
-      }
-    }
     const run = new ImportRun(client, map.directory, {
       lines: false,
+      existing: overwrite ? 'replace' : 'keep',
+      onWarning: (text) => printToStderr(`warning: ${text}`),
       onClockDoubt: warnIfClockSuspect,
     })
     const removeHandler = onInterrupt(() => printToStderr(`interrupted; ${run.progressMessage}`))
     const progress = new Progress('reviving', undefined)
     try {
-      const done = await run.run(toImportedKeys(replica, keys), (written) =>
-        progress.update(written, written),
-      )
-      return { keys: done, present: before - keys.size, expired }
+      const left = { expired: 0 }
+      const all = toImportedKeys(replica, toBinaryString(prefix), backup.manifest.checksum, left)
+      const keys = await run.run(all, (written) => progress.update(written, written))
+      return { keys, present: run.skipped.exists, expired: left.expired + run.skipped.expired }
     } finally {
       progress.stop()
       removeHandler()
@@ -99,12 +90,8 @@ async function throwIfDaemonBehindBackup(client: ControlClient, backup: Backup):
 }
 
 /** Loads the keys under a prefix into a replica. The whole backup is read and checked before the first value is written. */
-async function loadBackupKeys(
-  backup: Backup,
-  prefix: string,
-): Promise<{ replica: Replica; expired: number }> {
+async function loadBackupKeys(backup: Backup, prefix: string): Promise<Replica> {
   const items: Item[] = []
-  let expired = 0
   for await (const records of backup.records()) {
     for (const record of records) {
       const content = decodeRecordContent(record)
@@ -112,18 +99,12 @@ async function loadBackupKeys(
       const { item } = content
       if (!userKeyOf(item.key).startsWith(prefix)) continue
       if (!KNOWN_KINDS.has(item.kind)) throw unknownTypeError(item)
-      if (!isNonStringItem(item) && item.expiry !== 0 && item.expiry <= Date.now()) expired++
-      else items.push(item)
+      items.push(item)
     }
   }
   const replica = new Replica(deriveClusterIdentity(undefined).hash)
-  replica.load([...items])
-  const isExpired = (item: Item): boolean =>
-    (replica.incarnations.of(item)?.deadline ?? Infinity) <= Date.now()
-  return {
-    replica,
-    expired: expired + items.filter((item) => !isNonStringItem(item) && isExpired(item)).length,
-  }
+  replica.load(items)
+  return replica
 }
 
 function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {
@@ -131,27 +112,43 @@ function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {
   if (prefix === '') yield* keysWithPrefix(replica, DATABASES_PREFIX)
   for (const key of storedKeysFrom(replica, prefix)) {
     if (!key.startsWith(prefix)) return
-    if (readVisibleValues(replica, key, Date.now()).length > 0) yield key
+    yield key
   }
 }
 
-function* toImportedKeys(replica: Replica, keys: Iterable<string>): Generator<FileKey> {
+/** Counts in `left` the values that have expired. A counter or a collection is one value. */
+function* toImportedKeys(
+  replica: Replica,
+  prefix: string,
+  checksum: string,
+  left: { expired: number },
+): Generator<FileKey> {
   let line = 0
-  for (const name of keys) {
+  for (const name of keysWithPrefix(replica, prefix)) {
     const key = fromBinaryString(name)
-    const shown = restorableSiblings(readVisibleValues(replica, name, Date.now()))
-    const siblings = shown.map(({ value, expiry, item }) => ({
+    const valuesAt = (wallMs: number) =>
+      restorableSiblings(readVisibleValues(replica, name, wallMs))
+    const shown = valuesAt(Date.now())
+    const kind = shown[0]?.kind
+    const parts = isCollection(kind) ? readCollectionElements(replica, key, kind) : undefined
+    const siblings = (parts?.length === 0 ? [] : shown).map(({ value, expiry, item }) => ({
       value,
       ...(expiry === 0 ? {} : { expiresAt: expiry }),
       ...(item.isFixed && { fixed: true as const }),
     }))
-    const [first] = siblings
-    if (first === undefined) continue
-    const { kind } = shown[0]!
-    const parts = isCollection(kind) ? readCollectionElements(replica, key, kind) : []
-    const operations = buildRestoreOperations(key, { ...first, kind, parts, continued: false })
-    yield { line: ++line, key: { key, siblings, ...(operations && { operations }) } }
+    left.expired += Math.max(0, valuesAt(0).length - siblings.length)
+    if (siblings.length === 0) continue
+    const imported: FileKey['key'] = { key, siblings, ...(parts && { parts }) }
+    if (isCollection(kind) || kind === 'counter') imported.kind = kind
+    // With time, a key of a backup can only lose parts. So their number stands for its contents.
+    const { length } = parts ?? siblings
+    if (length > 1) imported.id = restoreId(`${checksum} ${length}`)
+    yield { line: ++line, key: imported }
   }
+}
+
+function restoreId(contents: string): string {
+  return createHash('sha256').update(contents).digest('base64url').slice(0, RESTORE_ID_LENGTH)
 }
 
 function readCollectionElements(replica: Replica, key: Uint8Array, kind: Collection): Part[] {

@@ -5,22 +5,21 @@
  * One request is in flight at a time, which keeps the order. The next block is gathered meanwhile.
  */
 import { setImmediate } from 'node:timers/promises'
-import type { Operation } from '../../api/daemon.ts'
+import type { BlockOperation } from '../../api/daemon.ts'
 import { NDJSON } from '../format/headers.ts'
 import {
   WRITE_BLOCK_BYTES,
   WRITE_BLOCK_LINES,
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../format/limits.ts'
-import { formatMutationJson } from '../format/mutation-json.ts'
 import { readBodyLines, connectionLostError } from './http.ts'
 import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
 import type { RequestSender } from './requests.ts'
 import { hasCode, isIdempotent, retry, failedBeforeDaemonActed } from './retries.ts'
-import { writeRequestPath } from './streaming-writes.ts'
+import { formatWriteLine, writeRequestPath } from './streaming-writes.ts'
 import type { GroupedWriteResult, WriteAnswer, WriteCall } from './streaming-writes.ts'
 
-type Mutations = AsyncIterable<Operation> | Iterable<Operation>
+type Mutations = AsyncIterable<BlockOperation> | Iterable<BlockOperation>
 
 interface MutationLine {
   text: string
@@ -140,7 +139,7 @@ class RequestBodyBuffer {
 
   async #bufferMutations(mutations: Mutations, linesMax: number): Promise<void> {
     for await (const mutation of mutations) {
-      const text = `${formatMutationJson(mutation)}\n`
+      const text = formatWriteLine(mutation)
       const bytes = Buffer.byteLength(text)
       const isFull = this.#lines.length >= linesMax || this.#bytes + bytes > WRITE_BLOCK_BYTES
       if (isFull && this.#lines.length > 0 && !this.#isEnded) await this.#sleep()

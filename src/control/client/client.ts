@@ -13,9 +13,11 @@
  * request.
  */
 import type {
+  BlockOperation,
   Completeness,
   EntryView,
   KeyRange,
+  KeyRestore,
   Operation,
   OrderState,
   SiblingView,
@@ -416,8 +418,20 @@ export class ControlClient extends DaemonClient {
     return this.#write(mutations, { ...options, blocks: true, decode: parseGroupedWriteResponse })
   }
 
+  /** As `writeBlocks`, for whole keys with their TTLs. Daemons up to 0.5.0 refuse each with BAD_REQUEST. */
+  restoreKeys(
+    restores: AsyncIterable<KeyRestore> | Iterable<KeyRestore>,
+  ): AsyncIterable<GroupedWriteResult> {
+    return this.#write(restores, { wholeKeys: true, decode: parseGroupedWriteResponse })
+  }
+
+  /** Whether the daemon is reached at a URL, where a proxy may limit the size of a request. */
+  get isRemote(): boolean {
+    return this.#requests.endpoint.isRemote
+  }
+
   #write<A extends WriteAnswer | GroupedWriteResult>(
-    mutations: AsyncIterable<Operation> | Iterable<Operation>,
+    mutations: AsyncIterable<BlockOperation> | Iterable<BlockOperation>,
     call: WriteCall<A>,
   ): AsyncIterable<A> {
     const timeoutMs =

@@ -1,6 +1,6 @@
 /** Which requests are safe to repeat, and the loop that repeats them. */
 import { setTimeout } from 'node:timers/promises'
-import type { Operation } from '../../api/daemon.ts'
+import type { BlockOperation, Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
 import { isRateLimited } from './proxy-error.ts'
@@ -20,8 +20,12 @@ const IDEMPOTENT = new Set<Operation['op']>([
   'persist',
 ])
 
-/** With a token or `beside`, a repeated write would add a sibling. */
-export function isIdempotent(operation: Operation): boolean {
+/** With a token or `beside`, a repeated write would add a sibling. A repeated restore must get the same answer. */
+export function isIdempotent(operation: BlockOperation): boolean {
+  if (operation.op === 'restore') {
+    const { existing, offset = 0, more = false } = operation
+    return offset === 0 ? existing === 'replace' : more
+  }
   const { token, beside } = operation as { token?: string; beside?: boolean }
   return IDEMPOTENT.has(operation.op) && token === undefined && beside !== true
 }

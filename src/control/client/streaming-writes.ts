@@ -1,6 +1,6 @@
 /** A bulk write on a unix socket, which is full duplex: mutations are sent while answers arrive. */
 import type { ClientRequest } from 'node:http'
-import type { Operation, Written } from '../../api/daemon.ts'
+import type { BlockOperation, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseErrorJson, connectionError, readBodyLines, send } from './http.ts'
 import type { Endpoint } from './http.ts'
@@ -10,6 +10,7 @@ import { parseObject } from '../format/json.ts'
 import { CHUNK_BYTES } from '../format/limits.ts'
 import { formatMutationJson } from '../format/mutation-json.ts'
 import { formatQueryString } from '../format/percent.ts'
+import { formatRestoreJson } from '../format/restore-json.ts'
 
 /** The result of one mutation. `line` counts the mutations from 1. */
 export type WriteAnswer = { line: number; written: Written } | { line: number; error: HearsayError }
@@ -29,18 +30,23 @@ export interface WritesOptions {
 /** What a bulk write asks for, and how its answers are read. */
 export interface WriteCall<A> extends WritesOptions {
   blocks?: true
+  wholeKeys?: true
   decode: (line: string) => A
 }
 
 export function writeRequestPath(call: WriteCall<unknown>): string {
-  const { anySiblings, wait, timeoutMs: timeout, blocks } = call
-  return `/v1/write${formatQueryString({ 'any-siblings': anySiblings, wait, timeout, blocks })}`
+  const { anySiblings, wait, timeoutMs: timeout, blocks, wholeKeys } = call
+  return `/v1/write${formatQueryString({ 'any-siblings': anySiblings, wait, timeout, blocks, 'whole-keys': wholeKeys })}`
+}
+
+export function formatWriteLine(write: BlockOperation): string {
+  return `${write.op === 'restore' ? formatRestoreJson(write) : formatMutationJson(write)}\n`
 }
 
 export async function* streamWrites<A>(
   endpoint: Endpoint,
   timeoutMs: number,
-  mutations: AsyncIterable<Operation> | Iterable<Operation>,
+  mutations: AsyncIterable<BlockOperation> | Iterable<BlockOperation>,
   call: WriteCall<A>,
 ): AsyncGenerator<A> {
   const headers = { 'content-type': NDJSON, 'transfer-encoding': 'chunked' }
@@ -138,12 +144,12 @@ class LineSender {
 
 async function sendAll(
   sent: ClientRequest,
-  mutations: AsyncIterable<Operation> | Iterable<Operation>,
+  mutations: AsyncIterable<BlockOperation> | Iterable<BlockOperation>,
 ): Promise<void> {
   const sender = new LineSender(sent)
   for await (const mutation of mutations) {
     if (sent.destroyed) return
-    if (!sender.add(`${formatMutationJson(mutation)}\n`)) await sender.waitForDrain()
+    if (!sender.add(formatWriteLine(mutation))) await sender.waitForDrain()
   }
   sender.end()
 }

@@ -1,5 +1,6 @@
 /** The answers of a streaming write with `blocks`: one for each run of written lines, and one for each refused line. */
 import type { BlockWritten } from '../../api/daemon.ts'
+import type { SkipCause } from '../../api/key-restore.ts'
 import { errorBody } from './http-errors.ts'
 
 /** Consecutive mutations that are on disk. */
@@ -9,6 +10,8 @@ export interface WrittenRun {
   writes: number
   /** How many of them changed anything. */
   changed: number
+  /** Why none of them was written, if they are restores. */
+  skipped?: SkipCause
   clockDoubt?: string
 }
 
@@ -23,14 +26,16 @@ export function encodeGroupedWriteResults(lines: readonly number[], block: Block
   let [writes, changed] = [0, 0]
   for (const [at, outcome] of outcomes.entries()) {
     const line = lines[at]!
-    if (typeof outcome !== 'boolean') {
+    if (typeof outcome === 'object') {
       answers.push(encodeLineError(line, outcome))
       continue
     }
     writes++
-    if (outcome) changed++
-    if (typeof outcomes[at + 1] === 'boolean') continue
-    answers.push(JSON.stringify({ line, writes, changed, clockDoubt }))
+    if (outcome === true) changed++
+    const skipped = typeof outcome === 'string' ? outcome : undefined
+    const next = outcomes[at + 1]
+    if (skipped === undefined ? typeof next === 'boolean' : next === skipped) continue
+    answers.push(JSON.stringify({ line, writes, changed, skipped, clockDoubt }))
     writes = changed = 0
   }
   return answers.join('\n')

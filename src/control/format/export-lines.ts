@@ -11,12 +11,21 @@
  */
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { CollectionType } from '../../api/data-types.ts'
-import type { DaemonMap, EntryView } from '../../api/daemon.ts'
+import type { DaemonMap, EntryView, SiblingView } from '../../api/daemon.ts'
 import { formatMetadataFields, formatEntryJsonChunks } from './entry-json.ts'
 import { formatBytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
 import { paginateElements, formatElementJson, toOneWritePerSibling } from './collection-json.ts'
-import { restorableSiblings } from './restore-operations.ts'
+
+/**
+ * The siblings that can be restored: the winner, and the strings beside it. Hidden values of other types would come back as
+ * strings.
+ */
+export function restorableSiblings<T extends Pick<SiblingView, 'kind'>>(
+  siblings: readonly T[],
+): T[] {
+  return siblings.filter(({ kind }, at) => at === 0 || kind === 'register' || kind === 'unknown')
+}
 
 /** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
 export function* formatExportLines(map: DaemonMap, entry: EntryView): Generator<string> {

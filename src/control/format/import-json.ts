@@ -3,8 +3,7 @@
  * used, or {"key":K,"value":V,"expiresAt":E}.
  */
 import { COLLECTION_TYPES, COLLECTIONS, isCollection, VALUE_KINDS } from '../../api/data-types.ts'
-import type { CollectionType, Part } from '../../api/data-types.ts'
-import type { Operation, SiblingView } from '../../api/daemon.ts'
+import type { Collection, CollectionType, Part } from '../../api/data-types.ts'
 import {
   parseRequestExpiry,
   parseFixedTtlFlag,
@@ -15,14 +14,19 @@ import {
 } from './json.ts'
 import type { JsonObject } from './json.ts'
 import { parseElementJson } from './collection-json.ts'
-import { buildRestoreOperations } from './restore-operations.ts'
 
 /** Several values are written as siblings. */
 export interface ImportedKey {
   key: Uint8Array
   siblings: ImportedValue[]
-  /** The contents of a counter or a collection; empty if the line does not contain them. */
-  operations?: Operation[]
+  /** Absent for a string. Any other key has the value and the TTL of its first sibling. */
+  kind?: 'counter' | Collection
+  /** The elements of a collection; empty if the line does not contain them. */
+  parts?: Part[]
+  /** How many elements the collection has in all its lines, if the source says so. */
+  size?: number
+  /** As in `KeyRestore`, if the source can tell that a later run brings the same contents. */
+  id?: string
   /** This line has more of the key of the previous line. */
   continued?: true
 }
@@ -67,7 +71,7 @@ export function parseImportedKey(object: JsonObject): ImportedKey & { missing: n
     const key = requireBytesField(object, 'key')
     const missing = Math.max(0, Number(object.siblingCount ?? 1) - 1)
     const siblings = [parseImportedValue(object)]
-    return { key, siblings, missing, ...parseCounterOrCollection(key, object, object) }
+    return { key, siblings, missing, ...parseCounterOrCollection(object, object) }
   }
   refuseUnknownFields(object, ENTRY_FIELDS)
   const key = requireBytesField(object, 'key')
@@ -80,31 +84,22 @@ export function parseImportedKey(object: JsonObject): ImportedKey & { missing: n
     refuseUnknownFields(one, SIBLING_FIELDS)
     return parseImportedValue(one)
   })
-  const restorable = parseCounterOrCollection(key, requireObject(siblings[0], 'a sibling'), object)
+  const restorable = parseCounterOrCollection(requireObject(siblings[0], 'a sibling'), object)
   return { key, siblings: values, missing: 0, ...restorable }
 }
 
-/** `shown`: the visible value of the key. `entry`: the object with its fields or members. */
+/** `entry`: the object with the fields or members of the key. Only an export has them. */
 function parseCounterOrCollection(
-  key: Uint8Array,
-  winningValue: JsonObject,
+  { kind, size }: JsonObject,
   entry: JsonObject,
-): Pick<ImportedKey, 'operations' | 'continued'> {
-  const kind = winningValue.kind as SiblingView['kind']
-  const continued = entry.continued === true
-  const value = parseValue(winningValue)
-  const parts = isCollection(kind) ? parseCollectionElements(entry, COLLECTIONS[kind]) : undefined
-  const whole = {
+): Pick<ImportedKey, 'kind' | 'parts' | 'size' | 'continued'> {
+  if (!isCollection(kind)) return kind === 'counter' ? { kind } : {}
+  return {
     kind,
-    value,
-    ...parseRequestExpiry(winningValue),
-    ...(parts && { parts }),
-    continued,
+    parts: parseCollectionElements(entry, COLLECTIONS[kind]),
+    ...(typeof size === 'number' && { size }),
+    ...(entry.continued === true && { continued: true }),
   }
-  // Only an export has the contents of a collection.
-  const operations = buildRestoreOperations(key, whole) ?? (parts && [])
-  if (operations === undefined) return {}
-  return { operations, ...(continued ? { continued } : {}) }
 }
 
 function parseCollectionElements(object: JsonObject, type: CollectionType): Part[] {

@@ -43,6 +43,15 @@ export const TRANSACTION_LINES_MAX = 256
 /** Bytes of such lines. A longer line is a transaction of its own. */
 export const TRANSACTION_BYTES_MAX = 128 * 1024
 
+/** Parts in one line of a write request with `whole-keys`: as many as an atomic write can have. */
+export const RESTORE_PARTS_MAX = 10_000
+
+/**
+ * Bytes of the parts that a client puts into such a line. At a URL, the line must fit into the 1 MiB that nginx accepts
+ * by default, even if every byte is escaped.
+ */
+export const RESTORE_BYTES = { socket: 4 * 1024 * 1024, url: 480 * 1024 }
+
 /** Unread answers of one write request, bytes: those of about 250,000 lines. */
 export const WRITE_BACKLOG_BYTES_MAX = 32 * 1024 * 1024
 

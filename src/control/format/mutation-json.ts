@@ -115,22 +115,22 @@ export function formatMutationJson(mutation: Operation): string {
 }
 
 export function parseMutationJson(text: string): Operation {
-  if (text.length > JSON_TOKENS_MAX && exceedsJsonTokenLimit(text))
-    throw badRequest('the line has too many fields or elements for one write')
+  requireFewJsonTokens(text, JSON_TOKENS_MAX)
   return parseMutationObject(parseObject(text))
 }
 
 /** Far more JSON tokens than a write has. Each takes about twenty times its length when it is parsed. */
 const JSON_TOKENS_MAX = 10_000
 
-function exceedsJsonTokenLimit(json: string): boolean {
+export function requireFewJsonTokens(json: string, max: number): void {
+  if (json.length <= max) return
   const sign = /["[{,]/g
   let tokenCount = 0
   for (let found = sign.exec(json); found !== null; found = sign.exec(json)) {
-    if (++tokenCount > JSON_TOKENS_MAX) return true
+    if (++tokenCount > max)
+      throw badRequest('the line has too many fields or elements for one write')
     if (found[0] === '"') sign.lastIndex = endOfString(json, found.index) + 1
   }
-  return false
 }
 
 function endOfString(json: string, start: number): number {

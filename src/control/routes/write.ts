@@ -7,6 +7,7 @@
  *   and it is still durable here.
  * - With `blocks`, lines that arrive together share a transaction, and a run of written lines gets one answer
  *   (`block-answers.ts`). Daemons up to 0.4.0 ignore the parameter, and answer each line.
+ * - With `whole-keys`, each line is a key with its contents (`restore-json.ts`). They are written and answered as with `blocks`.
  * - Many lines are in progress at once: the daemon commits them in groups, in the order of the lines.
  *   At most WRITE_LINES_IN_FLIGHT_MAX lines and WRITE_BYTES_IN_FLIGHT_MAX bytes wait for theirs.
  * - A chunked request is answered while it arrives. One with a Content-Length is answered once its
@@ -66,6 +67,9 @@ export function writeRoute(app: App, context: ControlContext): void {
               'faster: one answer without tokens for each run of written lines; not with wait',
             )
             .exactOptional(),
+          'whole-keys': flag
+            .describe('each line is a KeyRestore object; answered as with blocks; not with wait')
+            .exactOptional(),
         }),
         description:
           'Request lines are Mutation objects, answer lines WriteAnswer objects; with `blocks` also WrittenRun objects.',
@@ -77,9 +81,14 @@ export function writeRoute(app: App, context: ControlContext): void {
       },
     },
     (request, reply) => {
-      const { 'any-siblings': anySiblings = false, blocks = false, ...waiting } = request.query
-      if (blocks && waiting.wait !== undefined)
-        throw badRequest('blocks and wait are both given; give one')
+      const {
+        'any-siblings': anySiblings = false,
+        blocks = false,
+        'whole-keys': wholeKeys = false,
+        ...waiting
+      } = request.query
+      if ((blocks || wholeKeys) && waiting.wait !== undefined)
+        throw badRequest(`${blocks ? 'blocks' : 'whole-keys'} and wait are both given; give one`)
       rejectConditionalHeaders(request.headers)
       const map = context.mapOf(request)
       const signal = context.createStreamSignal(reply)
@@ -100,6 +109,7 @@ export function writeRoute(app: App, context: ControlContext): void {
         signal,
         anySiblings,
         inBlocks: blocks,
+        wholeKeys,
         waiting,
         isBounded,
         memory: context.createMemoryReservation(reply),

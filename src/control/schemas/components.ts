@@ -37,6 +37,7 @@ import {
   ExportedKey,
   Failure,
   ListedFolder,
+  KeyRestore,
   ListedKey,
   ListingSummary,
   Mutation,
@@ -147,6 +148,7 @@ export const COMPONENTS = {
   WrittenRun,
   Appended,
   Mutation,
+  KeyRestore,
   Part,
   Whole,
 }

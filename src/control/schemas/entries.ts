@@ -15,6 +15,9 @@ import {
 } from '../../api/data-types.ts'
 import type { Argument, ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { BytesName } from '../format/json.ts'
+import { EXISTING_KEY_POLICIES, RESTORE_ID, SKIP_CAUSES } from '../../api/key-restore.ts'
+import { RESTORE_PARTS_MAX } from '../format/limits.ts'
+import { RESTORED_KINDS } from '../format/restore-json.ts'
 
 export const ErrorBody = z.strictObject({ code: text, message: text })
 export const Failure = z
@@ -210,6 +213,28 @@ export const Mutation = z.xor([
   ),
 ])
 
+export const KeyRestore = schemaWithBinaryFields(['key'], {
+  op: z.literal('restore'),
+  kind: z.enum(RESTORED_KINDS),
+  existing: z.enum(EXISTING_KEY_POLICIES).describe('what happens if the key exists'),
+  parts: z
+    .array(
+      z.union([
+        schemaWithBinaryFields(['value'], {
+          expiresAt: wallClock.exactOptional(),
+          fixed: z.boolean().exactOptional(),
+        }),
+        ...COLLECTION_TYPES.map(({ add }) => operationSchema(add)),
+      ]),
+    )
+    .min(1)
+    .max(RESTORE_PARTS_MAX),
+  expiresAt: wallClock.exactOptional(),
+  id: text.regex(RESTORE_ID).describe('the same in all lines of a key').exactOptional(),
+  offset: count.describe('how many parts its earlier lines have').exactOptional(),
+  more: z.boolean().describe('another line of the key follows').exactOptional(),
+}).describe('a line of a write with whole-keys')
+
 export const Written = WriteResult.extend({
   value: text
     .describe(
@@ -230,6 +255,7 @@ export const WrittenRun = z.strictObject({
   line: count.describe('the last line of the run'),
   writes: count.describe('how many mutations the run has; all are on disk'),
   changed: count.describe('how many of them changed anything'),
+  skipped: z.enum(SKIP_CAUSES).describe('with whole-keys: why none was written').exactOptional(),
   clockDoubt: text
     .describe('after a write with an expiry: why the clock of this machine may be wrong')
     .exactOptional(),

@@ -72,6 +72,7 @@ export {
 export { makeReplaceCommand } from './write/key-replacement.ts'
 export type { NewCollection } from './write/key-replacement.ts'
 export { makeCopyOrRenameCommand } from './write/copy-rename.ts'
+export { makeRestoreCommand } from './write/key-restore.ts'
 export { RequestMemoryExhausted } from './write/memory-budget.ts'
 export { RefusedWrite } from './write/refusals.ts'
 export { runStep, STEP_MUTATIONS_MAX, UNFINISHED, Yield } from './write/commit-work-limit.ts'

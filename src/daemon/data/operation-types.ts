@@ -3,9 +3,16 @@
  * A mistyped write would fail in the middle of a commit that others share, or be stored in a form
  * that nobody can read. A mistyped read would look up another key.
  */
-import { getArgumentValue, isOperationName, OPERATIONS } from '../../api/data-types.ts'
+import {
+  COLLECTIONS,
+  getArgumentValue,
+  isCollection,
+  isOperationName,
+  OPERATIONS,
+} from '../../api/data-types.ts'
 import type { ArgumentType } from '../../api/data-types.ts'
-import type { Operation } from '../../api/daemon.ts'
+import type { KeyRestore, Operation } from '../../api/daemon.ts'
+import { EXISTING_KEY_POLICIES, RESTORE_ID } from '../../api/key-restore.ts'
 import { toBinaryString } from '../../core/dots/bytes.ts'
 import { wrongTypeError } from '../../errors.ts'
 import { checkBytes } from '../../util/check-bytes.ts'
@@ -29,6 +36,28 @@ export function checkTypes(operation: Operation): void {
     if (typeof fixed !== 'boolean') throw wrongTypeError('fixed', 'a boolean', fixed)
   }
   return checkVersionTokenType(operation.token)
+}
+
+/** Throws a TypeError that names what is wrong. */
+export function checkRestoreTypes(restore: KeyRestore): void {
+  const { key, kind, existing, parts, expiresAt = 0, id, offset = 0 } = restore
+  checkBytes('key', key)
+  checkExpiryTime(expiresAt)
+  CHECKS.index('offset', offset)
+  if (!EXISTING_KEY_POLICIES.includes(existing))
+    throw wrongTypeError('existing', EXISTING_KEY_POLICIES.join(' or '), existing)
+  if (id !== undefined && !RESTORE_ID.test(id)) throw wrongTypeError('id', `like ${RESTORE_ID}`, id)
+  if (!isCollection(kind) && kind !== 'register' && kind !== 'counter')
+    throw wrongTypeError('kind', 'a data type', kind)
+  if (!Array.isArray(parts) || parts.length === 0)
+    throw wrongTypeError('parts', 'a list of at least one part', parts)
+  for (const part of parts) {
+    if (isCollection(kind)) checkArguments({ ...part, op: COLLECTIONS[kind].add })
+    else {
+      checkBytes('value', part.value)
+      checkExpiryTime(part.expiresAt ?? 0)
+    }
+  }
 }
 
 const CHECKS: Record<ArgumentType, (name: string, value: unknown) => void> = {

@@ -1,5 +1,6 @@
 /** One map in a running daemon: its engine, store and transport, and what clients ask of it. */
 import type {
+  BlockOperation,
   BlockWritten,
   Completeness,
   CountOptions,
@@ -238,7 +239,7 @@ export class HostedMap implements DaemonMap {
     return writeAll(this.driver, operations, limits, this.waits, stream)
   }
 
-  writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
+  writeBlock(operations: readonly BlockOperation[], stream?: object): Promise<BlockWritten> {
     if (this.#host.isStopping()) return Promise.reject(stoppingError())
     const { limits } = this.#parts.options.settings
     return writeNonAtomicBatch(this.driver, operations, limits, this.waits, stream)

@@ -3,6 +3,7 @@
  * its map up at each call, and never answers from one that was closed.
  */
 import type {
+  BlockOperation,
   BlockWritten,
   Completeness,
   CountOptions,
@@ -47,7 +48,7 @@ export abstract class MapHandle implements DaemonMap {
     return this.resolveMap().write(operations, stream)
   }
 
-  async writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
+  async writeBlock(operations: readonly BlockOperation[], stream?: object): Promise<BlockWritten> {
     return this.resolveMap().writeBlock(operations, stream)
   }
 

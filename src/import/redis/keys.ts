@@ -1,7 +1,6 @@
 /** A key of Redis, whichever way it was read, and the part of it that hearsay can hold. */
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { makeCollectionElement } from '../../control/format/collection-json.ts'
-import { buildRestoreOperations } from '../../control/format/restore-operations.ts'
 import { isSubkey } from '../../core/data-types/keys/subkeys.ts'
 import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/keys/databases.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
@@ -102,15 +101,15 @@ export class Converter {
     const type = COLLECTIONS[value.type]
     for (const part of this.#splitIntoBatches(this.#fullName(redisKey), type, value.entries)) {
       const parts = part.map((entry) => makeCollectionElement(type, entry.name, entry.value))
-      const operations = buildRestoreOperations(key, {
-        kind: value.type,
-        ...sibling,
-        parts,
-        continued,
-      })!
       yield {
         line,
-        key: { key, siblings: [sibling], operations, ...(continued ? { continued } : {}) },
+        key: {
+          key,
+          siblings: [sibling],
+          kind: type.kind,
+          parts,
+          ...(continued ? { continued } : {}),
+        },
       }
       continued = true
     }

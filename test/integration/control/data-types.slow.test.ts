@@ -103,7 +103,10 @@ describeEachMap('control API: a large hash and a large set', (world) => {
     const file = Buffer.from((await collect(await client.export())).join('\n'))
     for (const { key } of await collect(await client.list())) await client.delete(key)
     const { keys } = await readKeys(Readable.from([file]), new SkipReport())
-    await new ImportRun(client, 'x', { lines: true }).run(keys, () => undefined)
+    await new ImportRun(client, 'x', { lines: true, existing: 'replace' }).run(
+      keys,
+      () => undefined,
+    )
     const after = await exported()
     const changed = after
       .filter((line, at) => line !== before[at])

@@ -56,7 +56,10 @@ describeEachMap('export, then import', (served) => {
         await clear(served)
         const leftOut = new SkipReport()
         const { keys } = await readKeys(file(), leftOut)
-        const written = await new ImportRun(client, 'x', { lines: true }).run(keys, () => undefined)
+        const written = await new ImportRun(client, 'x', { lines: true, existing: 'replace' }).run(
+          keys,
+          () => undefined,
+        )
         assert.equal(written, entries.length)
         assert.deepEqual([...leftOut.counts], [])
         assert.deepEqual(await exported(), lines)

@@ -3,8 +3,6 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 import { connect } from '../../../src/client/index.ts'
-import { withDefaultExpiry } from '../../../src/import/default-ttl.ts'
-import { rowToHashKey } from '../../../src/import/rows.ts'
 import { utf8 } from '../../harness/control.ts'
 import { describeEachMap } from '../../harness/each-map.ts'
 import { promptAtDaemon, said } from '../../harness/prompt.ts'
@@ -66,17 +64,6 @@ describe('import of raw JSON objects', () => {
       assert.match(message, reason)
       assert.equal(line, 3)
     }
-  })
-})
-
-describe('an import with a default TTL', () => {
-  it('sets the TTL of a hash after the first field, and again after the last', () => {
-    const fields = ['a', 'b'].map((name) => ({ field: utf8(name), value: utf8('1') }))
-    const { operations } = withDefaultExpiry(
-      rowToHashKey(['k'], () => fields),
-      1,
-    )
-    assert.equal(operations?.map(({ op }) => op).join(' '), 'delete hset expire hset expire')
   })
 })
 

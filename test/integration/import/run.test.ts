@@ -21,15 +21,18 @@ function at(line: number, key: string, values = ['v']): FileKey {
   }
 }
 
-/** A key that takes several writes, as a hash does. */
-function inParts(line: number, parts: string[], more: { continued?: true } = {}): FileKey {
-  const operations = parts.map((part) => ({
-    op: 'put' as const,
-    key: utf8(part),
-    value: utf8('v'),
-  }))
-  return { line, key: { ...at(line, 'whole').key, operations, ...more } }
+/** A line of a set. */
+function setAt(
+  line: number,
+  key: string,
+  members: string[],
+  more: Partial<FileKey['key']> = {},
+): FileKey {
+  const parts = members.map((member) => ({ member: utf8(member) }))
+  return { line, key: { ...at(line, key, ['']).key, kind: 'set', parts, ...more } }
 }
+
+const OPTIONS = { lines: true, existing: 'replace' } as const
 
 describeEachMap('an import', (served) => {
   const { disk, map, replace } = useFileCommands(served)
@@ -44,7 +47,7 @@ describeEachMap('an import', (served) => {
         else yield one
       }
     }
-    return new ImportRun(served.client, 'file', { lines: true }).run(keys(), () => onAnswer())
+    return new ImportRun(served.client, 'file', OPTIONS).run(keys(), () => onAnswer())
   }
 
   it('restores all siblings (concurrent values) of a key, and preserves which sibling wins', async () => {
@@ -61,28 +64,35 @@ describeEachMap('an import', (served) => {
     assert.equal(String(Buffer.concat(siblings.map(({ value }) => value))), 'zyx')
   })
 
-  it('overwrites an existing key without deleting it first', async () => {
-    await served.map.put(utf8('a'), utf8('old'))
-    const write = served.map.writeBlock.bind(served.map)
-    const asked: string[] = []
-    replace(served.map, 'writeBlock', (operations, stream) => {
-      for (const one of operations) asked.push('token' in one ? `${one.op} beside` : one.op)
-      return write(operations, stream)
-    })
-    await run(at(1, 'b'), at(2, 'a', ['x', 'y']))
-    assert.deepEqual(asked, ['put', 'put', 'put beside'])
+  it('counts a key once, even if it takes several lines', async () => {
+    const written = await run(setAt(1, 's', ['a', 'b']), setAt(2, 's', ['c'], { continued: true }))
+    assert.deepEqual([written, served.map.get(utf8('s'))?.siblings[0]?.size], [1, 3])
   })
 
-  it('counts a key once, even if it takes several writes and lines', async () => {
-    const written = await run(inParts(1, ['a', 'b']), inParts(2, ['c'], { continued: true }))
-    assert.deepEqual({ written, ...map() }, { written: 1, a: 'v', b: 'v', c: 'v' })
+  it('adds to a key whose first line is not among those that it reads', async () => {
+    await run(setAt(1, 's', ['a', 'b']))
+    await run(setAt(2, 's', ['c'], { continued: true }))
+    assert.equal(served.map.get(utf8('s'))?.siblings[0]?.size, 3)
+  })
+
+  it('writes nothing of a key whose later line is bad, and resumes at its first line', async () => {
+    await assert.rejects(
+      run(at(1, 'a'), setAt(2, 's', ['a'], { size: 2 }), new BadLine(3, 'cut')),
+      {
+        message: /^file:3: cut; imported before this line: 1 key\. .* --from-line 2$/,
+      },
+    )
+    assert.deepEqual(map(), { a: 'v' })
+    await assert.rejects(run(setAt(2, 's', ['a'], { size: 1 }), new BadLine(3, 'cut')), {
+      message: /^file:3: cut; imported before this line: 1 key\. .* --from-line 3$/,
+    })
   })
 
   it('reports the first failed line, and how many keys from later lines were imported anyway', async () => {
     await assert.rejects(
       run(
         at(1, 'a'),
-        inParts(2, [EMPTY, 'b']),
+        setAt(2, EMPTY, ['a', 'b']),
         at(3, 'c'),
         at(4, EMPTY),
         new BadLine(5, 'nonsense'),
@@ -111,15 +121,16 @@ describeEachMap('an import', (served) => {
     })
   }
 
-  it('reports only the first error if one input line causes two errors', async () => {
-    await assert.rejects(run(inParts(1, [EMPTY, 'k'.repeat(2000)])), { code: 'EMPTY_KEY' })
+  it('leaves a key as it was if the daemon refuses one of its parts', async () => {
+    await run(at(1, 's', ['old']))
+    await assert.rejects(run(setAt(1, 's', ['a', 'm'.repeat(2000)])), { code: 'KEY_TOO_LARGE' })
+    assert.deepEqual(map(), { s: 'old' })
   })
 
   it('stops reading and writing once the daemon rejects a key', async () => {
     await assert.rejects(run(at(1, EMPTY), PAUSE, at(2, 'a'), new Error('it reads on')), {
       code: 'EMPTY_KEY',
     })
-    await assert.rejects(run(at(1, EMPTY), at(2, 'a', ['x', 'y'])), { code: 'EMPTY_KEY' })
     assert.deepEqual(map(), {})
   })
 
@@ -137,9 +148,11 @@ describeEachMap('an import', (served) => {
   it('does not report an internal error or an unreachable daemon as an error in the file', async () => {
     const defect = new TypeError('a defect')
     await assert.rejects(run(defect), defect)
-    const alone = new ImportRun(new ControlClient({ socketPath: disk.at('nobody') }), 'file', {
-      lines: true,
-    })
+    const alone = new ImportRun(
+      new ControlClient({ socketPath: disk.at('nobody') }),
+      'file',
+      OPTIONS,
+    )
     await assert.rejects(
       alone.run([], () => {}),
       { code: 'NO_DAEMON', message: /^(?!.*imported)/ },

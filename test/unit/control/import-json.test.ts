@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { parseImportedKey, isImportable } from '../../../src/control/format/import-json.ts'
 import type { JsonObject } from '../../../src/control/format/json.ts'
-import { buildRestoreOperations } from '../../../src/control/format/restore-operations.ts'
 import { utf8 } from '../../harness/control.ts'
 
 const [key, a, b, none] = [utf8('k'), utf8('a'), utf8('b'), new Uint8Array(0)]
@@ -34,18 +33,12 @@ const READ: [title: string, line: JsonObject, imported: object][] = [
   [
     'a counter',
     { kind: 'counter', value: '5', expiresAt },
-    {
-      siblings: [{ value: utf8('5'), expiresAt }],
-      operations: [
-        { op: 'put', key, value: utf8('5'), expiresAt },
-        { op: 'incr', key, by: 0n },
-      ],
-    },
+    { siblings: [{ value: utf8('5'), expiresAt }], kind: 'counter' },
   ],
   [
-    'a hash as a delete of the key, followed by one HSET per field',
+    'a hash with the concurrent values of a field',
     {
-      siblings: [{ kind: 'hash' }],
+      siblings: [{ kind: 'hash', size: 1 }],
       fields: [
         { field: 'a', value: 'a' },
         { field: 'a', value: 'b', beside: true },
@@ -53,40 +46,33 @@ const READ: [title: string, line: JsonObject, imported: object][] = [
     },
     {
       siblings: [{ value: none }],
-      operations: [
-        { op: 'delete', key },
-        { op: 'hset', key, field: a, value: a },
-        { op: 'hset', key, field: a, value: b, beside: true },
+      kind: 'hash',
+      size: 1,
+      parts: [
+        { field: a, value: a },
+        { field: a, value: b, beside: true },
       ],
     },
   ],
   [
-    'a set, and applies its expiry right after the first member',
-    { siblings: [{ kind: 'set', expiresAt }], members: [{ member: 'a' }, { member: 'b' }] },
+    'a continuation line of a set, with its expiry',
+    { siblings: [{ kind: 'set', expiresAt }], members: [{ member: 'b' }], continued: true },
     {
       siblings: [{ value: none, expiresAt }],
-      operations: [
-        { op: 'delete', key },
-        { op: 'sadd', key, member: a },
-        { op: 'expire', key, expiresAt },
-        { op: 'sadd', key, member: b },
-      ],
+      kind: 'set',
+      parts: [{ member: b }],
+      continued: true,
     },
   ],
   [
-    'a continuation line of a set without replacing the key',
-    { siblings: [{ kind: 'set' }], members: [{ member: 'b' }], continued: true },
-    { siblings: [{ value: none }], operations: [{ op: 'sadd', key, member: b }], continued: true },
-  ],
-  [
-    'a hash as a no-op if the line omits the fields',
+    'a hash without parts if the line omits the fields',
     { kind: 'hash', size: 2 },
-    { siblings: [{ value: none }], operations: [] },
+    { siblings: [{ value: none }], kind: 'hash', size: 2, parts: [] },
   ],
   [
-    'a set as a no-op if the line omits the members',
-    { kind: 'set', size: 2 },
-    { siblings: [{ value: none }], operations: [] },
+    'a string without the set members of its line',
+    { siblings: [{ value: 'a' }], members: [{ member: 'b' }] },
+    { siblings: [{ value: a }] },
   ],
 ]
 
@@ -156,17 +142,5 @@ describe('the JSON import', () => {
   it('recognises a line in export format by its key, value or siblings field', () => {
     const own = [{ key: '' }, { valueBase64: '' }, { siblings: [] }]
     assert.deepEqual([...own, { Key: '' }, {}].filter(isImportable), own)
-  })
-
-  it('ignores the set members of a line that also has a string value', () => {
-    assert.equal(
-      buildRestoreOperations(key, {
-        kind: 'register',
-        value: a,
-        parts: [{ member: b }],
-        continued: false,
-      }),
-      undefined,
-    )
   })
 })

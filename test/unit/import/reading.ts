@@ -59,13 +59,13 @@ export async function readRedis({ form, keys, close }: FileKeys, leftOut: SkipRe
     for await (const { line, key } of keys) {
       const [value] = key.siblings
       if (key.continued !== true) parts = []
-      for (const one of key.operations ?? []) {
-        if (one.op === 'hset') parts.push(`${text(one.field)}=${text(one.value)}`)
-        if (one.op === 'sadd') parts.push(text(one.member))
-        if (one.op === 'zadd') parts.push(`${text(one.member)}:${one.score}`)
-        if (one.op === 'rpush') parts.push(`${parts.length}:${text(one.value)}`)
+      for (const { field, member, value: bytes, score } of key.parts ?? []) {
+        if (key.kind === 'hash') parts.push(`${text(field!)}=${text(bytes!)}`)
+        if (key.kind === 'set') parts.push(text(member!))
+        if (key.kind === 'zset') parts.push(`${text(member!)}:${score}`)
+        if (key.kind === 'list') parts.push(`${parts.length}:${text(bytes!)}`)
       }
-      const shown = key.operations === undefined ? text(value!.value) : parts.sort()
+      const shown = key.parts === undefined ? text(value!.value) : parts.sort()
       found[text(key.key)] = value?.expiresAt === undefined ? shown : [shown, value.expiresAt]
       lines.push(line)
     }

@@ -479,7 +479,7 @@ describe('import of Redis commands', () => {
     const file = pieces(Buffer.from(`HSET h f 1\nPEXPIREAT h ${far}`), 100)
     const ends = []
     for await (const { key } of (await readKeys(file, new SkipReport())).keys) {
-      for (const one of key.operations ?? []) if (one.op === 'expire') ends.push(one.expiresAt)
+      ends.push(key.siblings[0]!.expiresAt)
     }
     assert.deepEqual(ends, [far])
   })
