@@ -57,9 +57,21 @@ export class Postgres {
     execFileSync(path.join(bin, 'initdb'), args, { ...server.#spawnOptions, stdio: 'pipe' })
     writeFileSync(
       path.join(server.#data, 'pg_hba.conf'),
-      'host all postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n',
+      'host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n',
     )
     return server.start()
+  }
+
+  /** A running standby that streams from this server. */
+  async createStandby(): Promise<Postgres> {
+    const standby = new Postgres(this.#bin, await freePort())
+    standby.own(standby.dir)
+    const args = ['-D', standby.#data, '-d', this.url, '-c', 'fast', '-R', '--no-sync']
+    execFileSync(path.join(this.#bin, 'pg_basebackup'), args, {
+      ...standby.#spawnOptions,
+      stdio: 'pipe',
+    })
+    return standby.start()
   }
 
   get #spawnOptions() {

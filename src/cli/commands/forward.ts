@@ -11,14 +11,15 @@ import { chooseTarget } from '../forward/choose-target.ts'
 import type { TargetOptions } from '../forward/choose-target.ts'
 import { Forwarder } from '../forward/forwarder.ts'
 import { startMetricsFileWriter } from '../forward/metrics-file.ts'
-import { Outbox } from '../forward/outbox.ts'
+import { BATCH, Outbox } from '../forward/outbox.ts'
 import { toNdjson, TargetError } from '../forward/target.ts'
 import type { Target } from '../forward/target.ts'
 import { formatKey, parseKey } from '../options/bytes.ts'
+import { parseCount } from '../options/numbers.ts'
 import { print, printJson, printToStderr } from '../output/output.ts'
 
 type Options = GlobalOptions &
-  TargetOptions & { once?: boolean; dryRun?: boolean; metricsFile?: string }
+  TargetOptions & { once?: boolean; dryRun?: boolean; metricsFile?: string; batchSize?: string }
 
 type Source = {
   map?: string
@@ -38,6 +39,7 @@ export function forwardCommand(): Command {
     .option('--to-ca-file <file>', 'for HTTPS: the CA to trust')
     .option('--to-timeout <duration>', 'for one batch (default: 1m)')
     .option('--command-timeout <duration>', 'for one run of the command (default: 1m)')
+    .option('--batch-size <n>', 'the most values in a batch, up to 1000 (default)')
     .option('--once', 'exit after the values that are there')
     .option('--dry-run', 'print these values; deliver and delete nothing')
     .addOption(
@@ -55,15 +57,16 @@ then deleted on every machine. Write them without a TTL, as "hearsay append"
 does. Only strings are forwarded. It runs until it is stopped, waits during an
 outage, and keeps no state. Run it on each hub, with the same target.
 
-PostgreSQL gets a table, which drops duplicates. The password comes from
-~/.pgpass, PGPASSFILE or PGPASSWORD. A URL gets a POST of NDJSON, and only a 2xx
-counts. A command gets the same on standard input, up to 1,000 lines at a time:
+PostgreSQL gets a table, which drops duplicates. Its URL, the PG variables,
+~/.pgpass and services work as for psql, or are refused. A URL gets a POST of
+NDJSON, and only a 2xx counts. A command gets the same on standard input:
 
   {"id":…,"map":…,"key":…,"value":…,"time":…,"writer":…}
 
-Drop duplicates by "id". Bytes that are no text come as "keyBase64" and
-"valueBase64". After a failure the target gets an empty batch, to tell an outage
-from a bad value. A bad value stays in its map, is logged, and is retried.
+Drop duplicates by "id". Bytes that are no UTF-8 or have a NUL come only as
+"keyBase64" and "valueBase64". After a failure the target gets an empty batch,
+and then smaller ones, to tell an outage from a bad value. A bad value stays in
+its map, is logged, and is retried. A slow target gets smaller batches.
 
 With --once the exit code is 1 if the target is down, or has rejected a value.`,
     )
@@ -71,7 +74,7 @@ With --once the exit code is 1 if the target is down, or has rejected a value.`,
     "hearsay --map 'pump-*' forward out/ --dry-run",
     "hearsay --map 'pump-*' forward out/ --to postgres://db/plant",
     "hearsay --map 'pump-*' forward out/ --to https://ingest.example/",
-    "hearsay forward out/ --once -- sh -c 'cat >> out.jsonl && sync out.jsonl'",
+    "hearsay forward out/ --once -- sh -c '(echo && cat) >> out.jsonl && sync out.jsonl .'",
   ])
 }
 
@@ -84,6 +87,7 @@ async function run(self: Command): Promise<void> {
     const message = 'PREFIX is empty, so every key would be deleted: give one such as out/'
     throw new HearsayError('BAD_ARGUMENT', message)
   }
+  const batchSize = parseBatchSize(options.batchSize)
   const target = await chooseTarget(command, options)
   if (target === undefined && options.dryRun !== true)
     throw new HearsayError('BAD_ARGUMENT', `the target is missing: hearsay forward ${USAGE}`)
@@ -99,20 +103,34 @@ async function run(self: Command): Promise<void> {
       )
       return options.dryRun === true
         ? dryRun(outbox, source)
-        : forward(outbox, target!, options, source)
+        : forward(outbox, target!, { ...options, batchSize }, source)
     },
     null,
+  )
+}
+
+function parseBatchSize(text = String(BATCH.values)): number {
+  const size = parseCount(text, '--batch-size')
+  if (size <= BATCH.values) return size
+  throw new HearsayError(
+    'BAD_ARGUMENT',
+    `--batch-size: expected at most ${BATCH.values}, found ${text}`,
   )
 }
 
 async function forward(
   outbox: Outbox,
   target: Target,
-  { once = false, metricsFile, json }: Options,
+  {
+    once = false,
+    metricsFile,
+    json,
+    batchSize,
+  }: Omit<Options, 'batchSize'> & { batchSize: number },
   source: Source,
 ): Promise<void> {
   limitYoungGeneration()
-  const forwarder = new Forwarder(outbox, target, { once, say: printToStderr })
+  const forwarder = new Forwarder(outbox, target, { once, batchSize, say: printToStderr })
   const stopMetrics =
     metricsFile === undefined
       ? undefined

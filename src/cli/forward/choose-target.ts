@@ -3,6 +3,8 @@ import { HearsayError } from '../../errors.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printToStderr } from '../output/output.ts'
 import { createSubprocessTarget } from './command-target.ts'
+import { readSettings } from './postgres/settings.ts'
+import { parsePostgresUrl, POSTGRES_SCHEME } from './postgres/url.ts'
 import type { Target } from './target.ts'
 
 export interface TargetOptions {
@@ -16,13 +18,6 @@ export interface TargetOptions {
 }
 
 type Kind = 'a command' | 'PostgreSQL' | 'HTTP'
-
-const KIND_OF_PROTOCOL: Partial<Record<string, Kind>> = {
-  'postgres:': 'PostgreSQL',
-  'postgresql:': 'PostgreSQL',
-  'http:': 'HTTP',
-  'https:': 'HTTP',
-}
 
 const FLAGS: [flag: string, option: keyof TargetOptions, kinds: Kind[]][] = [
   ['--to', 'to', ['PostgreSQL', 'HTTP']],
@@ -45,33 +40,39 @@ export async function chooseTarget(
       parseTimeoutFlag('--command-timeout', options.commandTimeout),
     )
   }
-  const text = options.to ?? (process.env['HEARSAY_FORWARD_TO'] || undefined)
+  const text = (options.to ?? (process.env['HEARSAY_FORWARD_TO'] || undefined))?.trim()
   if (text === undefined) return undefined
+  const timeoutMs = parseTimeoutFlag('--to-timeout', options.toTimeout)
+  // The targets are loaded on use, so that no other command pays for them.
+  if (POSTGRES_SCHEME.test(text)) {
+    rejectInapplicableFlags('PostgreSQL', options)
+    const settings = readSettings(text, process.env)
+    if (
+      options.to !== undefined &&
+      parsePostgresUrl(text).some(([name]) => name.endsWith('password'))
+    )
+      warnOfVisiblePassword('~/.pgpass, PGPASSWORD')
+    const { PostgresTarget } = await import('./postgres/postgres-target.ts')
+    return new PostgresTarget(settings, { table: options.table ?? 'hearsay', timeoutMs })
+  }
   const url = URL.parse(text)
-  const kind = KIND_OF_PROTOCOL[url?.protocol ?? '']
-  // With a raw slash in a password, a part of the password would pass for the host or the path.
-  const isMisread = kind === 'PostgreSQL' && (url!.pathname + url!.hash).includes('@')
-  if (url === null || kind === undefined || isMisread) {
+  if (url?.protocol !== 'http:' && url?.protocol !== 'https:') {
     const message =
       'the target must look like postgres://USER@HOST/DATABASE or https://HOST/PATH, with special characters percent-encoded'
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  rejectInapplicableFlags(kind, options)
-  if (options.to !== undefined && (url.password !== '' || url.searchParams.has('password'))) {
-    const place = kind === 'HTTP' ? '--to-header-file' : '~/.pgpass, PGPASSWORD'
-    printToStderr(
-      `warning: other users can see the password in --to. Use ${place} or HEARSAY_FORWARD_TO`,
-    )
-  }
-  const timeoutMs = parseTimeoutFlag('--to-timeout', options.toTimeout)
-  // Loaded on use, so that no other command pays for them.
-  if (kind === 'PostgreSQL') {
-    const { PostgresTarget } = await import('./postgres-target.ts')
-    return new PostgresTarget(url, { table: options.table ?? 'hearsay', timeoutMs })
-  }
+  rejectInapplicableFlags('HTTP', options)
+  if (options.to !== undefined && (url.password !== '' || url.searchParams.has('password')))
+    warnOfVisiblePassword('--to-header-file')
   const { HttpTarget } = await import('./http-target.ts')
   const { toHeaderFile: headerFile, toCaFile: caFile, plainHttp = false } = options
   return new HttpTarget(url, { headerFile, caFile, plainHttp, timeoutMs })
+}
+
+function warnOfVisiblePassword(betterPlace: string): void {
+  printToStderr(
+    `warning: other users can see the password in --to. Use ${betterPlace} or HEARSAY_FORWARD_TO`,
+  )
 }
 
 function rejectInapplicableFlags(kind: Kind, options: TargetOptions): void {

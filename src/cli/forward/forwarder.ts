@@ -6,19 +6,20 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 import { hasCode } from '../../control/client/retries.ts'
 import { HearsayError } from '../../errors.ts'
-import { formatTimeSpan } from '../../text/quantities.ts'
 import { formatErrorLine } from '../exit.ts'
-import { formatKeyAndMapName } from './outbox.ts'
+import { Backoff, BACKOFF_MS } from './backoff.ts'
+import { BATCH, formatKeyAndMapName } from './outbox.ts'
 import type { Outbox, OutboxScan } from './outbox.ts'
 import { RejectionQuarantine } from './rejection-quarantine.ts'
 import type { SubBatch } from './rejection-quarantine.ts'
-import { TargetError } from './target.ts'
+import { Sender } from './sender.ts'
 import type { Target, Value } from './target.ts'
 
-const BACKOFF_MS = { first: 250, most: 15_000 }
 const RETRY_MS = 5000
 /** The time for quarantined values between two batches, which bounds what they cost other maps. */
 const QUARANTINE_SLICE_MS = 250
+/** The watch of a frozen daemon looks like that of an empty outbox, so the daemon is pinged after this time without a batch. */
+const PING_MS = 5000
 
 export interface ForwarderOptions {
   /** Ends after the values that are there, and throws at an outage. */
@@ -28,6 +29,8 @@ export interface ForwarderOptions {
   signal?: AbortSignal
   /** The first backoff of a rejected value. */
   retryMs?: number
+  /** The most values in a batch. */
+  batchSize?: number
 }
 
 export interface Progress {
@@ -44,7 +47,7 @@ export class Forwarder {
   readonly #options: ForwarderOptions
   readonly #quarantine: RejectionQuarantine
   readonly #daemonBackoff: Backoff
-  readonly #targetBackoff: Backoff
+  readonly #sender: Sender
   /** Maps whose deletes have failed in this scan. More of their values would only be duplicates. */
   readonly #pausedMaps = new Set<string>()
   /** The last reported error of each map, until a delete succeeds there. */
@@ -58,7 +61,7 @@ export class Forwarder {
     this.#options = options
     this.#quarantine = new RejectionQuarantine(options.retryMs ?? RETRY_MS)
     this.#daemonBackoff = new Backoff('the watch', options)
-    this.#targetBackoff = new Backoff(`delivery to ${target.name}`, options)
+    this.#sender = new Sender(target, { batchSize: BATCH.values, ...options })
   }
 
   get progress(): Progress {
@@ -69,12 +72,12 @@ export class Forwarder {
   /** Returns whether every value was delivered and deleted. Throws TargetError, HearsayError. */
   async run(): Promise<boolean> {
     const { once, signal } = this.#options
-    if (this.#target.probesAtStart === true) await this.#send([])
+    if (this.#target.probesAtStart === true) await this.#sender.send([])
     for (;;) {
       signal?.throwIfAborted()
       try {
         await this.#runOutboxScan()
-        if (once) return this.#quarantine.rescanAt === Infinity
+        if (once) return !this.#quarantine.hasKeptValues
       } catch (error) {
         // Without the right to delete, the same values would be delivered for ever.
         if (!(error instanceof HearsayError) || error.code === 'READ_ONLY') throw error
@@ -82,7 +85,10 @@ export class Forwarder {
         // An overflow is the normal end of a watch that has waited for the target.
         if (error.code === 'WATCH_OVERFLOW') await sleep(BACKOFF_MS.first)
         else if (once) throw error
-        else await this.#daemonBackoff.waitAfterFailure(formatErrorLine(error))
+        else {
+          this.#daemonBackoff.report(formatErrorLine(error))
+          await this.#daemonBackoff.wait()
+        }
       }
     }
   }
@@ -108,9 +114,13 @@ export class Forwarder {
     let isFull = false
     while (!isCaughtUp || performance.now() < quarantine.rescanAt) {
       this.#options.signal?.throwIfAborted()
-      const idleUntil = isCaughtUp ? quarantine.rescanAt : Infinity
+      const pingAt = performance.now() + PING_MS
+      const idleUntil = Math.min(pingAt, isCaughtUp ? quarantine.rescanAt : Infinity)
       const batch = await scan.nextBatch(quarantine.hasQueuedBatches ? 0 : idleUntil)
-      if (batch !== undefined) {
+      if (batch === undefined && performance.now() >= pingAt) {
+        this.#backlogSince ??= performance.now()
+        await this.#outbox.ping()
+      } else if (batch !== undefined) {
         this.#daemonBackoff.onSuccess()
         this.#backlogSince ??= performance.now()
         const values = quarantine.filterValuesSafeToBatch(batch.values, performance.now())
@@ -118,8 +128,11 @@ export class Forwarder {
         if (batch.isCaughtUp && !isCaughtUp) quarantine.forgetDeletedValues()
         ;({ isCaughtUp, isFull } = batch)
       }
-      if (isCaughtUp && this.#options.once) return this.#retryQuarantinedBatches(Infinity)
-      await this.#retryQuarantinedBatches(QUARANTINE_SLICE_MS)
+      const isLast = isCaughtUp && this.#options.once
+      await this.#retryQuarantinedBatches(isLast ? Infinity : QUARANTINE_SLICE_MS)
+      const failure = isCaughtUp ? quarantine.unexplainedFailure : undefined
+      if (failure !== undefined) this.#sender.reportNothingPasses(failure.value, failure.error)
+      if (isLast) return
       const hasLeftovers = quarantine.hasQueuedBatches || quarantine.rescanAt < Infinity
       if (isCaughtUp && !hasLeftovers && !isFull) this.#backlogSince = undefined
     }
@@ -131,52 +144,26 @@ export class Forwarder {
       await this.#forward(this.#quarantine.dequeueBatch()!)
   }
 
-  async #forward({ values: all, isRetry }: SubBatch): Promise<void> {
-    const values = all.filter(({ map }) => !this.#pausedMaps.has(map))
-    if (values.length === 0) return
-    const rejection = await this.#send(values)
-    if (rejection === undefined) {
-      this.#delivered += values.length
-      this.#quarantine.onBatchDelivered({ values, isRetry })
-      return this.#acknowledge(values)
-    }
-    const alone = this.#quarantine.bisectRejectedBatch({ values, isRetry }, performance.now())
-    if (alone !== undefined)
-      this.#options.say(
-        `${formatKeyAndMapName(alone)} was rejected, and stays there: ${rejection.message}`,
-      )
-  }
-
-  /** Retries during an outage. Returns the error if the target rejects these values. */
-  async #send(values: readonly Value[]): Promise<TargetError | undefined> {
-    for (;;) {
-      const error = await this.#trySend(values)
-      if (
-        error === undefined ||
-        (values.length > 0 && (await this.#probeWhetherTargetRejectedBatch(error)))
-      ) {
-        this.#targetBackoff.onSuccess()
-        return error
+  async #forward(batch: SubBatch): Promise<void> {
+    for (let rest = batch.values; ;) {
+      this.#options.signal?.throwIfAborted()
+      rest = rest.filter(({ map }) => !this.#pausedMaps.has(map))
+      if (rest.length === 0) return
+      const values = rest.slice(0, this.#sender.limit)
+      const outcome = await this.#sender.send(values)
+      if (outcome === 'too large') continue
+      rest = rest.slice(values.length)
+      if (outcome === 'delivered') {
+        this.#delivered += values.length
+        this.#quarantine.onBatchDelivered({ ...batch, values }, performance.now())
+        await this.#acknowledge(values)
+        continue
       }
-      if (this.#options.once) throw error
-      await this.#targetBackoff.waitAfterFailure(error.message)
-    }
-  }
-
-  async #probeWhetherTargetRejectedBatch({ kind }: TargetError): Promise<boolean> {
-    if (kind !== 'unknown') return kind === 'rejected'
-    // A target that rejects the empty batch as such is working too.
-    const probe = await this.#trySend([])
-    return probe === undefined || probe.kind === 'rejected'
-  }
-
-  async #trySend(values: readonly Value[]): Promise<TargetError | undefined> {
-    try {
-      await this.#target.send(values)
-      return undefined
-    } catch (error) {
-      if (error instanceof TargetError && error.kind !== 'fatal') return error
-      throw error
+      const bad = this.#quarantine.onBatchFailed({ ...batch, values }, outcome, performance.now())
+      if (bad !== undefined)
+        this.#options.say(
+          `${formatKeyAndMapName(bad)} was rejected, and stays there: ${outcome.message}`,
+        )
     }
   }
 
@@ -192,34 +179,5 @@ export class Forwarder {
       this.#deleteErrors.set(map, error.code)
       this.#options.say(`delivered values stay in the map ${map}: ${formatErrorLine(error)}`)
     }
-  }
-}
-
-/** Exponential backoff. It reports each new cause of a failure, and the recovery. */
-class Backoff {
-  readonly #subject: string
-  readonly #options: ForwarderOptions
-  #failure: { cause: string; since: number; delayMs: number } | undefined
-
-  constructor(subject: string, options: ForwarderOptions) {
-    this.#subject = subject
-    this.#options = options
-  }
-
-  async waitAfterFailure(cause: string): Promise<void> {
-    const { signal } = this.#options
-    signal?.throwIfAborted()
-    const last = this.#failure
-    if (cause !== last?.cause) this.#options.say(`${this.#subject} failed, retrying: ${cause}`)
-    const delayMs = last ? Math.min(2 * last.delayMs, BACKOFF_MS.most) : BACKOFF_MS.first
-    this.#failure = { cause, since: last?.since ?? performance.now(), delayMs }
-    await sleep(delayMs, undefined, { signal })
-  }
-
-  onSuccess(): void {
-    if (this.#failure === undefined) return
-    const outage = formatTimeSpan(performance.now() - this.#failure.since)
-    this.#options.say(`${this.#subject} works again after ${outage}`)
-    this.#failure = undefined
   }
 }

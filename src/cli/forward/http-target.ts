@@ -14,6 +14,7 @@ import { formatHttpStatus } from '../../net/websocket/proxy.ts'
 import { USER_AGENT } from '../../util/outbound.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
+import { parseRetryAfter, quoteBody } from './http-answer.ts'
 import { toNdjson, TargetError } from './target.ts'
 import type { FailureKind, Target, Value } from './target.ts'
 
@@ -25,11 +26,12 @@ const KIND_OF_STATUS: Partial<Record<number, FailureKind>> = {
   422: 'rejected',
   401: 'outage',
   404: 'outage',
-  408: 'outage',
-  429: 'outage',
-  502: 'outage',
-  503: 'outage',
-  504: 'outage',
+  408: 'overload',
+  429: 'throttled',
+  502: 'throttled',
+  503: 'throttled',
+  504: 'overload',
+  507: 'overload',
 }
 
 export interface HttpOptions {
@@ -63,30 +65,42 @@ export class HttpTarget implements Target {
 
   async send(values: readonly Value[]): Promise<void> {
     const { signal, clear } = timeoutSignal(this.#options.timeoutMs)
-    const response = await this.#post(Buffer.from(toNdjson(values)), signal)
+    const { response, quote } = await this.#post(Buffer.from(toNdjson(values)), signal)
       .catch((error: unknown) => {
-        throw new TargetError('unknown', sanitizeForTerminal(describeConnectError(error)))
+        const kind = signal.aborted ? 'overload' : 'unknown'
+        throw new TargetError(kind, sanitizeForTerminal(describeConnectError(error)))
       })
       .finally(clear)
     const { statusCode = 0 } = response
     if (statusCode >= 200 && statusCode < 300) return
     const answer = `the server answered ${formatHttpStatus(response)}`
     if (statusCode < 400) throw new TargetError('outage', `${answer}; redirects are not followed`)
-    throw new TargetError(KIND_OF_STATUS[statusCode] ?? 'unknown', answer)
+    const isTooLarge = statusCode === 413 && values.length > 1
+    const kind = isTooLarge ? 'overload' : (KIND_OF_STATUS[statusCode] ?? 'unknown')
+    const retryAfterMs = kind === 'rejected' ? undefined : parseRetryAfter(response)
+    throw new TargetError(retryAfterMs === undefined ? kind : 'throttled', answer, {
+      quote,
+      retryAfterMs,
+    })
   }
 
-  /** The body of the response is not read. It could repeat the credentials, so no message has it. */
-  async #post(body: Buffer, signal: AbortSignal): Promise<IncomingMessage> {
+  async #post(
+    body: Buffer,
+    signal: AbortSignal,
+  ): Promise<{ response: IncomingMessage; quote: string }> {
     const { host, pathname, search, username, password } = this.#url
     const { headerFile } = this.#options
     const login = Buffer.from(unescape(`${username}:${password}`)).toString('base64')
+    const credentials = {
+      ...(username + password !== '' && { authorization: `Basic ${login}` }),
+      // Read for each request, so that a token can be rotated.
+      ...(headerFile !== undefined && readHeaders(headerFile)),
+    }
     const headers = {
       host,
       ...USER_AGENT,
       'content-type': NDJSON,
-      ...(username + password !== '' && { authorization: `Basic ${login}` }),
-      // Read for each request, so that a token can be rotated.
-      ...(headerFile !== undefined && readHeaders(headerFile)),
+      ...credentials,
       'content-length': body.length,
     }
     const settings = { connectTimeoutMs: CONNECT_TIMEOUT_MS, caSetting: '--to-ca-file' }
@@ -96,7 +110,12 @@ export class HttpTarget implements Target {
       const sent = request({ method: 'POST', path, headers, createConnection: () => socket })
       sent.on('error', () => undefined).end(body)
       const [response] = (await once(sent, 'response', { signal })) as [IncomingMessage]
-      return response.on('error', () => undefined)
+      response.on('error', () => undefined)
+      const hasFailed = (response.statusCode ?? 0) >= 400
+      return {
+        response,
+        quote: hasFailed ? await quoteBody(response, this.#url, Object.values(credentials)) : '',
+      }
     } finally {
       socket.destroy()
     }

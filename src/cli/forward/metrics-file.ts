@@ -6,6 +6,8 @@ import { printToStderr } from '../output/output.ts'
 import type { Progress } from './forwarder.ts'
 
 const INTERVAL_MS = 10_000
+/** These mean a wrong path. Any other error, such as a full disk, may pass, and must not stop the delivery. */
+const WRONG_PATH = /^--metrics-file: (?:ENOENT|ENOTDIR|EISDIR|EACCES)/
 
 export const FORWARD_METRICS = [
   {
@@ -50,7 +52,9 @@ export function startMetricsFileWriter(
     }
   }
   let failure = write()
-  if (failure !== undefined) throw new HearsayError('BAD_ARGUMENT', failure)
+  if (failure !== undefined && WRONG_PATH.test(failure))
+    throw new HearsayError('BAD_ARGUMENT', failure)
+  if (failure !== undefined) printToStderr(failure)
   const timer = setInterval(() => {
     const last = failure
     failure = write()

@@ -54,6 +54,11 @@ export class Outbox {
     return new OutboxScan(events, (event) => this.#extractValues(event.map ?? only, event), closed)
   }
 
+  /** Throws if the daemon does not answer. */
+  async ping(): Promise<void> {
+    await this.#client.id()
+  }
+
   /** Deletes the keys whose siblings are now all delivered. Returns the error of each map that failed. */
   async acknowledge(values: readonly Value[]): Promise<Map<string, HearsayError>> {
     const complete = values.filter(({ version }) => --version.undelivered === 0)

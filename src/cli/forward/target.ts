@@ -1,4 +1,6 @@
 /** What `hearsay forward` delivers, and the contract of its targets. docs/guides/forward.md has the rules. */
+import { isUtf8 } from 'node:buffer'
+
 import { formatBytesField } from '../../control/format/json.ts'
 
 /** One sibling of a key. */
@@ -25,20 +27,34 @@ export interface Target {
 }
 
 /**
+ * What a failure suggests. `sender.ts` probes whether the target works, and `rejection-quarantine.ts` whether a value is bad.
+ *
  * - `outage`: no batch would succeed now.
- * - `rejected`: the target works, and refuses something in this batch.
- * - `unknown`: a probe tells which.
+ * - `throttled`: it may succeed later, or in a smaller batch. No value is the cause.
+ * - `overload`: a timeout or a lack of resources. A smaller batch may succeed, and a single value is rarely the cause.
+ * - `rejected`: the target blames the data.
+ * - `unknown`: a value or an outage.
  * - `fatal`: a retry cannot help.
  */
-export type FailureKind = 'outage' | 'rejected' | 'unknown' | 'fatal'
+export type FailureKind = 'outage' | 'throttled' | 'overload' | 'rejected' | 'unknown' | 'fatal'
 
 export class TargetError extends Error {
   override readonly name = 'TargetError'
   readonly kind: FailureKind
+  /** The message without the target's own words, which may differ for each request. */
+  readonly summary: string
+  /** How long the target has asked to be left alone. */
+  readonly retryAfterMs: number | undefined
 
-  constructor(kind: FailureKind, message: string) {
-    super(message)
+  constructor(
+    kind: FailureKind,
+    summary: string,
+    { quote, retryAfterMs }: { quote?: string; retryAfterMs?: number | undefined } = {},
+  ) {
+    super(quote ? `${summary}: ${quote}` : summary)
     this.kind = kind
+    this.summary = summary
+    this.retryAfterMs = retryAfterMs
   }
 }
 
@@ -53,5 +69,15 @@ export function toNdjson(values: readonly Value[]): string {
 function toNdjsonLine({ id, map, key, value, timeMs, writer }: Value): string {
   const names = `"id":${JSON.stringify(id)},"map":${JSON.stringify(map)}`
   const stamp = `"time":"${new Date(timeMs).toISOString()}","writer":${JSON.stringify(writer)}`
-  return `{${names},${formatBytesField('key', key)},${formatBytesField('value', value)},${stamp}}\n`
+  return `{${names},${formatFields('key', key)},${formatFields('value', value)},${stamp}}\n`
+}
+
+/**
+ * Text is UTF-8 without a NUL, as in a table: `jsonb` would refuse a line with one. Text with control characters has both
+ * fields, because consumers of 0.5.0 read its base64.
+ */
+function formatFields(name: 'key' | 'value', bytes: Uint8Array): string {
+  const field = formatBytesField(name, bytes)
+  if (field.startsWith(`"${name}":`) || !isUtf8(bytes) || bytes.includes(0)) return field
+  return `"${name}":${JSON.stringify(Buffer.from(bytes).toString())},${field}`
 }

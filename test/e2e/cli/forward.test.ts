@@ -99,6 +99,75 @@ describe('the PostgreSQL forwarder ("hearsay forward")', function () {
     }
   })
 
+  describe('with a table that refuses rows', () => {
+    const trigger = (body: string, level = 'row'): string => `
+      create function judge() returns trigger language plpgsql as $$ begin ${body}; return new; end $$;
+      create trigger judge before insert on hearsay for each ${level} execute function judge()`
+    const policy = (check: string): string => `
+      alter table hearsay enable row level security;
+      create policy judge on hearsay using (true) with check (${check})`
+    const ifBad = (statement: string): string =>
+      trigger(`if new.value = 'bad' then ${statement}; end if`)
+
+    before(() => postgres.query(`create user hub password 'hub'`))
+    beforeEach(async () => {
+      await once(['--to', postgres.url])
+      await postgres.query(
+        'grant usage on schema public to hub; grant insert, select on hearsay to hub',
+      )
+      for (const key of ['a', 'b', 'bad', 'c']) await put(key)
+    })
+    const asHub = () =>
+      once(['--json', '--to', postgres.url.replace('postgres@', 'hub@')], { PGPASSWORD: 'hub' })
+
+    for (const [cause, sql] of Object.entries({
+      'a row-level policy': policy(`value <> 'bad'`),
+      'a trigger that lacks a table': ifBad('insert into missing values (1)'),
+      'a trigger with the code of an outage': ifBad(`raise exception using errcode = '53100'`),
+      'a trigger that ends the session': ifBad('perform pg_terminate_backend(pg_backend_pid())'),
+    })) {
+      it(`names and keeps the one row that ${cause} refuses, and delivers the others`, async () => {
+        await postgres.query(sql)
+        const { code, err } = await asHub()
+        assert.deepEqual([code, left(), await values()], [1, ['out/bad'], ['a', 'b', 'c']])
+        assert.match(err, /out\/bad in the map default/)
+      })
+    }
+
+    for (const [cause, sql] of Object.entries({
+      'a missing privilege': 'revoke insert on hearsay from hub',
+      'a policy against all rows': policy('false'),
+      'a broken trigger': trigger('insert into missing values (1)'),
+      'a trigger against all statements': trigger('perform 1 / 0', 'statement'),
+      'a full disk': trigger(`raise exception using errcode = 'disk_full'`),
+    })) {
+      it(`takes ${cause} for an outage, and rejects no row`, async () => {
+        await postgres.query(sql)
+        const { code, out, err } = await asHub()
+        assert.deepEqual(
+          [code, out, left().length],
+          [1, '{"delivered":0,"rejected":0,"complete":false}\n', 4],
+        )
+        assert.match(err, /^hearsay: delivery to .* failed: .*\n$/)
+      })
+    }
+
+    it('shrinks a batch for which the table is too slow', async () => {
+      const slow = `if current_setting('my.seen', true) = 'yes' then perform pg_sleep(600); end if`
+      await postgres.query(trigger(`${slow}; perform set_config('my.seen', 'yes', true)`))
+      const child = home.spawn(
+        'hearsay',
+        ['forward', 'out/', '--to', postgres.url, '--to-timeout', '1s'],
+        { env },
+      )
+      const ran = finished(child)
+      await until('an empty outbox', () => left().length === 0)
+      child.kill()
+      assert.deepEqual(await values(), ['a', 'b', 'bad', 'c'])
+      assert.doesNotMatch((await ran).err, /rejected/)
+    })
+  })
+
   it('rejects a table without a primary key on id', async () => {
     await postgres.query('create table hearsay (id text)')
     await put('a')

@@ -104,6 +104,8 @@ describe('hearsay forward', function () {
         /line 1/,
       ],
       [['out/', '--dry-run', '--to', 'http://me:secret@ingest.invalid'], /not encrypted/],
+      [['out/', '--batch-size', '0', '--', 'true'], /--batch-size/],
+      [['out/', '--batch-size', '1001', '--', 'true'], /at most 1000/],
       [['out/', '--metrics-file', daemons.path('no/file'), '--', 'true'], /--metrics-file: ENOENT/],
     ] as const) {
       const { code, err } = await forward(...words)
@@ -114,7 +116,50 @@ describe('hearsay forward', function () {
     assert.equal(left().length, 2)
   })
 
+  it('gives UTF-8 with control characters as text, and also as the base64 of earlier releases', async () => {
+    const coloured = '\x1b[31mERROR\x1b[0m größe'
+    await daemon.put(bytes('out/3\x07'), bytes(coloured))
+    await daemon.put(bytes('out/4'), bytes('a\0b'))
+    const [, , both, nul] = parseLines<Line>((await forward('out/', '--dry-run')).out)
+    assert.deepEqual(
+      [both!['key'], both!['keyBase64'], both!['value'], both!['valueBase64']],
+      ['out/3\x07', btoa('out/3\x07'), coloured, Buffer.from(coloured).toString('base64')],
+    )
+    assert.deepEqual([nul!['value'], nul!['valueBase64']], [undefined, btoa('a\0b')])
+  })
+
   describe('to a subprocess', () => {
+    it('keeps every line whole with the example of the help, also after a write that a full disk cut short', async () => {
+      const [, example] = /-- sh -c '(.*)'/.exec((await forward('--help')).out)!
+      await daemon.put(bytes('out/3'), bytes('x'.repeat(2000)))
+      const lines = (await forward('out/', '--dry-run')).out.trimEnd().split('\n')
+      const run = (limit: string) =>
+        forward(
+          'out/',
+          '--once',
+          '--',
+          'sh',
+          '-c',
+          `exec 2>/dev/null; cd "$0"; ${limit} ${example!}`,
+          daemons.path('a'),
+        )
+      const full = await run(`trap '' XFSZ; ulimit -f 1;`)
+      assert.deepEqual([full.code, left().length], [1, 3])
+      assert.doesNotMatch(full.err, /rejected/)
+      assert.deepEqual([(await run('')).code, left()], [0, []])
+      const stored = readFileSync(daemons.path('a/out.jsonl'), 'utf8').split('\n')
+      assert.deepEqual(
+        lines.filter((line) => !stored.includes(line)),
+        [],
+      )
+    })
+
+    it('gets smaller batches if it is too slow for a large one', async () => {
+      const script = '[ "$(wc -l)" -le 1 ] || exit 124'
+      const shown = await forward('out/', '--once', '--', 'sh', '-c', script)
+      assert.deepEqual([shown.code, shown.err, left()], [0, '', []])
+    })
+
     it('pipes the values as NDJSON, and deletes their keys after the subprocess exits with 0', async () => {
       const file = daemons.path('lines')
       const lines = (await forward('out/', '--dry-run')).out
@@ -175,6 +220,53 @@ describe('hearsay forward', function () {
         assert.doesNotMatch(err, /secret/)
       }
       assert.equal(requests[0]!.message.headers.authorization, `Basic ${btoa('me:secret')}`)
+    })
+
+    it('sends at most --batch-size values at a time', async () => {
+      await forward('out/', '--once', '--batch-size', '1', '--to', await serve(() => 200))
+      assert.deepEqual([requests.map(({ body }) => parseLines(body).length), left()], [[1, 1], []])
+    })
+
+    it('sends nothing before the time of Retry-After, in seconds or as a date', async () => {
+      const past = {
+        date: 'Mon, 01 Jan 2001 00:00:00 GMT',
+        'retry-after': 'Mon, 01 Jan 2001 00:00:01 GMT',
+      }
+      for (const [status, headers] of [
+        [429, { 'retry-after': '1' }],
+        [503, past],
+      ] as const) {
+        await daemon.put(bytes('out/1'), bytes('one'))
+        const times: number[] = []
+        const server = createServer((message, response) => {
+          const isFirst = times.push(performance.now()) === 1
+          message
+            .resume()
+            .on('end', () => (isFirst ? response.writeHead(status, headers) : response).end())
+        })
+        const { code } = await forward(
+          'out/',
+          '--once',
+          '--to',
+          `http://127.0.0.1:${await listening(server)}`,
+        )
+        assert.deepEqual([code, times.length, left()], [0, 2, []])
+        assert.ok(times[1]! - times[0]! > 990)
+      }
+    })
+
+    it('logs the start of an error text, without the credentials that it repeats', async () => {
+      writeFileSync(daemons.path('headers'), 'X-Key: Token secret-1\n')
+      const server = createServer(({ url, headers }, response) => {
+        const echo = `${url} ${headers.authorization} ${String(headers['x-key']).slice(6)} secret 4`
+        response.writeHead(401).end(`quota\nexceeded \x1b[2J ${echo} ${'x'.repeat(100_000)}`)
+      })
+      const url = `http://me:secret%204@127.0.0.1:${await listening(server)}/secret-2?key=secret-3`
+      process.env['HEARSAY_FORWARD_TO'] = url
+      const { err } = await forward('out/', '--once', '--to-header-file', daemons.path('headers'))
+      assert.match(err, /answered 401 Unauthorized: quota exceeded .*x…\n/)
+      for (const hidden of ['secret', btoa('me:secret 4'), '\x1b', 'x'.repeat(200)])
+        assert.ok(!err.includes(hidden), err)
     })
 
     it('times out if the server does not respond', async () => {

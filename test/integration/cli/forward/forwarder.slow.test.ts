@@ -183,6 +183,92 @@ describe('the forwarder', function () {
     assert.equal(said.length, 2)
   })
 
+  it('rejects no value while the sink takes only empty batches', async () => {
+    await write('pump-1', numbered('a', 20))
+    await write('pump-2', ['b'])
+    onBatch = ({ length }) => {
+      if (length > 0) throw new TargetError('unknown', 'it is broken')
+    }
+    await assert.rejects(
+      make('pump-*', { once: true }).run(),
+      /no value gets through.*it is broken/,
+    )
+    batches = []
+    const forwarder = start('pump-*')
+    await until('retries', () => batches.filter((batch) => batch.join() === 'b').length >= 3)
+    await until('the report', () => said.length > 0)
+    assert.equal(forwarder.progress.rejected, 0)
+    onBatch = () => undefined
+    await until('no backlog', () => forwarder.progress.backlogMs === 0)
+    assert.equal(stored.size, 21)
+    assert.match(
+      said.join('\n'),
+      /^.* retrying: no value gets through.* in the map pump-.*\n.* works again .*$/,
+    )
+  })
+
+  it('rejects no value that fails once', async () => {
+    await write('default', ['line'])
+    onBatch = () => {
+      if (batches.length === 1) throw new TargetError('unknown', 'it was away')
+    }
+    assert.deepEqual([await make('default', { once: true }).run(), said], [true, []])
+  })
+
+  it('names every bad value in one run, in whatever order the bisection meets them', async () => {
+    await write('default', numbered('bad', 3))
+    onBatch = rejectBad
+    for (let run = 0; run < 10; run++) {
+      await write('default', ['good'])
+      said = []
+      const forwarder = make('default', { once: true })
+      assert.deepEqual([await forwarder.run(), forwarder.progress.rejected], [false, 3])
+      assert.deepEqual([said.length, left('default')], [3, numbered('bad', 3)])
+    }
+  })
+
+  for (const kind of ['overload', 'throttled'] as const) {
+    it(`shrinks the batch after "${kind}", and lets it grow again`, async () => {
+      await write('default', numbered('early', 1000))
+      onBatch = ({ length }) => {
+        if (length > 100) throw new TargetError(kind, 'too many')
+      }
+      start('default')
+      await until('the backlog to drain', () => left('default').length === 0)
+      onBatch = () => undefined
+      batches = []
+      for (let i = 0; i < 4; i++) await write('default', numbered(`late ${i}`, 1000))
+      await until('the rest', () => stored.size === 5000)
+      assert.ok(batches.some(({ length }) => length > 200))
+      assert.doesNotMatch(said.join(), /rejected/)
+    })
+  }
+
+  it('shrinks a batch that is refused again after Retry-After, but not one that then passes', async () => {
+    await write('default', numbered('line', 8))
+    onBatch = ({ length }) => {
+      if (length > 2 || batches.length % 2 === 1)
+        throw new TargetError('throttled', 'slow down', { retryAfterMs: 1 })
+    }
+    start('default')
+    await until('an empty map', () => left('default').length === 0)
+    assert.deepEqual(
+      batches.slice(0, 6).map(({ length }) => length),
+      [8, 8, 2, 2, 2, 2],
+    )
+  })
+
+  it('delivers the other values if one of them makes the sink time out', async () => {
+    await write('default', ['bad', ...numbered('line', 30)])
+    onBatch = (values) => {
+      if (values.some(({ value }) => text(value) === 'bad'))
+        throw new TargetError('overload', 'no answer')
+    }
+    start('default')
+    await until('the others', () => left('default').join() === 'bad')
+    assert.match(said.join(), /out\/\d+ in the map default.*no answer/)
+  })
+
   it('does not delete a value that the sink rejects, but logs it once and retries it', async () => {
     await write('pump-1', [...numbered('a', 50), 'bad', ...numbered('b', 50)])
     await write('pump-2', numbered('c', 50))
