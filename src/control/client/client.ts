@@ -43,7 +43,7 @@ import type {
   WritesOptions,
 } from './streaming-writes.ts'
 import { encodeAppendBody } from '../format/append.ts'
-import type { Appended } from '../format/append.ts'
+import type { Appended, Position } from '../format/append.ts'
 import { parseWatchEventJson, parseListingLine } from '../format/entry-json.ts'
 import type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 import { throwOnTrailingError } from './exported-bytes.ts'
@@ -117,6 +117,8 @@ export interface AppendRequest {
   /** A unique id of the sender. With `sequence`, it makes a retry idempotent: see docs/guides/append.md. */
   producer?: string
   sequence?: number
+  /** Stored for `producer` in the same commit. Daemons up to 0.5.0 refuse it. */
+  position?: Position | undefined
 }
 
 export interface ReadSnapshotHandle {
@@ -268,13 +270,13 @@ export class ControlClient extends DaemonClient {
   async append(
     prefix: Uint8Array,
     values: readonly Uint8Array[],
-    { ttlMs: ttl, fixed, dropOldest, producer, sequence }: AppendRequest = {},
+    { ttlMs: ttl, fixed, dropOldest, producer, sequence, position }: AppendRequest = {},
   ): Promise<Appended> {
     const query = { prefix, ttl, fixed, 'drop-oldest': dropOldest, producer, sequence }
-    const { format, body } = encodeAppendBody(values)
+    const { format, body } = encodeAppendBody(values, position)
     const call: Call = {
       method: 'POST',
-      path: `/v1/append${formatQueryString({ ...query, format })}`,
+      path: `/v1/append${formatQueryString({ ...query, format, position: position && true })}`,
       headers: { 'content-type': header.BYTES },
       body,
     }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import { HearsayError } from '../../errors.ts'
 import { producerDeduplicationKey } from '../format/append.ts'
-import type { Appended } from '../format/append.ts'
+import type { Appended, Position } from '../format/append.ts'
 import { WRITE_BLOCK_BYTES } from '../format/limits.ts'
 import type { ControlClient } from './client.ts'
 import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
@@ -31,18 +31,25 @@ export interface ProducerOptions {
   onTooLarge?: (error: HearsayError) => void
 }
 
+/** The position after the first `count` values. */
+type PositionAfter = (count: number) => Position | undefined
+
 export class Producer {
   /** Of all acknowledged batches. */
   readonly total: Appended = { stored: 0, dropped: 0 }
   /** How many values after the acknowledged ones were sent without an answer, and may be stored. */
   inDoubt = 0
-  readonly #id = randomBytes(12).toString('base64url')
+  #id = randomBytes(12).toString('base64url')
+  /** Whether the receipt is part of a position, and so outlives this producer. */
+  #hasPosition = false
   readonly #client: ControlClient
   readonly #prefix: Uint8Array
   readonly #options: ProducerOptions
   #sequence = 1
   /** Whether a request that timed out may still arrive. Only the receipt stops it from being stored again. */
   #hasStrayRequest = false
+  /** The lengths of the attempts at the current batch that got no answer. */
+  readonly #unanswered = new Set<number>()
   /** Halved when a batch is refused for its size, and doubled after a success. */
   #batchValues = BATCH_VALUES
 
@@ -52,52 +59,90 @@ export class Producer {
     this.#options = options
   }
 
+  /** Continues after the stored batch `sequence` of the producer `id`. Each later batch needs a position. */
+  resume(id: string, sequence: number): void {
+    this.#id = id
+    this.#sequence = sequence + 1
+    this.#hasPosition = true
+    this.#unanswered.clear()
+    this.inDoubt = 0
+  }
+
+  /** The number of the next batch. */
+  get sequence(): number {
+    return this.#sequence
+  }
+
+  /** Stores a position without values. */
+  async sendPosition(position: Position): Promise<void> {
+    await this.#account(await this.#storeNextBatch([], () => position))
+  }
+
   /** Resolves when all values are on disk. Calls must not overlap. */
-  async send(values: readonly Uint8Array[]): Promise<void> {
-    const { onTooLarge, onStored } = this.#options
+  async send(values: readonly Uint8Array[], positionAfter?: PositionAfter): Promise<void> {
+    const { onTooLarge } = this.#options
     for (let at = 0; at < values.length;) {
       let answer: Appended
       try {
-        answer = await this.#storeNextBatch(values.slice(at, at + BATCH_VALUES))
+        answer = await this.#storeNextBatch(values.slice(at, at + BATCH_VALUES), (count) =>
+          positionAfter?.(at + count),
+        )
       } catch (error) {
         if (onTooLarge === undefined || !hasCode(error, 'VALUE_TOO_LARGE')) throw error
         onTooLarge(error as HearsayError)
+        this.#unanswered.clear()
         at++
         continue
       }
-      // After a retry, the answer is that of the attempt that was stored, whatever its length.
+      // A daemon of 0.5.0 answers a retry for the attempt that was stored, whatever its length.
       at += answer.stored
-      const { stored, dropped } = this.total
-      Object.assign(this.total, answer, {
-        stored: stored + answer.stored,
-        dropped: dropped + answer.dropped,
-      })
-      await onStored?.()
+      await this.#account(answer)
     }
   }
 
-  /** Deletes the receipt. If that fails, a later producer's first batch does. */
+  async #account(answer: Appended): Promise<void> {
+    const { stored, dropped } = this.total
+    Object.assign(this.total, answer, {
+      stored: stored + answer.stored,
+      dropped: dropped + answer.dropped,
+    })
+    await this.#options.onStored?.()
+  }
+
+  /** Deletes the receipt. If that fails, later receipts displace it. */
   async close(): Promise<void> {
-    if (this.#sequence === 1 || this.inDoubt > 0 || this.#hasStrayRequest) return
+    if (this.#hasPosition || this.#sequence === 1 || this.inDoubt > 0 || this.#hasStrayRequest)
+      return
     await this.#client.delete(producerDeduplicationKey(this.#id)).catch(() => undefined)
   }
 
   /** Stores the first values, at least one. A VALUE_TOO_LARGE error is about the first. */
-  async #storeNextBatch(values: readonly Uint8Array[]): Promise<Appended> {
+  async #storeNextBatch(
+    values: readonly Uint8Array[],
+    positionAfter: PositionAfter,
+  ): Promise<Appended> {
     const { whenFull, retryTimeoutMs, signal, onWait } = this.#options
     let downSince: number | undefined
     for (let waitMs = BACKOFF_MS.least; ;) {
       signal?.throwIfAborted()
       const batch = sliceFirstBatch(values, this.#batchValues)
       try {
-        return await this.#request(batch)
+        return await this.#request(batch, positionAfter(batch.length))
       } catch (error) {
+        if (hasCode(error, 'BAD_REQUEST')) {
+          // An attempt of another length may have arrived late. Only its own retry is recognised.
+          this.#unanswered.delete(batch.length)
+          const [length] = this.#unanswered
+          if (length === undefined) throw error
+          this.#batchValues = length
+          continue
+        }
         const isTooMuch = hasCode(error, 'MEMORY_FULL', 'VALUE_TOO_LARGE', 'WRITE_TOO_LARGE')
         if (isTooMuch) {
           // The daemon has found no receipt, so no earlier attempt was stored.
           this.inDoubt = 0
           downSince = undefined
-          this.#batchValues = Math.ceil(batch.length / 2)
+          this.#batchValues = Math.ceil(batch.length / 2) || 1
           if (batch.length > 1) continue
           if (!hasCode(error, 'MEMORY_FULL') || whenFull === 'fail') throw error
         } else {
@@ -111,7 +156,7 @@ export class Producer {
     }
   }
 
-  async #request(batch: readonly Uint8Array[]): Promise<Appended> {
+  async #request(batch: readonly Uint8Array[], position: Position | undefined): Promise<Appended> {
     const { ttlMs, fixed, whenFull } = this.#options
     const before = this.inDoubt
     this.inDoubt = Math.max(before, batch.length)
@@ -122,13 +167,17 @@ export class Producer {
         dropOldest: whenFull === 'drop-oldest',
         producer: this.#id,
         sequence: this.#sequence,
+        position,
       })
       this.#sequence++
+      this.#unanswered.clear()
       this.inDoubt = 0
       this.#batchValues = Math.min(2 * this.#batchValues, BATCH_VALUES)
       return answer
     } catch (error) {
-      if (!hasCode(error, 'DAEMON_FAILED', 'TIMEOUT', 'STORE_FAILED')) this.inDoubt = before
+      if (hasCode(error, 'DAEMON_FAILED', 'TIMEOUT', 'STORE_FAILED'))
+        this.#unanswered.add(batch.length)
+      else this.inDoubt = before
       if (hasCode(error, 'TIMEOUT') || isGatewayError(error)) this.#hasStrayRequest = true
       throw error
     }

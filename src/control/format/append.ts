@@ -6,6 +6,15 @@ export const APPEND_VALUES_MAX = 10_000
 /** The key of a producer's receipt is this and its id. */
 export const RECEIPT_PREFIX = '.append/'
 
+/** The key of a producer's position is this and its id. It sorts after all receipts. */
+export const POSITION_PREFIX = `${RECEIPT_PREFIX}~`
+
+/** The field that a position has besides those of its producer. */
+export const RECEIPT_FIELD = 'receipt'
+
+/** How far a producer has read its source: fields of its own choice. */
+export type Position = Record<string, string>
+
 export interface Appended {
   /** How many values were stored. */
   stored: number
@@ -19,6 +28,10 @@ export interface Appended {
 
 export function producerDeduplicationKey(producerId: string): Buffer {
   return Buffer.from(RECEIPT_PREFIX + producerId)
+}
+
+export function positionKey(producerId: string): Buffer {
+  return Buffer.from(POSITION_PREFIX + producerId)
 }
 
 export const LINE_FEED = 10
@@ -38,10 +51,17 @@ export function* splitLines(bytes: Buffer): Generator<Buffer> {
 }
 
 /** The body of a request. Base64 is a third larger, so it is used only if `splitLines` would not give the values back. */
-export function encodeAppendBody(values: readonly Uint8Array[]): {
+export function encodeAppendBody(
+  values: readonly Uint8Array[],
+  position?: Position,
+): {
   format: 'lines' | 'value' | 'base64'
   body: Uint8Array
 } {
+  if (position !== undefined) {
+    const { format, body } = encodeAppendBody(values)
+    return { format, body: Buffer.concat([Buffer.from(`${JSON.stringify(position)}\n`), body]) }
+  }
   if (values.length === 1) return { format: 'value', body: values[0]! }
   const areLines = values.every((one) => !one.includes(LINE_FEED) && one.at(-1) !== CARRIAGE_RETURN)
   const lines = areLines

@@ -2,7 +2,8 @@
 import * as z from 'zod'
 import { flag, text } from '../../api/fields.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
-import { APPEND_VALUES_MAX, splitLines } from '../format/append.ts'
+import { APPEND_VALUES_MAX, LINE_FEED, RECEIPT_FIELD, splitLines } from '../format/append.ts'
+import type { Position } from '../format/append.ts'
 import { BYTES } from '../format/headers.ts'
 import { badRequest, parseBase64Bytes } from '../format/json.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
@@ -22,6 +23,15 @@ import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
 /** Heap for one value, from its line to its answer. */
 const VALUE_HEAP_BYTES = 2_000
+
+const POSITION_FIELDS_MAX = 16
+const POSITION_BYTES_MAX = 1024 * 1024
+
+const PositionLine = z
+  .record(z.string(), z.string())
+  .refine(
+    (fields) => !(RECEIPT_FIELD in fields) && Object.keys(fields).length <= POSITION_FIELDS_MAX,
+  )
 
 const AppendQuery = z.strictObject({
   prefix: text.describe('each new key begins with it; percent-encoded bytes'),
@@ -52,6 +62,11 @@ const AppendQuery = z.strictObject({
     .min(1)
     .describe('the number of this batch; it rises after each answer with status 200')
     .exactOptional(),
+  position: flag
+    .describe(
+      "the first line of the body is the producer's position, a JSON object of strings, which is stored in the same commit",
+    )
+    .exactOptional(),
 })
 type AppendQuery = z.infer<typeof AppendQuery>
 
@@ -77,7 +92,8 @@ export function appendRoute(app: App, context: ControlContext): void {
     async (request, reply) => {
       const { query } = request
       const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
-      const values = parseBodyValues(body, query)
+      const { position, rest } = query.position === true ? splitPosition(body) : { rest: body }
+      const values = parseBodyValues(rest, query)
       const heap = VALUE_HEAP_BYTES * values.length
       if (!context.createMemoryReservation(reply).grow({ heap, external: 2 * body.length })) {
         throw outOfMemoryError('a batch of this size', 'send several smaller ones')
@@ -89,10 +105,22 @@ export function appendRoute(app: App, context: ControlContext): void {
         values,
         expiry: expiryFromQuery(query),
         dropsOldest: query['drop-oldest'] === true,
-        producer: producerFromQuery(query),
+        producer: producerFromQuery(query, position),
       })
     },
   )
+}
+
+function splitPosition(body: Buffer): { position?: Position; rest: Buffer } {
+  const end = body.subarray(0, POSITION_BYTES_MAX).indexOf(LINE_FEED) + 1
+  try {
+    const position = PositionLine.parse(JSON.parse(body.toString('utf8', 0, end)))
+    return { position, rest: body.subarray(end) }
+  } catch {
+    throw badRequest(
+      `the first line is no position: send a JSON object of at most ${POSITION_FIELDS_MAX} strings and 1 MiB, without the field "${RECEIPT_FIELD}", and a line end`,
+    )
+  }
 }
 
 function parseBodyValues(body: Buffer, { format }: AppendQuery): Uint8Array[] {
@@ -114,8 +142,12 @@ function expiryFromQuery({ ttl, fixed = false }: AppendQuery): Batch['expiry'] {
   return { fixed, ...(ttl !== undefined && { expiresAt: Date.now() + ttl }) }
 }
 
-function producerFromQuery({ producer: id, sequence }: AppendQuery): Batch['producer'] {
-  if (id !== undefined && sequence !== undefined) return { id, sequence }
+function producerFromQuery(
+  { producer: id, sequence }: AppendQuery,
+  position?: Position,
+): Batch['producer'] {
+  if (id !== undefined && sequence !== undefined) return { id, sequence, position }
+  if (position !== undefined) throw badRequest('a position needs producer and sequence')
   if (id === undefined && sequence === undefined) return undefined
   throw badRequest('producer and sequence work only together: give both')
 }

@@ -14,10 +14,12 @@ import {
 import type { KeyTimestamp } from './append-keys.ts'
 import {
   assertPrefixNotReserved,
-  receiptToPutOperation,
+  digestBatch,
   readIdempotencyReceipt,
-  findEvictableReceipts,
+  receiptOperations,
+  surveyReceipts,
 } from './idempotency-receipts.ts'
+import type { ProducerState } from './idempotency-receipts.ts'
 
 /** What an appended key takes in a map besides its prefix and its value. An estimate: the write decides what fits. */
 const KEY_OVERHEAD_BYTES = 300
@@ -31,8 +33,18 @@ export interface Batch {
   values: readonly Uint8Array[]
   expiry: Pick<WriteOptions, 'expiresAt' | 'fixed'>
   dropsOldest: boolean
-  producer: { id: string; sequence: number } | undefined
+  producer: ProducerState | undefined
 }
+
+/** What the write of a batch does for its producer. */
+interface Bookkeeping {
+  /** The producer's last key without the prefix, or empty. A consumer may have deleted it. */
+  last: string
+  evictable: readonly EntryView[]
+  receipt: (answer: Required<Pick<Appended, 'stored' | 'dropped' | 'last'>>) => Operation[]
+}
+
+const NO_PRODUCER: Bookkeeping = { last: '', evictable: [], receipt: () => [] }
 
 /** Writes the batch, and deletes these keys. */
 type Write = (oldest: readonly EntryView[]) => Promise<Appended>
@@ -43,6 +55,8 @@ export class BatchAppender {
   readonly #daemon: Daemon
   /** By map and prefix: the timestamp after those of uncommitted batches, which no scan shows yet. */
   readonly #reserved = new Map<string, KeyTimestamp>()
+  /** By map: the greatest serial of a receipt that this daemon has seen. */
+  readonly #serials = new Map<string, number>()
   /** A retry must wait for the receipt of an attempt that is still in progress. */
   readonly #byProducer = new KeyedTaskQueue()
   /** Concurrent batches would choose the same keys to drop. */
@@ -60,45 +74,55 @@ export class BatchAppender {
 
   /** Resolves when the batch is on disk. Throws what a write throws. */
   async append(batch: Batch): Promise<Appended> {
-    const { map, mapName, producer } = batch
+    const { mapName, producer } = batch
     assertPrefixNotReserved(batch.prefix)
-    if (batch.values.length === 0) return { stored: 0, dropped: 0 }
-    if (producer === undefined) return this.#writeBatch(batch, [])
+    if (batch.values.length === 0 && producer?.position === undefined)
+      return { stored: 0, dropped: 0 }
+    if (producer === undefined) return this.#writeBatch(batch, NO_PRODUCER)
+    return this.#byProducer.runSerially(`${mapName}/${producer.id}`, () =>
+      this.#writeOnce(batch, producer),
+    )
+  }
+
+  async #writeOnce(batch: Batch, producer: ProducerState): Promise<Appended> {
+    const { map, mapName, prefix, values } = batch
     const { id, sequence } = producer
-    return this.#byProducer.runSerially(`${mapName}/${id}`, async () => {
-      const receipt = readIdempotencyReceipt(map, id)
-      if (receipt === undefined)
-        return this.#writeBatch(batch, findEvictableReceipts(map, Date.now()))
-      const { sequence: latest, ...answer } = receipt
-      if (sequence === latest) return answer
-      if (sequence > latest) return this.#writeBatch(batch, [], parseSuffixTimestamp(answer.last))
+    const digest = digestBatch(prefix, values, producer)
+    const latest = readIdempotencyReceipt(map, producer)
+    if (latest !== undefined && sequence <= latest.sequence) {
+      const { stored, dropped, last } = latest
+      if (sequence === latest.sequence && (latest.digest ?? digest) === digest)
+        return { stored, dropped, ...(stored > 0 && { last }) }
+      const fault =
+        sequence === latest.sequence ? ' with another body' : `, so ${sequence} is out of order`
       throw badRequest(
-        `producer ${id} has already stored batch ${latest}, so ${sequence} is out of order: continue with ${latest + 1}, or use a new id`,
+        `producer ${id} has already stored batch ${latest.sequence}${fault}: continue with ${latest.sequence + 1}, or use a new id`,
       )
+    }
+    const known = this.#serials.get(mapName)
+    const survey = latest === undefined || known === undefined ? surveyReceipts(map) : undefined
+    const serial = Math.max(known ?? 0, survey?.serial ?? 0) + 1
+    this.#serials.set(mapName, serial)
+    return this.#writeBatch(batch, {
+      last: latest?.last ?? '',
+      evictable: latest === undefined ? survey!.evictable : [],
+      receipt: (answer) =>
+        receiptOperations(map, producer, { sequence, ...answer, digest, serial }),
     })
   }
 
-  /** `lastKeyTimestamp` is that of the producer's last key, which a consumer may have deleted. */
-  async #writeBatch(
-    batch: Batch,
-    receiptsToEvict: EntryView[],
-    lastKeyTimestamp: KeyTimestamp = -1n,
-  ): Promise<Appended> {
+  async #writeBatch(batch: Batch, bookkeeping: Bookkeeping): Promise<Appended> {
     const { map, mapName, prefix, values } = batch
     checkSizes(batch)
     const lane = `${mapName}/${Buffer.from(prefix).toString('latin1')}`
     const first = [
       nextKeyTimestamp(map, prefix, this.#daemon.peerId, Date.now()),
       this.#reserved.get(lane) ?? 0n,
-      lastKeyTimestamp + 1n,
+      (parseSuffixTimestamp(bookkeeping.last) ?? -1n) + 1n,
     ].reduce((a, b) => (a > b ? a : b))
     const end = first + BigInt(values.length)
     this.#reserved.set(lane, end)
-    const write = buildAppendWrite(
-      batch,
-      generateKeySuffixes(first, values.length),
-      receiptsToEvict,
-    )
+    const write = buildAppendWrite(batch, generateKeySuffixes(first, values.length), bookkeeping)
     try {
       return await write([])
     } catch (error) {
@@ -134,24 +158,28 @@ function checkSizes({ map, values }: Batch): void {
   throw new HearsayError('VALUE_TOO_LARGE', message)
 }
 
-function buildAppendWrite(batch: Batch, suffixes: string[], receiptsToEvict: EntryView[]): Write {
-  const { map, prefix, values, expiry, producer } = batch
+function buildAppendWrite(batch: Batch, suffixes: string[], bookkeeping: Bookkeeping): Write {
+  const { map, prefix, values, expiry } = batch
   const puts = values.map((value, at): Operation => {
     const key = Buffer.concat([prefix, Buffer.from(suffixes[at]!)])
     return { op: 'put', key, value, ...expiry }
   })
   return async (oldest) => {
-    const answer = { stored: values.length, dropped: oldest.length, last: suffixes.at(-1)! }
-    const deletes = [...oldest, ...receiptsToEvict].map(({ key, token }): Operation => {
+    const [stored, last] = [values.length, suffixes.at(-1) ?? bookkeeping.last]
+    const deletes = [...oldest, ...bookkeeping.evictable].map(({ key, token }): Operation => {
       return { op: 'delete', key, token }
     })
-    const receipt =
-      producer && receiptToPutOperation(producer.id, { sequence: producer.sequence, ...answer })
-    const written = await map.write([...deletes, ...puts, ...(receipt ? [receipt] : [])])
+    const receipt = bookkeeping.receipt({ stored, dropped: oldest.length, last })
+    const written = await map.write([...deletes, ...puts, ...receipt])
     // A consumer may have deleted some of them first.
     const dropped = written.slice(0, oldest.length).filter(({ dot }) => dot !== undefined).length
     const { clockDoubt } = written[deletes.length]!
-    return { ...answer, dropped, ...(clockDoubt !== undefined && { clockDoubt }) }
+    return {
+      stored,
+      dropped,
+      ...(stored > 0 && { last }),
+      ...(clockDoubt !== undefined && { clockDoubt }),
+    }
   }
 }
 
