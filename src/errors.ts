@@ -51,6 +51,7 @@ export const ERROR_CODES = [
   'BUSY',
   'PROGRAM_REPLACED',
   'INCOMPATIBLE_DEPENDENCY',
+  'JOURNAL_FAILED',
   // The data directory and the store.
   'DATA_DIR_UNUSABLE',
   'DATA_DIR_LOCKED',

@@ -26,6 +26,7 @@ const DEBIAN_NAMES: Record<Architecture, string> = { x64: 'amd64', arm64: 'arm64
 const PLACED = {
   'config/machine.yaml': SETTINGS,
   'config/hearsayd.service': 'usr/lib/systemd/system/hearsayd.service',
+  'config/hearsay-append@.service': 'usr/lib/systemd/system/hearsay-append@.service',
   'config/hearsay-forward@.service': 'usr/lib/systemd/system/hearsay-forward@.service',
   [`completions/${COMPLETIONS.bash}`]: `usr/share/bash-completion/completions/${COMPLETIONS.bash}`,
   [`completions/${COMPLETIONS.zsh}`]: `usr/share/zsh/vendor-completions/${COMPLETIONS.zsh}`,

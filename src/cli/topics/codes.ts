@@ -75,6 +75,8 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The program was updated or removed after this daemon was started, and this request needs one of its old files. Restart the daemon. Everything else still works.',
   INCOMPATIBLE_DEPENDENCY:
     "A libp2p package lacks something that hearsay needs. Install the version that hearsay's package.json names, and remove any override of it.",
+  JOURNAL_FAILED:
+    '"append --journal" could not run journalctl, or that has failed. Its own message comes first. Nothing is lost: the next run continues at the stored position.',
   DATA_DIR_UNUSABLE: 'The data directory cannot be created, read or written. The message says why.',
   DATA_DIR_LOCKED: 'Another hearsayd runs on this data directory.',
   STORE_DAMAGED:

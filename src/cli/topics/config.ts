@@ -24,6 +24,7 @@ Each has only the settings that differ from the defaults, with the reason. Copy
 one to /etc/hearsay/hearsay.yaml and adapt it. In the same directory:
 
   hearsayd.service   for systemd; its first lines say how to install it
+  hearsay-append@.service    the same for "hearsay append --journal"
   hearsay-forward@.service   the same for "hearsay forward"
   Containerfile      for podman and docker
   alerts.yaml        alerts for Prometheus

@@ -132,7 +132,7 @@ export const TOPICS: Record<string, Topic> = {
     about: 'log lines and readings: one key for each',
     source: ['guides/append.md'],
     seeAlso: ['forward', 'leaves', 'queries'],
-    words: ['readings'],
+    words: ['readings', 'journal', 'journald', 'journalctl'],
   },
   forward: {
     about: 'deliver an outbox to PostgreSQL, a URL or a command',

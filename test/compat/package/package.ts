@@ -95,6 +95,7 @@ function pack(): string {
     'config/default.yaml',
     'config/lan.yaml',
     'config/hearsayd.service',
+    'config/hearsay-append@.service',
     'config/hearsay-forward@.service',
     'config/alerts.yaml',
     'docs/operating/setup.md',

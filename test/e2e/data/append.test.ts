@@ -1,8 +1,8 @@
 /** `hearsay append`, `POST /v1/append` and `Client.append` with daemons as processes: crashes and clocks. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { spawn as spawnProcess, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { connect as connectSocket, createServer } from 'node:net'
 import path from 'node:path'
 
@@ -101,6 +101,60 @@ describe('append with real daemon processes', function () {
     relay.isOpen = true
     assert.equal((await appending).stored, 2)
     assert.deepEqual(await valuesIn(daemon.client), ['x', 'y'])
+  })
+
+  for (const [source, pipe] of [
+    ['a file', ''],
+    ['a pipe', 'cat |'],
+  ])
+    it(`stores all that it has taken from ${source} before SIGTERM ends it, and leaves the rest`, async () => {
+      const daemon = await fleet().start()
+      const lines = numbered(200_000, 7)
+      const [input, rest] = ['input', 'rest'].map((name) => path.join(fleet().dir, name))
+      writeFileSync(input!, `${lines.join('\n')}\n`)
+      const hearsay = [process.execPath, path.join(PROJECT_ROOT, 'bin/hearsay')]
+      const append = [...hearsay, '--socket', daemon.socket, 'append', 'out/', '--stop-timeout=1h']
+      // `sh` prints the pid of the command, and a second Node takes what that has left.
+      const script = `exec <"$0/input"; ${pipe} { sh -c 'echo $$; exec "$@"' - "$@"; echo $?; "$1" -e 'process.stdin.pipe(process.stdout)' >"$0/rest"; }`
+      const child = spawnProcess('sh', ['-c', script, fleet().dir, ...append])
+      const done = finished(child)
+      const [pid] = (await once(child.stdout, 'data')) as [Buffer]
+      await until('some of the lines', async () => (await daemon.client.status()).keys > 1)
+      process.kill(Number(String(pid)), 'SIGTERM')
+      const { out, err } = await done
+      const stored = await valuesIn(daemon.client)
+      assert.match(out, /\n143\n$/)
+      assert.match(err, /interrupted: stored [\d,]+ lines\n/)
+      assert.ok(stored.length < lines.length)
+      assert.ok(
+        `${stored.join('\n')}\n${readFileSync(rest!, 'utf8')}` === readFileSync(input!, 'utf8'),
+      )
+      assert.equal(await receiptsIn(daemon.client), 0)
+    })
+
+  it('reads little ahead, and after --stop-timeout says how many of those lines are lost', async () => {
+    const daemon = await fleet().start()
+    const relay = await losingFirstAck(daemon)
+    const { child, done } = spawn(relay.socket, 'append', 'out/', '--stop-timeout', '100ms')
+    child.stdin.write(`${numbered(20_000, 99).join('\n')}\n`)
+    await until('the ack to be lost', () => relay.hasLost)
+    child.kill('SIGTERM')
+    const { err } = await done
+    const [, inDoubt, lost] =
+      /the next (\d+) lines may be stored too; lost (\d+) lines? that/.exec(
+        err.replaceAll(',', ''),
+      ) ?? assert.fail(err)
+    assert.equal(child.signalCode, 'SIGTERM')
+    assert.equal((await valuesIn(daemon.client)).length, Number(inDoubt))
+    assert.ok((Number(inDoubt) + Number(lost)) * 100 <= 256 * 1024, err)
+  })
+
+  it('does not exit with 0 if its output is closed before all is stored', async () => {
+    const daemon = await fleet().start()
+    const { child, done } = spawn(daemon.socket, 'append', 'out/', '--json')
+    child.stdout.destroy()
+    child.stdin.write('a\n')
+    assert.equal((await done).code, 1)
   })
 
   it('generates unique, ascending keys even if the clock is reset to 1970', async () => {

@@ -6,13 +6,15 @@ import type { ServerResponse } from 'node:http'
 import { VALUE_BYTES_MAX } from '../../../src/api/limits.ts'
 import { connect } from '../../../src/client/index.ts'
 import type { Client } from '../../../src/client/index.ts'
-import { findEvictableReceipts } from '../../../src/control/server/idempotency-receipts.ts'
+import { Producer } from '../../../src/control/client/producer.ts'
+import { HearsayError } from '../../../src/errors.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { ControlClient, Daemon } from '../../../src/index.ts'
 import { appended, numbered, receiptsIn, valuesIn } from '../../harness/appended.ts'
 import { useCannedDaemon } from '../../harness/canned-daemon.ts'
 import { utf8 } from '../../harness/control.ts'
 import { MapFleet } from '../../harness/map-fleet.ts'
+import { replacements } from '../../harness/replacements.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
 import type { Shown } from '../../harness/typing.ts'
 import { until } from '../../harness/waits.ts'
@@ -106,6 +108,11 @@ describe('an append operation', () => {
         ['append ', 1, /the prefix is empty/],
         ['append .', 1, /overlaps \.append\//],
         ['append out/ --fixed', 2, /--fixed needs --ttl/],
+        ['append out/ a b', 2, /too many arguments/],
+        ['append out/ --journal 21.5', 2, /21.5 is no match/],
+        ['append out/ --journal -- -u a -n 10', 2, /does not take -n, only --unit/],
+        ['append out/ --journal -- --unit', 2, /--unit needs a value/],
+        ['append out/ --journal -- A=1 +', 2, /between two matches/],
         ['append out/ --map absent', 1, /NO_SUCH_MAP/],
       ] as const) {
         const shown = await type(line)
@@ -253,13 +260,81 @@ describe('an append operation', () => {
       assert.equal((await valuesIn(control)).length, 150)
     })
 
-    it('deletes hour-old deduplication records, except the most recent ones', async () => {
+    it('rejects a repeated sequence number with another body or prefix', async () => {
+      await control.append(utf8('out/'), [utf8('a'), utf8('bc')], { producer: 'p', sequence: 1 })
+      for (const [prefix, ...values] of [
+        ['out/', 'a'],
+        ['out/', 'ab', 'c'],
+        ['other/', 'a', 'bc'],
+      ]) {
+        const sent = control.append(utf8(prefix!), values.map(utf8), { producer: 'p', sequence: 1 })
+        await assert.rejects(sent, { code: 'BAD_REQUEST', message: /batch 1 with another body/ })
+      }
+      assert.deepEqual(await valuesIn(control), ['a', 'bc'])
+    })
+
+    it('recognises a retry by a receipt of 0.5.0, and leaves other keys of .append/ alone', async () => {
+      const answer = { stored: 1, dropped: 0, last: '20261228T013148.123Z-0007-5f3a9c01b2de' }
+      await client.put('.append/old', JSON.stringify({ sequence: 3, ...answer }))
       await client.put('.append/by-hand', 'stays')
-      for (let n = 0; n < 30; n++) await send(`p${n}`, 1)
-      const stale = findEvictableReceipts(hub.map(name), Date.now() + 3_600_001)
-      const names = stale.map(({ key }) => Buffer.from(key).toString()).reverse()
-      assert.deepEqual(names, numbered(15, 0, '.append/p'))
+      assert.deepEqual(await send('old', 3), answer)
+      for (let n = 0; n < 130; n++) await send(`p${n}`, 1)
       await assert.rejects(send('by-hand', 1), /holds no receipt/)
+    })
+
+    it('keeps the receipt that was written last, whatever the clock does', async () => {
+      for (let n = 0; n < 128; n++) await send(`p${n}`, 1)
+      const { replace, restore } = replacements()
+      replace(Date, 'now', () => 60_000)
+      await send('p0', 2, 'once').finally(restore)
+      for (let n = 0; n < 127; n++) await send(`q${n}`, 1)
+      await send('p0', 2, 'once')
+      assert.equal((await valuesIn(control)).filter((value) => value === 'once').length, 1)
+    })
+
+    it('stores each value once if an attempt arrives after a shorter retry was refused', async () => {
+      const { replace, restore } = replacements()
+      const append = control.append.bind(control)
+      let late: Parameters<typeof append> | undefined
+      replace(control, 'append', async (...request: Parameters<typeof append>) => {
+        if (late === undefined) {
+          late = request
+          throw new HearsayError('TIMEOUT', 'no answer')
+        }
+        restore()
+        await append(...late)
+        throw new HearsayError('MEMORY_FULL', 'refused before that')
+      })
+      const producer = new Producer(control, utf8('out/'), {
+        whenFull: 'wait',
+        retryTimeoutMs: 1e6,
+      })
+      await producer.send(numbered(10).map(utf8))
+      assert.deepEqual(await valuesIn(control), numbered(10))
+    })
+  })
+
+  describe('with a position', () => {
+    const send = (sequence: number, at: string, ...values: string[]) =>
+      control.append(utf8('out/'), values.map(utf8), { producer: 'p', sequence, position: { at } })
+    const stored = () => client.hget('.append/~p', 'at')
+
+    it('stores it with the values or alone, and not if they are refused', async () => {
+      assert.deepEqual(await send(1, 'start'), { stored: 0, dropped: 0 })
+      assert.deepEqual(await send(1, 'start'), { stored: 0, dropped: 0 })
+      await send(2, 'one', 'a\nb')
+      await assert.rejects(send(2, 'two', 'a\nb'), /another body/)
+      await fillUp()
+      await assert.rejects(send(3, 'two', 'c', 'd'), { code: 'MEMORY_FULL' })
+      assert.deepEqual([await stored(), await valuesIn(control)], ['one', ['a\nb']])
+    })
+
+    it('keeps it beside any number of receipts, and from "forward"', async () => {
+      await send(1, 'one', 'a')
+      for (let n = 0; n < 130; n++)
+        await control.append(utf8('out/'), [utf8('v')], { producer: `p${n}`, sequence: 1 })
+      assert.doesNotMatch((await type('forward . --dry-run')).out, /~p/)
+      assert.equal(await stored(), 'one')
     })
   })
 
@@ -285,6 +360,9 @@ describe('an append operation', () => {
         ['', 'a\n'.repeat(10_001), /more than 10000 lines/],
         ['&format=base64', 'YQ==\n!', /line 2/],
         ['&producer=p', 'a', /give both/],
+        ['&position=true', '{}\na', /a position needs producer/],
+        ['&position=true&producer=p&sequence=1', '{"at":1}\na', /no position/],
+        ['&position=true&producer=p&sequence=1', '{"receipt":""}\na', /no position/],
         ['&fixed=true', 'a', /needs a TTL/],
       ] as const) {
         const { status, json } = await post(`/v1/append?prefix=bad/${query}`, body)

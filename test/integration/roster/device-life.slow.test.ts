@@ -186,6 +186,7 @@ describe('leaf nodes:', function () {
   it('a leaf can store about as many sensor readings as "fleet invite" estimates for the size of its map', async () => {
     const { out, err } = await hearsay('fleet invite pump --leaf --own-map --size 64KiB')
     const promised = Number(/64KiB holds about (\d+) small readings/.exec(err)?.[1])
+    assert.match(err, /about \d\d journal entries/)
     const pump = await device('pump', { join: out.replace('hearsayd --join ', '') })
     await until('the own map', () => pump.maps.names().includes('pump'))
     const put = (second: number) =>
