@@ -14,6 +14,7 @@ import { built } from './upgrade/builds.ts'
 import { arm64 } from './vm/arm64.ts'
 import { forward } from './vm/forward.ts'
 import { image, prepareImage } from './vm/image.ts'
+import { journal } from './vm/journal.ts'
 import { Machine } from './vm/machine.ts'
 import { rootDisk, tool, writeDisk } from './vm/root-disk.ts'
 import { fullDisk, install, join, move, powerCut, purge, reboot, watchdog } from './vm/service.ts'
@@ -37,6 +38,7 @@ const GUESTS: Guest[] = [
     prepare: (dir) => copyFileSync(previousDeb(), path.join(dir, 'old.deb')),
   },
   { steps: { image }, required: 0, prepare: (dir) => prepareImage(dir, path.join(dir, 'new.deb')) },
+  { steps: { journal }, required: 0 },
   {
     steps: {
       install,
