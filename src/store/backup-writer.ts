@@ -49,8 +49,11 @@ export async function writeBackup(
 
 async function prepareBackupDirectory(directory: string): Promise<boolean> {
   try {
-    if (await makeDirectory(path.resolve(directory), DIRECTORY_MODE)) return true
-    if ((await readdir(directory)).length === 0) return false
+    const isNew = await makeDirectory(path.resolve(directory), DIRECTORY_MODE)
+    // Of two backups that both find it empty, only one creates the store. The other must not clean up after itself.
+    const store = path.resolve(pathOfMapStore(directory, 0))
+    const isEmpty = isNew || (await readdir(directory)).length === 0
+    if (isEmpty && (await makeDirectory(store, DIRECTORY_MODE))) return isNew
   } catch (error) {
     throw new HearsayError(
       'BAD_ARGUMENT',

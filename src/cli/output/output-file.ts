@@ -5,7 +5,7 @@
  * followed. A pipe or a device at the path is written to, because a new file would replace it.
  */
 import { randomBytes } from 'node:crypto'
-import { rmSync } from 'node:fs'
+import { fstatSync, rmSync, statSync } from 'node:fs'
 import type { Stats } from 'node:fs'
 import { open, readlink, realpath, rename, rm, stat } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
@@ -77,18 +77,23 @@ async function replaceAtomically<T>(
   // A leftover would keep its own mode, and may be a link.
   await rm(part, { force: true })
   const handle = await open(part, 'wx', forOthers && old === undefined ? 0o666 : 0o600)
-  const removeHandler = onInterrupt(() => rmSync(part, { force: true }))
+  // A second command for the same file takes the part for a leftover, and replaces it with its own.
+  const isOwn = () => statSync(part, { throwIfNoEntry: false })?.ino === fstatSync(handle.fd).ino
+  const discard = () => void (isOwn() && rmSync(part, { force: true }))
+  const removeHandler = onInterrupt(discard)
   try {
     if (old !== undefined) await inheritOwnership(handle, old)
     const result = await fill((bytes) => handle.appendFile(bytes))
     await handle.sync()
     await check?.(part)
+    if (!isOwn())
+      throw new HearsayError('BAD_REQUEST', `${target}: another command has begun to write it`)
     await rename(part, target)
     // The file is whole. Not every directory can be read, and not every file system can do this.
     await syncDirectory(path.dirname(target)).catch(() => undefined)
     return result
   } catch (error) {
-    await rm(part, { force: true })
+    discard()
     throw error
   } finally {
     removeHandler()

@@ -75,6 +75,24 @@ describe('an output file', () => {
     assert.deepEqual(disk.names().map(content), ['new', 'new'])
   })
 
+  it('is never the unfinished file of a second command', async () => {
+    let [second, finishSecond] = [Promise.resolve(), (): void => {}]
+    const first = writeOutputFile(disk.at('out'), () => {
+      return new Promise<void>((finishFirst) => {
+        second = writeOutputFile(disk.at('out'), async (append) => {
+          await append('sec')
+          await new Promise<void>((resolve) => ((finishSecond = resolve), finishFirst()))
+          await append('ond')
+        })
+      })
+    })
+    await assert.rejects(first, /another command has begun to write it/)
+    assert.deepEqual(disk.names(), ['out.part'])
+    finishSecond()
+    await second
+    assert.equal(content(), 'second')
+  })
+
   it('may be a pipe', async () => {
     execFileSync('mkfifo', [disk.at('out')])
     const reader = openSync(disk.at('out'), constants.O_RDONLY | constants.O_NONBLOCK)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { BackupManifest, SnapshotPart } from '../../../src/api/daemon.ts'
@@ -228,5 +228,20 @@ describe('a backup', () => {
     await assert.rejects(read(), isCode('BAD_ARGUMENT', 'i/o error'))
     disk.fail(/^readFile backup\/identity/, 'EIO')
     await assert.rejects(readBackupIdentity(directory), { code: 'EIO' })
+  })
+})
+
+describe('two backups that start at once in one empty directory', () => {
+  let directory: string
+  before(async () => (directory = await mkdtemp(path.join(tmpdir(), 'hs-'))))
+  after(() => rm(directory, { recursive: true }))
+
+  it('leave one whole backup, and the other is refused', async () => {
+    const write = () =>
+      writeBackup(directory, [sent({ records: FEW }, { manifest: manifestOf(FEW) })], undefined)
+    const results = await Promise.allSettled([write(), write()])
+    assert.deepEqual((await readdir(directory)).sort(), ['manifest.json', 'store'])
+    assert.match(String(results.find((one) => one.status === 'rejected')?.reason), /is not empty/)
+    await (await Backup.open((await readBackupMaps(directory))[0]!)).close()
   })
 })
