@@ -152,6 +152,19 @@ describe('the PostgreSQL forwarder ("hearsay forward")', function () {
       })
     }
 
+    it('rejects no row if a trigger breaks while rows come one by one', async () => {
+      const child = home.spawn('hearsay', ['forward', 'out/', '--to', postgres.url], { env })
+      let log = ''
+      child.stderr.on('data', (chunk: Buffer) => (log += String(chunk)))
+      await until('an empty outbox', () => left().length === 0)
+      await postgres.query(trigger('insert into missing values (1)'))
+      await put('d')
+      await until('the cause', () => /out\/d in the map default.*"missing"/.test(log))
+      await postgres.query('create table missing (n int)')
+      await until('the recovery', () => left().length === 0)
+      assert.doesNotMatch(log, /rejected/)
+    })
+
     it('shrinks a batch for which the table is too slow', async () => {
       const slow = `if current_setting('my.seen', true) = 'yes' then perform pg_sleep(600); end if`
       await postgres.query(trigger(`${slow}; perform set_config('my.seen', 'yes', true)`))

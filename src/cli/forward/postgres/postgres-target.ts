@@ -67,6 +67,7 @@ export class PostgresTarget implements Target {
   readonly #timeoutMs: number
   #connection: Connection | undefined
   #session: Session | undefined
+  #lastStored: Value | undefined
 
   /** Throws BAD_ARGUMENT. */
   constructor(settings: Settings, { table, timeoutMs }: { table: string; timeoutMs: number }) {
@@ -87,17 +88,19 @@ export class PostgresTarget implements Target {
     const { signal, clear } = timeoutSignal(this.#timeoutMs)
     signal.addEventListener('abort', () => this.#connection?.cancelAndClose())
     try {
-      await this.#insert((this.#session ??= await this.#open(signal)), values)
+      const session = (this.#session ??= await this.#open(signal))
+      const { client } = session.connection
+      if ((await this.#beginInsert(session, values)) === 0) await client.query(WRITE_WAL)
+      await commit(client)
+      this.#lastStored = values.at(-1) ?? this.#lastStored
     } catch (error) {
-      const session = values.length > 0 ? this.#session : undefined
-      const kind = session === undefined ? 'outage' : kindOf(error)
       const message = signal.aborted
         ? `no answer within ${formatTimeSpan(this.#timeoutMs)}`
         : (error as Error).message
-      // The next session chooses its server again, and creates the table if it was dropped.
-      if (kind === 'outage' || kind === 'overload') this.close()
-      else await session!.connection.client.query('rollback').catch(() => this.close())
-      throw new TargetError(kind, sanitizeForTerminal(message))
+      throw new TargetError(
+        await this.#rollBackAndClassify(error, values),
+        sanitizeForTerminal(message),
+      )
     } finally {
       clear()
     }
@@ -108,7 +111,32 @@ export class PostgresTarget implements Target {
     this.#connection = this.#session = undefined
   }
 
-  async #insert(session: Session, values: readonly Value[]): Promise<void> {
+  async #rollBackAndClassify(error: unknown, values: readonly Value[]): Promise<FailureKind> {
+    const session = values.length > 0 ? this.#session : undefined
+    const kind = session === undefined ? 'outage' : kindOf(error)
+    if (session !== undefined && kind !== 'overload') {
+      try {
+        await session.connection.client.query('rollback')
+        if (values.length === 1) await this.#probeWithStoredRow(session)
+        return kind
+      } catch {
+        // A good row fails too, so the value is hardly the cause.
+      }
+    }
+    // The next session chooses its server again, and creates the table if it was dropped.
+    this.close()
+    return kind === 'outage' ? kind : 'overload'
+  }
+
+  /** An empty batch meets no policy and no row trigger. A duplicate meets the policies and the BEFORE triggers. */
+  async #probeWithStoredRow(session: Session): Promise<void> {
+    if (this.#lastStored === undefined) return
+    await this.#beginInsert(session, [this.#lastStored])
+    await session.connection.client.query('rollback')
+  }
+
+  /** Leaves the transaction open. Returns the number of new rows. */
+  async #beginInsert(session: Session, values: readonly Value[]): Promise<number> {
     const { client } = session.connection
     const columnsOf = (all: Uint8Array[]): [(string | null)[], (Buffer | null)[]] => {
       const buffers = all.map((one) => Buffer.from(one.buffer, one.byteOffset, one.length))
@@ -124,8 +152,7 @@ export class PostgresTarget implements Target {
       values.map(({ timeMs }) => timeMs),
       values.map(({ writer }) => writer),
     ])
-    if (rowCount === 0) await client.query(WRITE_WAL)
-    await commit(client)
+    return rowCount ?? 0
   }
 
   async #open(signal: AbortSignal): Promise<Session> {
