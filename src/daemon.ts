@@ -26,6 +26,8 @@ import { deriveClusterIdentity, peerHash, mdnsServiceName } from './daemon/engin
 import type { Cluster } from './daemon/engine/cluster.ts'
 import { isNewFleet } from './daemon/members/formation.ts'
 import { Members } from './daemon/members/members.ts'
+import { assertNotDuplicate, wasStoppedAsDuplicate } from './daemon/members/duplicate.ts'
+import { awaitsRestoredFleet } from './daemon/members/restored-fleet.ts'
 import { FleetAdmin } from './daemon/members/fleet-admin.ts'
 import { MemberFleet } from './daemon/members/member-fleet.ts'
 import { NO_MEMBERS } from './daemon/members/map-membership.ts'
@@ -52,7 +54,7 @@ import { openDataDirectory } from './store/data-dir.ts'
 import type { DataDirectory } from './store/data-dir.ts'
 import { releaseReserveIfDiskFull } from './store/disk-reserve.ts'
 import { LogDestination } from './util/log-destination.ts'
-import { readRestoredAt } from './store/restored-at.ts'
+import { readRestoredAt, removeMarker } from './store/markers.ts'
 import { SERVERS } from './servers.ts'
 import { VERSION } from './version.ts'
 import { RunningDaemon } from './daemon/running-daemon.ts'
@@ -90,10 +92,12 @@ export async function createDaemon(
       data,
       assertStoreFits: (clusterId, isLeaf) =>
         assertStoreCanJoin(data, clusterId, { adopts: settings.adopt, isLeaf }),
+      isDuplicate: await wasStoppedAsDuplicate(data),
       tls,
       signal: options.signal,
       log,
     })
+    await assertNotDuplicate(data, opened.state !== undefined)
     const start = opened.leafKey === undefined ? startMemberDaemon : startLeafDaemon
     return await start(opened, data, tls, options)
   } catch (error) {
@@ -155,7 +159,10 @@ async function startMemberDaemon(
     forgetAfterMs: forgetAfter ?? FORGET_AFTER_MS,
     roster,
     keepsRoster: forgetAfter === undefined,
+    awaitsFleet: await awaitsRestoredFleet(data, cluster.hash),
+    onFleetKnown: () => void removeMarker(data.path, 'awaits-fleet').catch(() => undefined),
   }
+  if (!listOptions.awaitsFleet) listOptions.onFleetKnown()
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
   const hasPeers = knowsPeers || expectsFleet || members.mightOtherMembersHaveData()
   const engineOptions = {

@@ -80,6 +80,7 @@ export const ERROR_CODES = [
   'OTHER_MAP',
   'UNKNOWN_VERSION',
   'DUPLICATE_IDENTITY',
+  'STOPPED_AS_DUPLICATE',
   'PROTOCOL_VIOLATION',
   'TIMEOUT',
   'NOT_CONVERGED',
@@ -89,6 +90,10 @@ export const ERROR_CODES = [
 ] as const
 
 export type ErrorCode = (typeof ERROR_CODES)[number]
+
+/** The log, the checks and the clients all give this advice. */
+export const REMOVED_FROM_FLEET =
+  'this daemon was removed from the fleet, so its writes stay here. Keep its data directory: "hearsayd --join TICKET" with a new ticket brings it back with them'
 
 /** Throws PROGRAM_REPLACED, the likely cause of a failed dynamic import in a running daemon. */
 export function throwRestartRequired(cause: unknown): never {

@@ -33,6 +33,7 @@ async function startRedis(host: ServerHost): Promise<RedisPort> {
         driver: map.driver,
         fleet: map,
         isSyncing: () => map.completeness().state === 'syncing',
+        wasRemoved: () => daemon.membership.roster?.wasRemoved === true,
         onChange: (listener) => map.onChange(listener),
         publishPubsub: map.pubsubPublisher,
       }
@@ -55,6 +56,7 @@ async function startMetrics(host: ServerHost): Promise<Server | undefined> {
       return host.daemon.metrics()
     },
     ailment: () => host.daemon.ailment(),
+    wasRemoved: () => host.daemon.membership.roster?.wasRemoved === true,
     completeness: () => host.maps.find(host.config.socket.map ?? DEFAULT_MAP)?.completeness(),
   }
   return startMetricsPort({ ...host, daemon, address })

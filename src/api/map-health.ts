@@ -95,6 +95,7 @@ export const MAP_RULES: Record<MapProblemKind, MapRule> = {
       (counters['orderWrittenOff'] ?? 0) > 0,
   },
   resynced: { isNote: true },
+  unlisted: { isNote: true },
 }
 
 /** Why the store does not work. */

@@ -95,6 +95,12 @@ export const MemberSummary = z.strictObject({
       'Those that are no longer listed because they were silent for `members.forgetAfter`, at most a hundred. While there is one, a daemon without a peer is cut off, not alone. Absent if there are none.',
     )
     .exactOptional(),
+  unknown: z
+    .literal(true)
+    .describe(
+      'The data is from the backup of a fleet, and no member has been met since. Until one is, this daemon is cut off, not alone.',
+    )
+    .exactOptional(),
 })
 export type MemberSummary = z.infer<typeof MemberSummary>
 
@@ -149,6 +155,8 @@ export interface Membership {
   members(): Member[]
   /** Disconnects the peer, and forgets it and its addresses. `fleet`: every member does. Throws UNKNOWN_PEER. */
   forget(peer: PeerId, options?: { fleet?: boolean }): void
+  /** Ends `unknown` of the summary: the other members of a restored backup will not return. False if none were expected. */
+  forgetUnknown(): boolean
   allowList(): AllowView
   /** On disk when it resolves. Throws BAD_ARGUMENT, ALLOW_LIST_NOT_IN_FORCE. */
   changeAllowList(change: AllowChange): Promise<AllowView & HungUp>

@@ -24,6 +24,7 @@ export const MAP_PROBLEMS = [
   'overloaded',
   'out-of-order',
   'resynced',
+  'unlisted',
 ] as const
 export type MapProblemKind = (typeof MAP_PROBLEMS)[number]
 

@@ -154,6 +154,8 @@ export type MapChanged = z.infer<typeof MapChanged>
 
 /** Each change is on disk when it resolves. On a leaf it throws NOT_A_MEMBER. The first one about leaves or maps may throw NEEDS_UPGRADE. */
 export interface RosterAdmin {
+  /** Whether a member has said that this daemon was removed. Its writes then stay here, until it joins again. */
+  readonly wasRemoved: boolean
   /** Undefined without a roster. */
   view(): RosterView | undefined
   summary(): RosterSummary | undefined

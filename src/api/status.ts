@@ -444,8 +444,12 @@ export const Status = z.strictObject({
 export type Status = z.infer<typeof Status>
 
 export const Readiness = z.strictObject({
-  ready: flag.describe('False only while syncing.'),
+  ready: flag.describe('False only while syncing, or if the daemon was removed.'),
   completeness: Completeness,
+  wasRemoved: z
+    .literal(true)
+    .describe('The daemon was removed from its fleet, so its writes reach nobody.')
+    .exactOptional(),
 })
 export type Readiness = z.infer<typeof Readiness>
 

@@ -3,7 +3,8 @@ import type { Command } from 'commander'
 
 import { processEnvironment } from '../config/config.ts'
 import { ControlClient } from '../control/client/client.ts'
-import { HearsayError } from '../errors.ts'
+import { HearsayError, REMOVED_FROM_FLEET } from '../errors.ts'
+import { once } from '../util/once.ts'
 import { VERSION } from '../version.ts'
 import { printToStderr } from './output/output.ts'
 import { withSlowNotice } from './output/slow-notice.ts'
@@ -52,7 +53,7 @@ export async function withClient<T>(
   awaited?: string | null,
 ): Promise<T> {
   const address = daemonAddress(options)
-  const client = new ControlClient(address)
+  const client = createClient(address)
   const name = 'url' in address ? address.url : address.socketPath
   const what = awaited ?? `the daemon at ${name}; is it paused, or very busy?`
   const isSilent = awaited === null || options.json === true || !process.stderr.isTTY
@@ -66,6 +67,12 @@ export async function withClient<T>(
       ? await withStartHint(error, address)
       : error
   }
+}
+
+/** A client that tells the user, once, if a write reaches no other daemon. */
+export function createClient(address: DaemonAddress): ControlClient {
+  const onRemoved = once(() => printToStderr(`warning: ${REMOVED_FROM_FLEET} (REMOVED_FROM_FLEET)`))
+  return new ControlClient({ ...address, onRemoved })
 }
 
 /** Adds to a NO_DAEMON error how to start the daemon. */

@@ -17,6 +17,8 @@ export const EXIT = {
   waited: 5,
   /** `hearsayd` has a bug; a supervisor should start it again. EX_SOFTWARE of sysexits.h. */
   bug: 70,
+  /** `hearsayd` runs on a copied data directory; a supervisor should leave it stopped. EX_CONFIG. */
+  duplicate: 78,
 } as const
 
 const EXIT_OF_CODE: Partial<Record<ErrorCode, number>> = {
@@ -26,6 +28,7 @@ const EXIT_OF_CODE: Partial<Record<ErrorCode, number>> = {
   TOO_FEW_PEERS: EXIT.waited,
   NOT_HERE_YET: EXIT.waited,
   TOO_STALE: EXIT.waited,
+  STOPPED_AS_DUPLICATE: EXIT.duplicate,
 }
 
 export function exitCodeOf(error: unknown): number {

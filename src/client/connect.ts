@@ -4,7 +4,8 @@ import type { MapOptions, UrlOptions } from '../config/find-daemon.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import { notReadyError } from '../control/client/http.ts'
 import { ControlClient } from '../control/client/client.ts'
-import { HearsayError } from '../errors.ts'
+import { HearsayError, REMOVED_FROM_FLEET } from '../errors.ts'
+import { once } from '../util/once.ts'
 import { validateArguments, CONNECT, rejectMapPattern } from './arguments.ts'
 import { Client } from './client.ts'
 import { retryWrite } from './restarts.ts'
@@ -42,12 +43,16 @@ export async function connect(...args: unknown[]): Promise<Client> {
   }
   const address = findDaemon(processEnvironment(), options)
   rejectMapPattern(address.map)
-  const control = new ControlClient({ ...address, refusesSyncing: waitForReady })
+  const onRemoved = once(() =>
+    process.emitWarning(REMOVED_FROM_FLEET, { type: 'HearsayWarning', code: 'REMOVED_FROM_FLEET' }),
+  )
+  const control = new ControlClient({ ...address, refusesSyncing: waitForReady, onRemoved })
   try {
     await retryWrite(retryTimeoutMs ?? 0, () => control.id(), true)
     // A map that is not held fails here, not at the first use.
     if (address.map !== undefined) await control.ready()
-    if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReadyError()
+    const answer = waitForReady ? await awaitReady(control, readyTimeoutMs) : undefined
+    if (answer?.ready === false) throw notReadyError(answer)
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'NO_DAEMON' && 'socketPath' in address
       ? withStartHint(error, address.others)

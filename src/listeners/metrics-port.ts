@@ -17,6 +17,7 @@ const METRICS = 'text/plain; version=0.0.4; charset=utf-8'
 export interface MetricsPortOptions {
   address: string
   daemon: Pick<Daemon, 'metrics' | 'ailment'> & {
+    wasRemoved?(): boolean
     /** Of the map that clients get. Undefined while the daemon does not hold it. */
     completeness(): Completeness | undefined
   }
@@ -78,6 +79,7 @@ function createRequestHandler({
         return daemon.ailment() === undefined ? [200, 'ok\n'] : [503, 'the store is failing\n']
       case '/readyz': {
         if (isStopping()) return [503, 'stopping\n']
+        if (daemon.wasRemoved?.() === true) return [503, 'removed from the fleet\n']
         const state = daemon.completeness()?.state
         if (state === undefined) return [503, 'the map of the setting socket.map is not held\n']
         return state === 'syncing' ? [503, 'syncing\n'] : [200, 'ready\n']

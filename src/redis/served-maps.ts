@@ -11,6 +11,7 @@ import type { BufferBudgets, ServerStateOptions } from './server-state.ts'
 
 export interface ServedMap extends Pick<ServerStateOptions, 'driver' | 'fleet' | 'publishPubsub'> {
   isSyncing?: () => boolean
+  wasRemoved?: () => boolean
   /** Calls the listener with the names of the core whose visible state may have changed. Returns a function that ends that. */
   onChange(listener: (names: Iterable<string>) => void): () => void
 }
@@ -36,11 +37,11 @@ export class ServedMaps {
   /** Throws as `mapOf`. */
   getOrCreateServerState(mapName: string): ServerState {
     const map = this.#mapOf(mapName)
-    const { driver, fleet, publishPubsub, isSyncing } = map
+    const { driver, fleet, publishPubsub, isSyncing, wasRemoved } = map
     const known = this.#served.get(driver)
     if (known !== undefined) return known.state
     const isLoading = this.#shared.loadsUntilReady ? isSyncing : undefined
-    const own = { map: mapName, driver, fleet, publishPubsub, isSyncing, isLoading }
+    const own = { map: mapName, driver, fleet, publishPubsub, isSyncing, isLoading, wasRemoved }
     const state = new ServerState({ ...this.#shared, ...own })
     const stop = map.onChange((names) => {
       state.events.publishChanges(names, () => committedView(driver.map, Date.now()))

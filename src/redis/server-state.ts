@@ -57,6 +57,8 @@ export interface ServerStateOptions {
   /** Whether commands that need the map are answered with LOADING now. */
   isLoading?: (() => boolean) | undefined
   isSyncing?: (() => boolean) | undefined
+  /** Whether the daemon was removed from its fleet. */
+  wasRemoved?: (() => boolean) | undefined
   /** The name of the map, for the log. */
   map?: string
   valueBytesMax: number
@@ -77,6 +79,7 @@ export class ServerState implements Shared {
   readonly password: Password | undefined
   readonly allowFlush: boolean
   readonly isLoading: () => boolean
+  readonly wasRemoved: () => boolean
   readonly driver: MapPort
   readonly memoryBytes: number
   readonly clientsMax: number
@@ -110,6 +113,7 @@ export class ServerState implements Shared {
     this.password = options.password
     this.allowFlush = options.allowFlush
     this.isLoading = options.isLoading ?? (() => false)
+    this.wasRemoved = options.wasRemoved ?? (() => false)
     this.driver = options.driver
     const { valueBytesMax, publishPubsub, memoryBytes, log } = options
     this.memoryBytes = memoryBytes

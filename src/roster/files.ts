@@ -39,6 +39,8 @@ const Content = z.object({
   /** Version 0.3.0 drops `ticketAddresses` and `pendingTicket`. */
   ticketAddresses: z.array(z.string()).max(TICKET_ADDRESSES_MAX).optional(),
   pendingTicket: TicketId.optional(),
+  /** Releases up to 0.5.0 drop it. */
+  wasRemoved: z.literal(true).optional(),
   secrets: z.record(TicketId, z.hex()),
   records: z.array(Signed),
   receipts: z.array(Signed),
@@ -52,6 +54,8 @@ export interface RosterState {
   ticketAddresses?: string[] | undefined
   /** A ticket of `joinedWith` whose inviter did not answer. It is tried again at the next start. */
   pendingTicket?: string | undefined
+  /** A member has said that this daemon was removed. Only a join ends that. */
+  wasRemoved?: true | undefined
   /** The secrets of the tickets that this daemon has made or taken over, by ticket id, the oldest first. */
   secrets: Map<string, string>
 }
@@ -179,7 +183,7 @@ function decode(json: unknown): RosterState {
 }
 
 function encode(state: RosterState): string {
-  const { roster, adopts, joinedWith, ticketAddresses, pendingTicket, secrets } = state
+  const { roster, adopts, joinedWith, ticketAddresses, pendingTicket, wasRemoved, secrets } = state
   const content: z.infer<typeof Content> = {
     version: 1,
     admin: Buffer.from(roster.admin.raw).toString('hex'),
@@ -187,6 +191,7 @@ function encode(state: RosterState): string {
     joinedWith,
     ticketAddresses,
     pendingTicket,
+    wasRemoved,
     secrets: Object.fromEntries(secrets),
     records: roster.recordsMissingFrom([]).map(({ signed }) => signed),
     receipts: roster.removalReceiptsSince(0),

@@ -11,7 +11,7 @@ import {
   newNetworkKey,
   readKeyFile,
 } from '../config/key-file.ts'
-import { HearsayError } from '../errors.ts'
+import { HearsayError, REMOVED_FROM_FLEET } from '../errors.ts'
 import type { Member } from '../api/membership.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Grants } from '../net/map-network.ts'
@@ -131,6 +131,8 @@ export class FleetRoster implements RosterAdmin {
       self: this.#maintainer.self,
       roster: () => this.#activeRoster(),
       addressesFromJoinTickets: () => this.#maintainer.state?.ticketAddresses ?? [],
+      wasRemoved: () => this.wasRemoved,
+      onRemoved: (member) => this.#noteOwnRemoval(member),
       inviter: {
         secretOf: (ticket) => this.#ticketSecretOf(ticket),
         redeem: (ticket, peer) => this.#redeem(ticket, peer),
@@ -143,6 +145,7 @@ export class FleetRoster implements RosterAdmin {
   async start(fleet: RosterFleet): Promise<void> {
     this.#fleet = fleet
     const { state, files } = this.#maintainer
+    if (this.wasRemoved) this.#host.log.error({ code: 'REMOVED_FROM_FLEET' }, REMOVED_FROM_FLEET)
     if (state?.adopts === true) {
       state.adopts = false
       await this.#maintainer.runExclusively(() => files.write(state))
@@ -161,6 +164,21 @@ export class FleetRoster implements RosterAdmin {
     await this.#maintainer.stop()
   }
 
+  get wasRemoved(): boolean {
+    return this.#maintainer.state?.wasRemoved === true
+  }
+
+  #noteOwnRemoval(member: PeerId): void {
+    const { state, files } = this.#maintainer
+    if (state === undefined || this.wasRemoved) return
+    const { log } = this.#host
+    state.wasRemoved = true
+    log.error({ code: 'REMOVED_FROM_FLEET', peer: member }, REMOVED_FROM_FLEET)
+    this.#maintainer
+      .runExclusively(() => files.write(this.#maintainer.state!))
+      .catch((err: unknown) => log.warn({ err }, 'the removal was not noted on the disk'))
+  }
+
   view(): RosterView | undefined {
     const roster = this.#maintainer.state?.roster
     if (roster === undefined) return undefined
@@ -176,7 +194,7 @@ export class FleetRoster implements RosterAdmin {
       admin: roster.label,
       isAdmin: !this.isLeaf && this.#maintainer.files.hasAdminKey(roster),
       needsRestart: this.#lacksNetworkKey,
-      ...(this.network.wasRemovedFromFleet && { wasRemoved: true }),
+      ...(this.wasRemoved && { wasRemoved: true }),
       ...(this.isLeaf && { isLeaf: true }),
       members,
       invited: redeemableTickets(roster, Date.now()).map(invitationOf),
@@ -423,8 +441,7 @@ export class FleetRoster implements RosterAdmin {
   /** A removed daemon gets no records, so its own roster still names it as the redeemer. */
   #ticketSecretOf(ticket: string): string | undefined {
     const { state, self } = this.#maintainer
-    const isRedeemer =
-      state?.roster.mayRedeem(self, ticket) === true && !this.network.wasRemovedFromFleet
+    const isRedeemer = state?.roster.mayRedeem(self, ticket) === true && !this.wasRemoved
     return isRedeemer ? state.secrets.get(ticket) : undefined
   }
 
@@ -476,6 +493,7 @@ export class FleetRoster implements RosterAdmin {
       roster,
       adopts: this.#lacksNetworkKey,
       pendingTicket: undefined,
+      wasRemoved: undefined,
       secrets: new Map<string, string>(),
     }
     if (this.#lacksNetworkKey) {

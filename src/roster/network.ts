@@ -25,6 +25,9 @@ export interface NetworkHost {
   /** Undefined while no roster is in force. */
   roster(): Roster | undefined
   addressesFromJoinTickets(): readonly string[]
+  wasRemoved(): boolean
+  /** A member says that this daemon was removed. */
+  onRemoved(member: PeerId): void
   inviter: Inviter
   log: Log
 }
@@ -39,8 +42,6 @@ export class RosterNetwork implements RosterPort {
   #sentRoster: Roster | undefined
   #node: Libp2p | undefined
   #isRegistered = false
-  #hasLoggedRemoval = false
-  #wasRemoved = false
   #timer: NodeJS.Timeout | undefined
 
   constructor(host: NetworkHost) {
@@ -50,18 +51,13 @@ export class RosterNetwork implements RosterPort {
       roster: () => host.roster(),
       addressesFromJoinTickets: () => this.addressesFromJoinTickets(),
       memberAddresses: () => this.memberAddresses(),
-      wasRemovedFromFleet: () => this.#wasRemoved,
-      removed: (member) => this.#onOwnRemovalReportedBy(member),
+      wasRemovedFromFleet: () => host.wasRemoved(),
+      removed: (member) => host.onRemoved(member),
     })
   }
 
   get hasRoster(): boolean {
     return this.#host.roster() !== undefined
-  }
-
-  /** Whether a member has said, since the start, that this daemon was removed. */
-  get wasRemovedFromFleet(): boolean {
-    return this.#wasRemoved
   }
 
   admits(peer: PeerId): boolean {
@@ -98,22 +94,12 @@ export class RosterNetwork implements RosterPort {
     const channel = new StreamChannel(stream, signal)
     const proof = roster.membershipRecordOf(this.#host.self)
     const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
-    if (standing === 'removed') this.#onOwnRemovalReportedBy(peer)
+    // A removed daemon gets no records, so it has only the word of the peer.
+    if (standing === 'removed' && this.admits(peer)) this.#host.onRemoved(peer)
     if (!this.admits(peer)) await channel.waitForPeerClose()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
     else this.#recordSentRevision(roster, peer, revision)
     channel.detachFromStream()
-  }
-
-  /** A removed daemon gets no records, so it has only the word of the peer. */
-  #onOwnRemovalReportedBy(peer: PeerId): void {
-    this.#wasRemoved ||= this.admits(peer)
-    if (this.#hasLoggedRemoval) return
-    this.#hasLoggedRemoval = true
-    this.#host.log.error(
-      { code: 'REMOVED_FROM_FLEET', peer },
-      'a peer says that this daemon was removed from the fleet. It can return only with an empty data directory and a new ticket',
-    )
   }
 
   async attach(node: Libp2p): Promise<void> {

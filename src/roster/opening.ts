@@ -1,5 +1,6 @@
 /** What a daemon does about its roster before it loads the map: it reads the roster, or gets one with a ticket (F7). */
 import { existsSync } from 'node:fs'
+import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { DaemonConfig } from '../config/config.ts'
 import { toHex, readKeyFile } from '../config/key-file.ts'
@@ -10,15 +11,19 @@ import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
 import { hasEverStoredRoster, upgradeFormatForRoster } from '../store/data-dir.ts'
-import type { DataDirectory } from '../store/data-dir.ts'
+import type { DataDirectory, OpenDataDirectory } from '../store/data-dir.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
 import { requestJoin } from './join-protocol.ts'
+import type { Joined } from './join-protocol.ts'
 import { retryJoin } from './join-wait.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
+import { otherRoleError, REMOVED_PEER_ID } from './tickets.ts'
 import type { WebSocketTls } from '../net/websocket/settings.ts'
+
+const PASSING_FAILURES: readonly string[] = ['CONNECT_FAILED', 'STORE_FAILED', 'DATA_DIR_UNUSABLE']
 
 export interface OpenedRoster {
   files: RosterFiles
@@ -32,9 +37,11 @@ export interface OpenedRoster {
 }
 
 export interface OpeningHost {
-  data: DataDirectory
+  data: OpenDataDirectory
   /** Throws unless the store can be part of this cluster. */
   assertStoreFits: (clusterId: Uint8Array, isLeaf: boolean) => Promise<void>
+  /** Whether another process has the peer id of this data directory, too. */
+  isDuplicate?: boolean
   tls?: WebSocketTls
   /** Ends the wait of `joinWait`. */
   signal?: AbortSignal | undefined
@@ -54,7 +61,7 @@ interface JoinOptions extends Omit<OpeningHost, 'assertStoreFits'> {
 /** Throws BAD_CONFIG, BAD_ROSTER, BAD_KEY_FILE, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER, STOPPING. */
 export async function openRoster(given: DaemonConfig, host: OpeningHost): Promise<OpenedRoster> {
   const { data, log } = host
-  const self = peerIdFromPrivateKey(data.identity).toString()
+  let self = peerIdOf(data)
   const files = new RosterFiles(data.path)
   const hasTicket = (given.join ?? given.joinFile) !== undefined
   // A ticket replaces a roster that is damaged or missing.
@@ -64,7 +71,8 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const isListed = stored !== undefined && stored.roster.membershipOf(self) !== 'unlisted'
   const ticket = readConfiguredJoinTicket(given, isListed)
   const joining = ticket && { ...host, ticket, files, networkKey: given.networkKey }
-  const isOwn = isListed && ticket?.admin === stored.roster.label
+  const needsNewPeerId = stored?.wasRemoved === true || host.isDuplicate === true
+  const isOwn = isListed && !needsNewPeerId && ticket?.admin === stored.roster.label
   // After a change of the admin key, an earlier ticket must not lead back to the old one.
   const joins =
     joining !== undefined && !isOwn && !(isListed && hasJoinedWithTicket(stored, joining.ticket))
@@ -82,6 +90,8 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     if (await hasEverStoredRoster(data)) throw files.unusableRosterError('is missing')
     return { files, state: undefined, config: given }
   }
+  // The join may have replaced it.
+  self = peerIdOf(data)
   const { roster } = state
   const isLeaf = roster.isOrWasLeaf(self)
   const named = { ...given, name: roster.nameOf(self) ?? given.name }
@@ -94,6 +104,8 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   log.info({ as: named.name, members, ...(isLeaf && { leaf: true }) }, 'joined the fleet')
   return { files, state, ...opened, inviter }
 }
+
+const peerIdOf = ({ identity }: DataDirectory): PeerId => peerIdFromPrivateKey(identity).toString()
 
 function resolveMemberConfig(given: DaemonConfig, files: RosterFiles, { adopts }: RosterState) {
   if (given.networkKey === undefined && !existsSync(files.networkKey)) {
@@ -167,8 +179,8 @@ function extendJoinHistory(
 }
 
 /**
- * A member or a leaf redeems a new ticket for the key file, which it may have lost, or which was rotated without it. A failure does not
- * end the start: the member may lack nothing, and be offline.
+ * A member or a leaf redeems a new ticket for the key file, which it may have lost, or which was rotated without it. It may learn only
+ * now that it was removed. A failure does not end the start: the member may lack nothing, and be offline.
  */
 async function rejoinWithNewTicket(
   options: JoinOptions,
@@ -197,7 +209,9 @@ async function rejoinWithNewTicket(
       return repaired.state
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error
-      const isPending = error.code === 'CONNECT_FAILED' || error.code === 'STORE_FAILED'
+      // With a new peer id that the stored roster lacks, only this ticket leads on.
+      if (before.roster.membershipOf(peerIdOf(options.data)) === 'unlisted') throw error
+      const isPending = PASSING_FAILURES.includes(error.code)
       state.pendingTicket = isPending ? ticket.id : undefined
       const until = isPending ? ' until the next start' : ''
       log.warn({ code: error.code }, `the ticket is ignored${until}: ${error.message}`)
@@ -215,13 +229,13 @@ async function joinFleetWithTicket(
   options: JoinOptions,
   before: RosterState | undefined,
 ): Promise<{ state: RosterState; redeemer: PeerId }> {
-  const { ticket, networkKey, files, data, assertStoreFits, backoffMaxMs, signal, log } = options
+  const { ticket, networkKey, files, assertStoreFits, backoffMaxMs, signal, log } = options
   if (networkKey !== undefined && toHex(readKeyFile(networkKey).clusterId) !== ticket.cluster) {
     const message = `the ticket belongs to another fleet than the key file ${networkKey}`
     throw new HearsayError('TICKET_REFUSED', message)
   }
   await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'), ticket.role === 'leaf')
-  const ask = (until?: AbortSignal) => requestJoin(ticket, data.identity, options.tls, until)
+  const ask = (until?: AbortSignal) => requestJoinWithUsablePeerId(options, before, until)
   const { keyFile, roster, redeemer } = await (backoffMaxMs === undefined
     ? ask()
     : retryJoin(() => ask(signal), { backoffMaxMs, signal, log }))
@@ -242,6 +256,28 @@ async function joinFleetWithTicket(
   const joined = { ...state, ...extendJoinHistory(before, ticket) }
   await files.write(joined)
   return { state: joined, redeemer }
+}
+
+/**
+ * A removal is permanent, and a clone shares its peer id. So these join under a new one. Their
+ * stores stay, and peers take the writes of the old one, as those of any actor (F8).
+ */
+async function requestJoinWithUsablePeerId(
+  { ticket, data, tls, isDuplicate = false }: JoinOptions,
+  before: RosterState | undefined,
+  signal: AbortSignal | undefined,
+): Promise<Joined> {
+  const ask = (identity: PrivateKey) => requestJoin(ticket, identity, tls, signal)
+  try {
+    if (!isDuplicate) return await ask(data.identity)
+  } catch (error) {
+    if (!(error instanceof HearsayError && error.message.startsWith(REMOVED_PEER_ID))) throw error
+  }
+  // The inviter does not know the new peer id, so it cannot check this (L9 fixed-role).
+  const role = before?.roster.isOrWasLeaf(peerIdOf(data)) === true ? 'leaf' : 'member'
+  if (before !== undefined && role !== (ticket.role ?? 'member'))
+    throw otherRoleError(ticket.role ?? 'member', role)
+  return data.replaceIdentity(ask)
 }
 
 /** The file that the setting names is the operator's, so it is replaced only if it lacks the secret that is in use. */

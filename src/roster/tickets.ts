@@ -197,17 +197,13 @@ export async function admitPeerWithTicket(
   const standing = roster.membershipOf(peer)
   if (standing === 'removed') {
     throw ticketRefusedError(
-      'this peer id was removed from the fleet permanently. Join with an empty data directory',
+      `${REMOVED_PEER_ID}. Upgrade this daemon: since 0.6.0 it joins again with its data`,
     )
   }
   const type = invite.type === 'inviteLeaf' ? 'leaf' : 'member'
   // A leaf must never get the secret of the fleet, and a member has it already
   // (L2 no-secret-for-leaves).
-  if (standing !== 'unlisted' && standing !== type) {
-    throw ticketRefusedError(
-      `the ticket is for a ${type}, and this data directory is that of a ${standing}. Join with an empty one`,
-    )
-  }
+  if (standing !== 'unlisted' && standing !== type) throw otherRoleError(type, standing)
   // The peer asks again: it has not got the answer, or could not save it.
   if (usedBy.has(peer)) return
   if (usedBy.size >= invite.uses) {
@@ -254,5 +250,14 @@ function chooseName(roster: Roster, { name, uses, forListed }: Invite, peer: Pee
   const derived = withPeerIdSuffix(name, peer)
   // A device chooses its peer id. With the name of another it would get its grants and its map.
   if (findPeerByName(roster, derived) === undefined && !roster.maps.has(derived)) return derived
-  throw ticketRefusedError(`the name ${derived} is taken. Join with an empty data directory`)
+  throw ticketRefusedError(`the name ${derived} is taken. ${ANOTHER}`)
+}
+
+/** How the refusal of a removed peer begins, in every release. */
+export const REMOVED_PEER_ID = 'this peer id was removed from the fleet permanently'
+
+export function otherRoleError(ticketRole: string, role: string): HearsayError {
+  return ticketRefusedError(
+    `the ticket is for a ${ticketRole}, and this data directory is that of a ${role}. Ask for the ticket of a ${role}, or use another data directory and keep this one: it may have unsent writes`,
+  )
 }

@@ -16,6 +16,8 @@ import { syncDirectory } from './durable-files.ts'
 const RESERVE_FILE = 'reserve'
 /** Room for a manifest and the state files. The reserve also grows in steps of this size. */
 const STEP_BYTES = 256 * 1024
+/** Opening a store leaves a table and a longer manifest behind, each in blocks of its own. */
+const BYTES_PER_NAMED_MAP = 8 * 1024
 /** The reserve takes at most this share of a small file system. */
 const DISK_SHARE = 1 / 16
 const RETRY_MS = 10_000
@@ -38,6 +40,7 @@ export class DiskReserve {
   /** The size that was last asked for and provided. */
   #bytes = 0
   #growing: Promise<void> | undefined
+  #isLent = false
   /** Monotonic time before which nothing is tried. */
   #retryAt = -Infinity
 
@@ -48,14 +51,28 @@ export class DiskReserve {
   /**
    * Makes the reserve large enough for logs of this size, as far as there is room. Never rejects.
    */
-  ensureCapacity(writeAheadLogBytes: number): Promise<void> {
-    const bytes = STEP_BYTES * (1 + Math.round(writeAheadLogBytes / STEP_BYTES))
-    if (bytes > this.#bytes && performance.now() >= this.#retryAt) {
+  ensureCapacity(writeAheadLogBytes: number, namedMaps = 0): Promise<void> {
+    const needed = writeAheadLogBytes + namedMaps * BYTES_PER_NAMED_MAP
+    const bytes = STEP_BYTES * (1 + Math.round(needed / STEP_BYTES))
+    if (bytes > this.#bytes && !this.#isLent && performance.now() >= this.#retryAt) {
       this.#growing ??= this.#grow(bytes)
         .catch(() => void (this.#retryAt = performance.now() + RETRY_MS))
         .finally(() => (this.#growing = undefined))
     }
     return this.waitForPendingWrite()
+  }
+
+  /** Runs a task that opens stores one after another. On a full disk it gets the space of the reserve. */
+  async lend(task: () => Promise<void>): Promise<void> {
+    this.#isLent = true
+    try {
+      await this.waitForPendingWrite()
+      await releaseReserveIfDiskFull(this.#data)
+      await task()
+    } finally {
+      this.#isLent = false
+      this.#bytes = 0
+    }
   }
 
   /** Resolves when nothing is being written. */

@@ -60,11 +60,11 @@ function listDirectories(maps: string): Promise<string[]> {
   })
 }
 
-/** The maps that were restored from a backup, except those with these ids. */
-export async function findRestoredMaps(
+/** The maps in a data directory, except those with these ids. */
+export async function findStoredMaps(
   data: string,
   except: Iterable<Uint8Array>,
-): Promise<{ at: string; name: string; bytesMax: number }[]> {
+): Promise<(MapMetadata & { at: string })[]> {
   const maps = path.join(data, MAPS_DIRECTORY)
   const skipped = new Set(Array.from(except, (id) => mapPath(data, id)))
   const found = []
@@ -72,8 +72,7 @@ export async function findRestoredMaps(
     const at = path.join(maps, entry)
     if (skipped.has(at) || !/^[\da-f]+$/.test(entry)) continue
     const note = await readMapMetadata(at)
-    if (note?.restoredBytesMax !== undefined)
-      found.push({ at, name: note.name, bytesMax: note.restoredBytesMax })
+    if (note !== undefined) found.push({ at, ...note })
   }
   return found
 }

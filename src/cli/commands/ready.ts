@@ -27,10 +27,10 @@ export function readyCommand(): Command {
       `
 A new daemon is not ready until it has copied the map from a peer. Until then a
 missing key may still arrive. It stays ready after a restart and during a
-partition. See "hearsay help completeness".
+partition, but not after its removal. See "hearsay help completeness".
 
 --timeout also waits for a daemon that has not started yet. The exit code is 0
-if it is ready, 1 if it is syncing, and 4 if there is no daemon.`,
+if it is ready, 1 if it is syncing or was removed, and 4 if there is no daemon.`,
     )
   return withExamples(command, ['hearsay ready', 'hearsay ready --timeout 60s && ./start-app'])
 }
@@ -40,7 +40,7 @@ async function runReady(options: Options): Promise<void> {
   const answer = await withClient(options, (client) => awaitReady(client, withinMs), null)
   if (options.json === true) await printJson(answer)
   else if (answer.ready) await printLine('ready')
-  if (!answer.ready) throw notReadyError()
+  if (!answer.ready) throw notReadyError(answer)
 }
 
 /** Waits until a socket exists, if the daemon may be either this user's or the machine's. Returns the time that is left. */

@@ -7,7 +7,6 @@ import { LEASE_TTL_MS, LeaseKeeper } from '../../client/lease.ts'
 import type { LeaseOptions, LeaseStatus } from '../../client/lease.ts'
 import { describeFileError } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
-import { ControlClient } from '../../control/client/client.ts'
 import { checkSocketPath } from '../../listeners/socket-file.ts'
 import { splitAtDashes } from '../act/arguments.ts'
 import {
@@ -25,7 +24,7 @@ import {
   withEncodingOptions,
 } from '../options/bytes.ts'
 import type { EncodingOptions } from '../options/bytes.ts'
-import { daemonAddress, withExamples } from '../command.ts'
+import { createClient, daemonAddress, withExamples } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
@@ -97,7 +96,7 @@ async function runRegisterCommand(cliCommand: Command): Promise<void> {
   const address = daemonAddress(options)
   if ('socketPath' in address) checkSocketPath(address.socketPath)
   const value = parseBytes(own[1]!, form, 'VALUE')
-  const lease = new LeaseKeeper(new ControlClient(address), key, value, {
+  const lease = new LeaseKeeper(createClient(address), key, value, {
     ttlMs: parseDurationFlag('--ttl', options.ttl, { like: '15s or 2m', ...LEASE_TTL_MS }),
     ...(await healthCheckFromFlags(options)),
     onStatus: (status) => printRegistration(name, status),

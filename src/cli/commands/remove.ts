@@ -62,7 +62,9 @@ other hands, add --keep-tickets. This daemon then redeems those that it made.
 
 After members.forgetAfter a silent daemon is no longer listed, but it may still
 exist. So a daemon without a peer is not converged, fresh or drained until you
-remove the silent ones, too. "hearsay doctor" names them.`,
+remove the silent ones, too. "hearsay doctor" names them. A daemon that was
+restored from the backup of a fleet waits in the same way, until it meets a
+member or you run --away 0s.`,
     )
   return withExamples(command, [
     'hearsay remove edge-7',
@@ -155,14 +157,18 @@ async function rejectLeaf(client: ControlClient, text: string): Promise<void> {
 
 async function forgetAbsentMembers(options: Options): Promise<void> {
   const awayMs = parseDurationFlag('--away', options.away ?? '', { like: '7d or 12h' })
-  const [members, gone] = await withClient(options, async (client) => {
-    const all = [...(await client.members()), ...(await fetchLongOfflineMembers(client))]
+  const [members, gone, hadUnknown] = await withClient(options, async (client) => {
+    const { silent = [], unknown = false } = (await client.status()).members ?? {}
+    const all = [...(await client.members()), ...silent]
     const dead = all.filter((member) => isAbsentFor(member, awayMs))
     for (const { peer } of dead) await forget(client, peer, options)
-    return [all, dead]
+    // Nobody knows for how long those have been away.
+    if (unknown && awayMs === 0) await client.forgetUnknown()
+    return [all, dead, unknown && awayMs === 0]
   })
   if (options.json === true) return printJson(gone.map(({ peer, name }) => ({ peer, name })))
-  if (gone.length === 0) printToStderr(`no daemon has been away for ${options.away}`)
+  if (hadUnknown) await printLine('forgot the other members of the restored backup')
+  else if (gone.length === 0) printToStderr(`no daemon has been away for ${options.away}`)
   for (const member of gone) {
     await printLine(`forgot ${createMemberNameLookup(members)(member)}`)
     warnIfBootstrapPeer(member)

@@ -164,6 +164,10 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
     'A resync has dropped values that the members lack',
     'If they are still wanted, run "hearsay --map NAME import FILE" on a member. Then delete the file.',
   ],
+  unlisted: [
+    'On this disk, but not served, because the roster does not give them to this daemon',
+    'Their keys are kept. With the admin key, "hearsay map create NAME" serves one again, and "hearsay fleet grant LEAF --write NAME" on a leaf.',
+  ],
   diverged: ['Diverged from the member', 'If the member is right: "hearsay map resync NAME".'],
   'readers-diverged': ['Readers have diverged', ASK],
   full: ['Full, or nearly so', ASK],

@@ -88,10 +88,14 @@ export const members: Check = {
 
 /** A note and no problem: `members.forgetAfter` ends the alarm about a silent member. */
 function describePartition(status: Status): string | undefined {
-  const silent = status.members?.silent ?? []
-  if (status.peers.length > 0 || silent.length === 0) return undefined
+  const { silent = [], unknown = false } = status.members ?? {}
+  if (status.peers.length > 0 || (silent.length === 0 && !unknown)) return undefined
+  const why =
+    silent.length === 0
+      ? 'the data is from the backup of a fleet'
+      : `${formatNames(silent, silent)} fell silent`
   return (
-    `No other member is connected, and ${formatNames(silent, silent)} fell silent. So this daemon is not converged or fresh. ` +
+    `No other member is connected, and ${why}. So this daemon is not converged or fresh. ` +
     'If it is the whole fleet now: "hearsay remove --away 0s".'
   )
 }

@@ -1,6 +1,7 @@
 /** The check of the roster: was this daemon removed, and can a removed machine still connect somewhere? Only for a status that has a roster. */
 import { formatPeerNames, formatRosterSections } from '../../text/roster.ts'
 import { formatCount } from '../../text/quantities.ts'
+import { REMOVED_FROM_FLEET } from '../../errors.ts'
 import type { Check } from './check.ts'
 
 /** As long as a member may be away before it is a problem. */
@@ -10,7 +11,7 @@ export const rosterCheck: Check = {
   name: 'roster',
   problem({ roster }, now) {
     if (roster!.wasRemoved === true) {
-      return 'A member says that this daemon was removed from the fleet, so its writes stay here. It can return only with an empty data directory and a new ticket.'
+      return `A member says that ${REMOVED_FROM_FLEET}.`
     }
     if (roster!.isLeaf === true) return undefined
     if (roster!.needsRestart) {

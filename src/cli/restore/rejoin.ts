@@ -14,7 +14,7 @@ import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import { openDataDirectory, upgradeFormatForMaps } from '../../store/data-dir.ts'
 import { chownToOwner, nonRootOwnerIfRunningAsRoot } from '../../store/dir-owner.ts'
 import { mapPath, openMapDirectory, writeMapMetadata } from '../../store/map-directory.ts'
-import { writeRestoredAt } from '../../store/restored-at.ts'
+import { writeMarker } from '../../store/markers.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
@@ -52,7 +52,10 @@ export async function restoreDataDirectory(
     await forEachMap(named, (map) => restoreNamedMap(map, opened.path))
     // Last, because replacing this store gives up the lock for a moment.
     const ofDefault = maps.find(({ manifest }) => manifest.mapName === undefined)
-    if (ofDefault !== undefined) await replaceStoreFromBackup(opened, ofDefault)
+    if (ofDefault !== undefined) {
+      await writeMarker(opened.path, 'awaits-fleet')
+      await replaceStoreFromBackup(opened, ofDefault)
+    }
   } finally {
     removeHandler()
     await opened.close()
@@ -112,7 +115,7 @@ async function restoreNamedMap(map: BackedUpMap, data: string): Promise<void> {
 
 function replaceStoreFromBackup(directory: StoreDirectory, map: BackedUpMap): Promise<unknown> {
   return withBackup(map, async (backup) => {
-    await writeRestoredAt(directory.path, Date.now())
+    await writeMarker(directory.path, 'restored-at', String(Date.now()))
     const write = (): Promise<unknown> =>
       directory.replaceStore(storeBatchesOf(backup), 'store.replaced')
     await directory.withDataFormatRecorded(backup.manifest.format, write)

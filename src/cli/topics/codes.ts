@@ -117,11 +117,13 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The ticket is used, expired, revoked, or of another fleet. The message says which. "hearsay fleet invite" makes a new one.',
   WRONG_CLUSTER: 'The peer belongs to another fleet.',
   OTHER_MAP:
-    'The peer has another map, and neither daemon has a network key. Give them different ports. To join them, start one of them with an empty data directory and the address of the other (--bootstrap).',
+    'The peer has another map, and neither daemon has a network key. Give them different ports. To join them, export the keys of one, start it with another data directory and the address of the other (--bootstrap), and import them.',
   UNKNOWN_VERSION:
     'One daemon has switched to a format that the other does not offer. Upgrade the older one, or remove its setting upgrade.format.',
   DUPLICATE_IDENTITY:
     'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has exited, and has kept its data. It may be the original, or hold unsent writes: see "hearsay help troubleshooting".',
+  STOPPED_AS_DUPLICATE:
+    'The daemon has exited with DUPLICATE_IDENTITY before, and does not start until you have said which one is the copy. See "hearsay help troubleshooting".',
   PROTOCOL_VIOLATION:
     'A peer broke the protocol and was disconnected. Its log or version may say why.',
   TIMEOUT: 'There was no answer in time. The request may have been carried out or not.',
@@ -142,7 +144,7 @@ const LOGGED: Record<string, string> = {
   NOT_DRAINED:
     'The daemon stopped before a peer had stored its last changes. Keep its data directory, and start it again to pass them on.',
   REMOVED_FROM_FLEET:
-    'The roster of a peer says that this daemon was removed, so its writes reach nobody. It can return only with an empty data directory and a new ticket.',
+    'The roster of a peer says that this daemon was removed, so its writes reach nobody, and it is not ready. Keep its data directory: "hearsayd --join TICKET" with a new ticket brings it back with them.',
   DIVERGED:
     'This reader has changes that its member lacks, as after all members were restored from a backup. It goes on serving. "hearsay map resync NAME" makes it equal to its member.',
   RESYNC_DROPS:

@@ -23,6 +23,7 @@ hearsayd
   ${EXIT.failed}   could not start, or had to stop; the last line says why
   ${EXIT.usage}   wrong usage
   ${EXIT.bug}  a bug in hearsayd: restart it
+  ${EXIT.duplicate}  it was stopped as a duplicate before: do not restart it
   130 a second signal stopped it at once; no acknowledged write is lost
 
 EXAMPLES

@@ -5,7 +5,7 @@ import { isOutage } from './reconnecting-watch.ts'
 
 const POLL_MS = 100
 
-/** The first answer that says ready, or the last one. If the last question got no answer, it throws the reason. */
+/** The first answer that says ready or removed, or the last one. If the last question got no answer, it throws the reason. */
 export async function awaitReady(
   control: Pick<ControlClient, 'ready'>,
   withinMs: number,
@@ -16,7 +16,7 @@ export async function awaitReady(
     signal?.throwIfAborted()
     try {
       const answer = await control.ready()
-      if (answer.ready || performance.now() >= until) return answer
+      if (answer.ready || answer.wasRemoved || performance.now() >= until) return answer
     } catch (error) {
       if (!isOutage(error) || performance.now() >= until) throw error
     }

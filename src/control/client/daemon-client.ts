@@ -102,6 +102,11 @@ export class DaemonClient {
     await this.#requests.json({ method: 'DELETE', path })
   }
 
+  /** Says that the other members of a restored backup will not return. Needs a daemon of 0.6.0 or later. */
+  async forgetUnknown(): Promise<void> {
+    await this.#requests.json({ method: 'DELETE', path: '/v1/members/unknown' })
+  }
+
   /** The daemon drains, tells the fleet that it leaves, answers, and stops. */
   async leave(): Promise<Drained> {
     const timeoutMs = this.#requests.timeoutMs + DRAIN_MS_MAX

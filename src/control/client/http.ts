@@ -7,7 +7,7 @@ import type {
   OutgoingHttpHeaders,
 } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ERROR_CODES, HearsayError, type ErrorCode } from '../../errors.ts'
+import { ERROR_CODES, HearsayError, type ErrorCode, REMOVED_FROM_FLEET } from '../../errors.ts'
 import {
   COMPLETENESS_HEADER,
   END_MARKER,
@@ -220,7 +220,8 @@ export async function readErrorResponse(answer: Answer): Promise<HearsayError> {
   return versionMismatchError(error, answer.header(VERSION_HEADER)) ?? error
 }
 
-export function notReadyError(): HearsayError {
+export function notReadyError({ wasRemoved = false } = {}): HearsayError {
+  if (wasRemoved) return new HearsayError('NOT_READY', REMOVED_FROM_FLEET)
   const message = 'the daemon is still copying the map; "hearsay status" says what it waits for'
   return new HearsayError('NOT_READY', message)
 }

@@ -25,6 +25,8 @@ export interface ClientOptions extends UrlOptions, MapOptions {
   timeoutMs?: number
   /** Reads of keys throw NOT_READY if the daemon answers them while it is syncing. */
   refusesSyncing?: boolean
+  /** Called for each write to a daemon that was removed from its fleet: the write reaches no other daemon. */
+  onRemoved?: () => void
   /** The id of the read view in which keys are read. */
   view?: string
 }
@@ -42,6 +44,7 @@ export class RequestSender {
   readonly endpoint: Endpoint
   readonly #refusesSyncing: boolean
   readonly #view: string | undefined
+  readonly #onRemoved: (() => void) | undefined
   readonly #kept: Agent
   /** How long to wait for answers that need no other machine. */
   readonly timeoutMs: number
@@ -62,6 +65,7 @@ export class RequestSender {
       })
     this.#refusesSyncing = refusesSyncing === true
     this.#view = options.view
+    this.#onRemoved = options.onRemoved
     this.timeoutMs = timeoutMs
   }
 
@@ -101,17 +105,21 @@ export class RequestSender {
     throw new HearsayError('NOT_FOUND', String(parseJsonResponse(await readBody(answer)).message))
   }
 
-  #sendRequest(call: Call): Promise<Answer> {
+  async #sendRequest(call: Call): Promise<Answer> {
     const kept = call.stream === true ? undefined : this.#kept
     const refusesSyncing = this.#refusesSyncing && isKeyRead(call)
     let { path } = call
     if (this.#view !== undefined && isKeyRead(call))
       path += `${path.includes('?') ? '&' : '?'}view=${encodeURIComponent(this.#view)}`
-    return sendAndAwaitHeaders(
+    const answer = await sendAndAwaitHeaders(
       this.endpoint,
       { timeoutMs: this.timeoutMs, refusesSyncing, ...call, path },
       kept,
     )
+    const isWrite = call.method !== 'GET' && call.method !== 'HEAD'
+    if (isWrite && answer.header(header.WARNING_HEADER) === 'REMOVED_FROM_FLEET')
+      this.#onRemoved?.()
+    return answer
   }
 
   /** Sends a request, and reads its whole response. */

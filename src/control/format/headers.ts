@@ -9,6 +9,8 @@ export const VERSION_HEADER = 'hearsay-version'
 export const COMPLETENESS_HEADER = 'hearsay-completeness'
 /** On every answer about the map: whether the writes of other daemons show whole and in order. */
 const ORDER_HEADER = 'hearsay-order'
+/** On every response of a daemon that was removed from its fleet: `REMOVED_FROM_FLEET`. */
+export const WARNING_HEADER = 'hearsay-warning'
 /** On a read with `after`: how many changes its token names. With 0, nothing was awaited. */
 export const AWAITED_HEADER = 'hearsay-awaited'
 /** How many siblings the key has. */

@@ -75,6 +75,7 @@ const STATUS_BY_CODE: Record<ErrorCode, number> = {
   INCOMPATIBLE_DEPENDENCY: 500,
   JOURNAL_FAILED: 500,
   DUPLICATE_IDENTITY: 500,
+  STOPPED_AS_DUPLICATE: 500,
 }
 
 export interface ErrorBody {

@@ -66,6 +66,19 @@ function addressBookRoutes(app: App, context: ControlContext): void {
     },
   )
 
+  app.delete(
+    '/v1/members/unknown',
+    {
+      schema: {
+        summary: 'Says that the other members of a restored backup will not return',
+        response: jsonOrErrorResponse('whether any were expected', () =>
+          z.strictObject({ changed: z.boolean() }),
+        ),
+      },
+    },
+    () => Promise.resolve({ changed: daemon.membership.forgetUnknown() }),
+  )
+
   app.post(
     '/v1/leave',
     {

@@ -53,10 +53,10 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary:
-          'Whether the map may be used: 200 if complete or complete as of a time, 503 while syncing',
+          'Whether the map may be used: 200 if complete or complete as of a time, 503 while syncing or removed',
         response: {
           ...jsonOrErrorResponse('ready', componentRef('Readiness')),
-          503: jsonResponse('syncing (or an error)', (all) =>
+          503: jsonResponse('syncing, or removed from the fleet (or an error)', (all) =>
             z.union([all.Readiness, all.ErrorBody]),
           ),
         },
@@ -64,11 +64,12 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     },
     (request, reply) => {
       const completeness = context.mapOf(request).completeness()
-      const ready = completeness.state !== 'syncing'
+      const wasRemoved = daemon.membership.roster?.wasRemoved === true
+      const ready = completeness.state !== 'syncing' && !wasRemoved
       void reply
         .code(ready ? 200 : 503)
         .header(COMPLETENESS_HEADER, formatSyncStateHeader(completeness))
-        .send({ ready, completeness })
+        .send({ ready, completeness, ...(wasRemoved && { wasRemoved }) })
     },
   )
 

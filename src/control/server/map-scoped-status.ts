@@ -100,8 +100,10 @@ export class MapScopedStatus {
     return { members, ...(roster && { roster: redactRosterSummary(roster) }) }
   }
 
-  #redactMemberSummary({ known, missing, named, tooOld, silent }: MemberSummary): MemberSummary {
+  #redactMemberSummary(summary: MemberSummary): MemberSummary {
+    const { known, missing, named, tooOld, silent, unknown } = summary
     return {
+      ...(unknown && { unknown }),
       known,
       missing,
       named: this.#redactMemberFields(named),

@@ -19,7 +19,12 @@ import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ControlContext, overloadedError, stoppingError } from './context.ts'
 import { translateValidationError } from './bad-parameter.ts'
-import { BYTES, VERSION_HEADER, buildReplicaStateHeaders } from '../format/headers.ts'
+import {
+  BYTES,
+  VERSION_HEADER,
+  WARNING_HEADER,
+  buildReplicaStateHeaders,
+} from '../format/headers.ts'
 import { onRequestEnd } from './request-end.ts'
 import { toHttpError } from '../format/http-errors.ts'
 import { parseJson as parseJsonText } from '../format/json.ts'
@@ -266,6 +271,8 @@ function createAdmissionHook(app: FastifyInstance, context: ControlContext): Hoo
   let inFlight = 0
   return (request, reply, done) => {
     void reply.header(VERSION_HEADER, context.version)
+    if (context.daemon.membership.roster?.wasRemoved === true)
+      void reply.header(WARNING_HEADER, 'REMOVED_FROM_FLEET')
     // Every body is accepted, whatever its content type; the framework would refuse types that it does not know.
     if (request.headers['content-type'] !== undefined) request.raw.headers['content-type'] = BYTES
     inFlight += 1

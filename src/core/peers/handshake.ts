@@ -183,7 +183,7 @@ export class HelloHandshake {
       return duplicateIdentityRejection(peer.id)
     }
     if (this.#isSameMap(peer, hello)) return this.#checkConnectionLimit(peer, hello)
-    const message = `${displayName(name)} and ${displayName(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, start one of them with an empty data directory and --bootstrap`
+    const message = `${displayName(name)} and ${displayName(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, export the keys of one, start it with another data directory and --bootstrap, and import them`
     return { code: 'OTHER_MAP', message }
   }
 
@@ -222,7 +222,7 @@ export class HelloHandshake {
 
 /** If two processes have the same peer id, the younger process is sent this rejection. */
 export function duplicateIdentityRejection(peer: string): HandshakeRejection {
-  const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later: give it a data directory of its own`
+  const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later`
   return { code: 'DUPLICATE_IDENTITY', message }
 }
 

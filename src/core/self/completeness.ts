@@ -73,7 +73,10 @@ export class CompletenessTracker {
   #assumedAsOf: SyncTime | undefined
 
   constructor(
-    options: Pick<EngineOptions, 'hasPeers' | 'first' | 'searches' | 'expectsFleet' | 'members'>,
+    options: Pick<
+      EngineOptions,
+      'hasPeers' | 'first' | 'searches' | 'expectsFleet' | 'members' | 'restoredAt'
+    >,
     { completeAsOf, lossAt }: { completeAsOf: number; lossAt: number },
     isEmpty: boolean,
     { wall, mono }: Now,
@@ -83,7 +86,9 @@ export class CompletenessTracker {
     const startsFleet = !hasPeers || ((first || expectsFleet) && isNew)
     const assumesSynced = startsFleet && isNew
     this.syncedAsOf = assumesSynced ? 0 : completeAsOf
-    const knowsMembers = options.members?.hasOthers === true
+    // A backup has no member list.
+    const knowsMembers =
+      options.members?.hasOthers === true || (hasPeers && options.restoredAt !== undefined)
     this.#isAlone = startsFleet && !knowsMembers
     if (assumesSynced && knowsMembers && !expectsFleet) {
       // This daemon is about to declare itself fully synced without asking a peer. Other members

@@ -267,10 +267,11 @@ function staleBecauseIsolatedMessage(staleMs: number, silent: readonly Member[])
   const texts = silent.flatMap(({ peer, name }) =>
     peer === undefined ? [] : [`${peerLabel(peer, name)} fell silent`],
   )
-  return tooStaleMessage(staleMs, texts) + (texts.length === 0 ? '' : LAST_MEMBER_HINT)
+  return tooStaleMessage(staleMs, texts) + (texts.length === 0 ? DOCTOR_HINT : LAST_MEMBER_HINT)
 }
 
 const READER_SEES = 'a leaf that only reads a map sees no daemon but its member'
+const DOCTOR_HINT = '; "hearsay doctor" says whom this daemon expects'
 const LAST_MEMBER_HINT = '; if this daemon is the whole fleet now: "hearsay remove --away 0s"'
 const REVOKE_HINT = '; if a leaf will not return: "hearsay remove --revoke NAME"'
 const FORGET_HINT = '; if one of them will not return: "hearsay remove NAME"'

@@ -91,6 +91,7 @@ export class MapHealthChecker {
     const add = (name: string, kind: MapProblemKind, reason: string | true): void =>
       void findings.set(name, { problems: new Map([[kind, reason]]), isFarBehind: false })
     for (const [name, { message }] of this.#maps.failures) add(name, 'unopened', message)
+    for (const name of this.#maps.unlistedNames()) add(name, 'unlisted', true)
     for (const name of this.#inSettings) {
       try {
         this.#maps.get(name)

@@ -43,6 +43,7 @@ export class LeafNodeFleet implements Fleet {
       known: () => [],
       members: () => this.#members(),
       forget: refuse,
+      forgetUnknown: refuse,
       allowList: refuse,
       changeAllowList: () => Promise.reject(roster.notAMemberError()),
       networkKey: refuse,
@@ -138,7 +139,7 @@ export class LeafNodeFleet implements Fleet {
   #duplicateIdentityError(member: PeerId): HearsayError {
     return new HearsayError(
       'DUPLICATE_IDENTITY',
-      `the member ${this.#nameOf(member)} says that another process, which has run for longer, has this leaf's peer id ${this.self}: one data directory is a copy of the other. This one may be the original, and ${this.#parts.config.data} is kept, since it may hold unsent writes. If it is the original, stop the copy and start this one again. If it is the copy, export its writes while it is offline, and join with an empty data directory and a ticket`,
+      `the member ${this.#nameOf(member)} says that another process, which has run for longer, has this leaf's peer id ${this.self}: one data directory is a copy of the other`,
     )
   }
 

@@ -109,7 +109,10 @@ export class LeafNodeTracker implements LeafObserver {
   onDuplicateLeaf(peer: PeerId, address: string): void {
     const held = this.records.get(peer)
     const at = Date.now()
-    if (held === undefined || Math.abs(at - (held.clone?.at ?? 0)) < CLONE_REPEAT_MS) return
+    if (held === undefined) return
+    // A copy of an older release dials again and again, each time from another port.
+    const isSameHost = hostOf(held.clone?.address ?? '') === hostOf(address)
+    if (isSameHost && Math.abs(at - (held.clone?.at ?? 0)) < CLONE_REPEAT_MS) return
     const { name } = this.#host.listed().find((one) => one.peer === peer) ?? {}
     this.#host.log.warn(
       { code: 'DUPLICATE_IDENTITY', leaf: name, peer, address },
@@ -257,4 +260,9 @@ function buildLeafStatusFields(
       : previous?.arrivedExpired,
     problems: report?.problems ?? (replication ? diverged : (previous?.problems ?? [])),
   }
+}
+
+/** A multiaddr without its port. */
+function hostOf(address: string): string {
+  return address.replace(/\/tcp\/.*/, '')
 }

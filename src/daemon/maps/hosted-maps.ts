@@ -8,6 +8,7 @@ import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
+import type { DiskReserve } from '../../store/disk-reserve.ts'
 import { stoppingError } from '../engine/core-driver.ts'
 import { HostedMap } from './hosted-map.ts'
 import type { MapHost, MapParts } from './hosted-map.ts'
@@ -27,8 +28,10 @@ export interface MapSource {
   explainMissingMap(name: string): string
   /** Reads a named map from its store, or creates it empty. */
   open(name: string, role: MapRole): Promise<MapParts>
-  /** Deletes the stores of dropped maps. They are closed. */
-  removeDroppedMaps(): Promise<void>
+  /** Deletes the stores of dropped maps, and finds the others that it must not hold. They are closed. */
+  sweepUnlistedMaps(): Promise<void>
+  /** The maps of which it has a store, perhaps with the only copy of some writes, and which it must not hold. */
+  unlistedMaps(): readonly string[]
 }
 
 export class HostedMaps {
@@ -37,6 +40,7 @@ export class HostedMaps {
   readonly #host: MapHost
   readonly #source: MapSource
   readonly #log: Log
+  readonly #reserve: Pick<DiskReserve, 'lend'>
   readonly #named = new Map<string, HostedMap>()
   readonly #failures = new Map<string, HearsayError>()
   readonly #listeners = new Set<(name: string) => void>()
@@ -51,7 +55,14 @@ export class HostedMaps {
   #retry: NodeJS.Timeout | undefined
   #isFrozen = false
 
-  constructor(defaultMap: HostedMap, source: MapSource, host: MapHost, log: Log) {
+  constructor(
+    defaultMap: HostedMap,
+    source: MapSource,
+    host: MapHost,
+    log: Log,
+    reserve: Pick<DiskReserve, 'lend'>,
+  ) {
+    this.#reserve = reserve
     this.default = defaultMap
     this.#source = source
     this.#host = host
@@ -113,6 +124,10 @@ export class HostedMaps {
     if (name === ALL_MAPS) return !this.#hasStarted
     if (name === DEFAULT_MAP || this.#named.has(name) || this.#failures.has(name)) return false
     return this.#source.wantedMaps().has(name)
+  }
+
+  unlistedNames(): readonly string[] {
+    return this.#source.unlistedMaps()
   }
 
   /** The maps that could not be opened, with the reasons. */
@@ -189,16 +204,29 @@ export class HostedMaps {
     )
     await this.#runInParallel(outdated.values(), (map) => this.#close(map))
     const missing = [...wanted].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
-    await this.#runInParallel(this.#prioritiseRequestedMaps(new Map(missing)), ([name, { role }]) =>
-      this.#open(name, role),
-    )
+    await this.#openAll(new Map(missing))
     this.#hasStarted ||= !this.#isFrozen
     for (const name of this.#waits.awaitedMapNames())
       if (!this.#isOpening(name)) this.#waits.wakeWaiters(name)
-    await this.#source.removeDroppedMaps().catch((err: unknown) => {
+    await this.#source.sweepUnlistedMaps().catch((err: unknown) => {
       this.#log.warn({ err }, 'the store of a dropped map could not be deleted')
     })
     this.#retryLater()
+  }
+
+  /** A store needs room to open, and frees about as much. On a full disk there is room for one at a time. */
+  async #openAll(missing: Map<string, { role: MapRole }>): Promise<void> {
+    const failed = new Map<string, MapRole>()
+    await this.#runInParallel(this.#prioritiseRequestedMaps(missing), ([name, { role }]) =>
+      this.#open(name, role).catch(() => void failed.set(name, role)),
+    )
+    if (failed.size === 0) return
+    await this.#reserve.lend(async () => {
+      for (const [name, role] of this.#prioritiseRequestedMaps(failed)) {
+        if (this.#isFrozen) return
+        await this.#open(name, role).catch((cause: unknown) => this.#noteFailure(name, cause))
+      }
+    })
   }
 
   /** Takes the maps out of `mapsToOpen` one by one. Those that a request waits for come first. */
@@ -224,19 +252,25 @@ export class HostedMaps {
   }
 
   async #open(name: string, role: MapRole): Promise<void> {
+    const map = this.#createHostedMap(await this.#source.open(name, role))
+    this.#named.set(name, map)
+    this.#failures.delete(name)
     try {
-      const map = this.#createHostedMap(await this.#source.open(name, role))
-      this.#named.set(name, map)
-      this.#failures.delete(name)
       await map.start()
-      this.#notifyChanged(name)
-    } catch (cause) {
-      const code = cause instanceof HearsayError ? cause.code : 'STORE_FAILED'
-      const message = `the map ${name} cannot be opened: ${(cause as Error).message}`
-      if (this.#failures.get(name)?.message !== message)
-        this.#log.error({ code, map: name }, message)
-      this.#failures.set(name, new HearsayError('STORE_FAILED', message, { cause }))
+    } catch (error) {
+      this.#named.delete(name)
+      await this.#closeOrLogError(map)
+      throw error
     }
+    this.#notifyChanged(name)
+    this.#waits.wakeWaiters(name)
+  }
+
+  #noteFailure(name: string, cause: unknown): void {
+    const code = cause instanceof HearsayError ? cause.code : 'STORE_FAILED'
+    const message = `the map ${name} cannot be opened: ${(cause as Error).message}`
+    if (this.#failures.get(name)?.message !== message) this.#log.error({ code, map: name }, message)
+    this.#failures.set(name, new HearsayError('STORE_FAILED', message, { cause }))
     this.#waits.wakeWaiters(name)
   }
 

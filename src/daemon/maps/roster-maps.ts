@@ -20,10 +20,10 @@ import {
   openMapDirectory,
   readMapMetadata,
   removeMapDirectories,
-  findRestoredMaps,
+  findStoredMaps,
   writeMapMetadata,
 } from '../../store/map-directory.ts'
-import { readRestoredAt } from '../../store/restored-at.ts'
+import { readRestoredAt } from '../../store/markers.ts'
 import { StoreResourceBudget } from '../../store/store-budget.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
@@ -57,8 +57,9 @@ export class RosterMaps implements MapSource {
   readonly #budget: StoreResourceBudget
   #maps: HostedMaps | undefined
   #wanted: { all: readonly WantedMap[]; byName: Map<string, WantedMap> } | undefined
-  /** How many dropped maps were deleted here since the start. Undefined before the first sweep. */
-  #swept: number | undefined
+  /** The wanted maps, and how many were dropped, at the latest sweep. */
+  #swept: { wanted: ReadonlyMap<string, WantedMap>; dropped: number } | undefined
+  #unlisted: string[] = []
 
   constructor(parts: RosterMapsParts) {
     this.#parts = parts
@@ -106,6 +107,8 @@ export class RosterMaps implements MapSource {
     const quoted = JSON.stringify(name)
     if (roster.droppedMaps().has(name)) return `the map ${quoted} was dropped`
     if (this.wantedMaps().has(name)) return `the map ${quoted} is being opened: try again`
+    if (this.#unlisted.includes(name))
+      return `the map ${quoted} is on this disk, but the roster does not give it to this daemon: see "hearsay doctor"`
     if (!roster.isLeaf) return `there is no map ${quoted}: "hearsay map list" shows all`
     const own =
       roster.mapOwnedByThisLeaf() === undefined ? '' : `, and --map ${OWN_MAP} chooses its own`
@@ -150,44 +153,56 @@ export class RosterMaps implements MapSource {
     await writeMapMetadata(data.path, { name, role, resyncs })
   }
 
-  async removeDroppedMaps(): Promise<void> {
+  unlistedMaps(): readonly string[] {
+    return this.#unlisted
+  }
+
+  async sweepUnlistedMaps(): Promise<void> {
     const { roster, cluster, data } = this.#parts
     const dropped = [...roster.droppedMaps()]
     // A map that was dropped a moment ago is closed by the next update.
     const running = new Set(this.#maps?.runningMaps().map(({ name }) => name))
     const ids = dropped.filter((name) => !running.has(name)).map((name) => mapId(cluster.id, name))
-    if (ids.length === this.#swept) return
-    await this.#warnOfOrphanedRestoredMaps().catch((err: unknown) => {
+    const wanted = this.wantedMaps()
+    if (this.#swept?.wanted === wanted && this.#swept.dropped === ids.length) return
+    await this.#findAndReportUnlistedMaps().catch((err: unknown) => {
       this.#parts.log.warn({ err }, 'a map that is not served could not be examined')
     })
     await removeMapDirectories(data, ids)
-    this.#swept = ids.length
+    this.#swept = { wanted, dropped: ids.length }
   }
 
   /** The restored maps of this fleet that its roster does not know. */
   async findRestoredMapsNotInRoster(): Promise<RosterMap[]> {
     const { roster, cluster, data } = this.#parts
-    return (await this.#findOrphanedRestoredMaps())
+    return (await this.#findUnwantedMaps())
       .filter(({ at, name }) => at === mapPath(data, mapId(cluster.id, name)))
       .filter(({ name }) => !roster.droppedMaps().has(name))
-      .map(({ name, bytesMax }) => ({ name, bytesMax }))
+      .flatMap(({ name, restoredBytesMax: bytesMax }) => (bytesMax ? [{ name, bytesMax }] : []))
   }
 
-  /** The maps restored from a backup that the roster does not assign to this daemon. */
-  #findOrphanedRestoredMaps(): ReturnType<typeof findRestoredMaps> {
+  #findUnwantedMaps(): ReturnType<typeof findStoredMaps> {
     const { cluster, data } = this.#parts
-    return findRestoredMaps(
+    return findStoredMaps(
       data,
       Array.from(this.wantedMaps().keys(), (name) => mapId(cluster.id, name)),
     )
   }
 
-  /** Whoever has restored a map expects it to be served. */
-  async #warnOfOrphanedRestoredMaps(): Promise<void> {
+  /**
+   * A map is hidden after a restore, after a join of another roster, or when a leaf loses its
+   * grant. Only the store of a reader cannot be the last copy of a write.
+   */
+  async #findAndReportUnlistedMaps(): Promise<void> {
     const { roster, log } = this.#parts
-    const names = (await this.#findOrphanedRestoredMaps()).map(({ name }) => name).sort()
-    const dropped = names.filter((name) => roster.droppedMaps().has(name))
-    const unlisted = names.filter((name) => !roster.droppedMaps().has(name))
+    const found = (await this.#findUnwantedMaps()).filter(({ role }) => role !== 'reader')
+    const isDropped = (name: string): boolean => roster.droppedMaps().has(name)
+    const dropped = found
+      .flatMap(({ name, restoredBytesMax }) => (restoredBytesMax && isDropped(name) ? [name] : []))
+      .sort()
+    const before = new Set(this.#unlisted)
+    this.#unlisted = found.flatMap(({ name }) => (isDropped(name) ? [] : [name])).sort()
+    const unlisted = this.#unlisted.filter((name) => !before.has(name))
     if (dropped.length > 0) {
       log.warn(
         { code: 'NO_SUCH_MAP' },
@@ -197,7 +212,10 @@ export class RosterMaps implements MapSource {
     if (unlisted.length > 0) {
       log.warn(
         { code: 'NO_SUCH_MAP' },
-        `restored maps are kept, but not served until the roster gives them to this daemon: ${formatTruncatedList(unlisted)}. After the loss of all disks run "hearsay fleet init", or else "hearsay map create NAME"`,
+        `maps are kept, but not served until the roster gives them to this daemon: ${formatTruncatedList(unlisted)}. ` +
+          (roster.isLeaf
+            ? 'To deliver their writes, run "hearsay fleet grant LEAF --write NAME" on a member'
+            : 'After the loss of all disks run "hearsay fleet init", or else "hearsay map create NAME"'),
       )
     }
   }

@@ -131,6 +131,14 @@ export class FleetAdmin implements Membership, MapMembership {
     log.info({ peer, fleet }, 'member forgotten')
   }
 
+  forgetUnknown(): boolean {
+    const { members, log } = this.#parts
+    if (!members.forgetUnknown()) return false
+    log.info({}, 'the fleet of the restored backup is no longer expected')
+    members.all()
+    return true
+  }
+
   allowList(): AllowView {
     return this.#parts.allow.currentState()
   }

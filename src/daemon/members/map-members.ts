@@ -82,8 +82,9 @@ export class MapMembers implements MapMembership {
     return this.list.expectsMembers
   }
 
+  /** A leaf may write for as long as the roster lists it, also offline. So only its removal ends the wait for it. */
   onStopping(isLeavingFleet: boolean): void {
-    if (isLeavingFleet) this.list.describe({ isGone: true })
+    if (isLeavingFleet && this.list.self.isLeaf !== true) this.list.describe({ isGone: true })
   }
 
   stop(): Promise<void> {

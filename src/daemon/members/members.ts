@@ -51,6 +51,10 @@ export interface MembersOptions extends Omit<MemberListOptions, 'keeps'> {
   roster?: RosterListing
   /** Whether a member of the roster stays listed however long it is silent. */
   keepsRoster?: boolean
+  /** Whether the store is from the backup of a fleet (`restored-fleet.ts`). */
+  awaitsFleet?: boolean
+  /** Called once, when the members of that fleet are known, or an operator has said that there are none. */
+  onFleetKnown?: () => void
 }
 
 export class Members implements MemberView {
@@ -66,6 +70,8 @@ export class Members implements MemberView {
   #isSurvivor = false
   #hadOthers = false
   #wasLast = false
+  #awaitsFleet: boolean
+  readonly #onFleetKnown: (() => void) | undefined
   #saved: { revision: number; at: number }
 
   private constructor(
@@ -76,6 +82,8 @@ export class Members implements MemberView {
     const { roster, keepsRoster = false } = options
     this.#file = file
     this.#roster = roster
+    this.#awaitsFleet = options.awaitsFleet === true
+    this.#onFleetKnown = options.onFleetKnown
     // The roster does not say who has left, so the list must.
     const keeps = (peer: PeerId, dismissed: boolean): boolean =>
       (keepsRoster || dismissed) && roster?.isListedMember(peer) === true
@@ -139,7 +147,8 @@ export class Members implements MemberView {
   mightOtherMembersHaveData(): boolean {
     const isOther = (entry: MemberEntry): boolean =>
       entry !== this.list.self && !hasDeparted(entry) && this.#mayPeerConnect(entry.record.peer)
-    return [...this.list.entries()].some(isOther) || this.longAbsentMembers().length > 0
+    if (this.#awaitsFleet || [...this.list.entries()].some(isOther)) return true
+    return this.longAbsentMembers().length > 0
   }
 
   /** Whether other daemons may have data, or take this one's. If so, having no peer means being cut off. */
@@ -195,6 +204,7 @@ export class Members implements MemberView {
     const legacy = transport.livenessOfOldReleasePeers()
     this.list.reportLegacy(legacy.running)
     this.#recordPeerDetails(host, linked)
+    if ([...linked.keys()].some((peer) => this.list.get(peer))) this.forgetUnknown()
     this.#announceRemovedMembers(host)
     this.#reportWhetherSoleRemainingMember(host)
     this.#purgeAddresses(transport, linked)
@@ -228,7 +238,18 @@ export class Members implements MemberView {
     const members = this.all()
     const listed = new Set(members.map(({ peer }) => peer))
     const silent = this.longAbsentMembers().filter(({ peer }) => !listed.has(peer))
-    return summariseMembers(members, hasNonStringTypes, silent)
+    const summary = summariseMembers(members, hasNonStringTypes, silent)
+    return this.#awaitsFleet ? { ...summary, unknown: true } : summary
+  }
+
+  /** Stops expecting members that only the restored backup suggests. Returns whether any were expected. */
+  forgetUnknown(): boolean {
+    if (!this.#awaitsFleet) return false
+    this.#awaitsFleet = false
+    // After a crash, either the file or the marker tells of the fleet.
+    this.#save()
+    void this.#file.flush().then(this.#onFleetKnown)
+    return true
   }
 
   /** Forgets a member here, or in the whole fleet. Its configured addresses count as missing again only in the first case. */

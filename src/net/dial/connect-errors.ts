@@ -1,5 +1,5 @@
 /** The probable cause of a failed attempt to connect or to listen, as a helpful message. */
-import { HearsayError } from '../../errors.ts'
+import { HearsayError, REMOVED_FROM_FLEET } from '../../errors.ts'
 import { isLinkLocal, isPeerId, LINK_LOCAL } from '../address/addresses.ts'
 
 /**
@@ -36,11 +36,7 @@ const CAUSES: [RegExp, string, FailureKind?][] = [
     'the peer uses another network key, or is not a hearsay daemon. All daemons of a fleet need the same key file.',
     'network-key',
   ],
-  [
-    /its roster says removed/,
-    'this daemon was removed from the fleet. It can return only with an empty data directory and a new ticket.',
-    'refused',
-  ],
+  [/its roster says removed/, `${REMOVED_FROM_FLEET}.`, 'refused'],
   [
     /its roster says unlisted/,
     'this daemon is not on the roster of the peer. It needs a ticket: "hearsay fleet invite".',

@@ -28,6 +28,7 @@ export interface Shared {
   readonly about: { name: string; version: string; peerId: string }
   readonly password: Password | undefined
   readonly isLoading: () => boolean
+  readonly wasRemoved: () => boolean
   readonly since: number
   readonly commands: Commands
   readonly clients: ReadonlyMap<number, Caller>

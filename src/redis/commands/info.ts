@@ -68,10 +68,11 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     hearsay_messages_received: messages.counters.received,
     hearsay_messages_dropped: messages.counters.dropped,
   }),
-  Replication: (_shared, order) => ({
+  Replication: ({ wasRemoved }, order) => ({
     role: 'master',
     connected_slaves: 0,
     hearsay_order: order,
+    hearsay_removed: wasRemoved() ? 1 : 0,
   }),
   CPU: () => {
     const { system, user } = process.cpuUsage()

@@ -184,9 +184,11 @@ describe('a daemon on a copied data directory', function () {
   async function refusesToRun(daemon: TestDaemon): Promise<void> {
     const exit = await within(`${daemon.name} to end`, daemon.ended)
     assert.match(daemon.log, /DUPLICATE_IDENTITY/)
-    assert.match(daemon.log, /data directory of its own/)
+    assert.match(daemon.log, /stays stopped.*hearsay help troubleshooting/)
     assert.deepEqual(exit, { code: 1, signal: null })
     assert.equal(existsSync(daemon.socket), false)
+    daemon.launch()
+    assert.deepEqual(await daemon.ended, { code: 78, signal: null })
     daemon.unexpectedExits.length = 0
   }
 

@@ -17,6 +17,7 @@ import path from 'node:path'
 import { bytes, contents, converged, skipBecause, until, useFleet } from '../../harness/daemons.ts'
 import { Ledger } from '../../harness/ledger.ts'
 import { fill, smallDisk } from '../../harness/small-disk.ts'
+import { typingAt } from '../../harness/typing.ts'
 
 /** Together they take a quarter of the disk. */
 const LARGE = 48
@@ -146,5 +147,25 @@ describe('a full disk', function () {
     rmSync(path.join(disk.dir, 'filler'))
     await daemon.start()
     await daemon.client.put(bytes('k'), bytes('v'))
+  })
+
+  it('does not keep any named map from opening at a start', async function () {
+    const disk = smallDisk(fleet())
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const settings = { networkKey: fleet().networkKey().file }
+    const a = await fleet().start({ data: path.join(disk.dir, 'data'), settings })
+    const type = typingAt(a.socket)
+    assert.equal((await type('fleet init')).code, 0)
+    const names = Array.from({ length: 12 }, (_, n) => `map-${n}`)
+    for (const name of names) {
+      assert.equal((await type(`map create ${name}`)).code, 0)
+      await a.client.map(name).put(bytes('large'), randomBytes(900 * 1024))
+    }
+    await until('the reserve', () => statSync(path.join(a.data, 'reserve')).size > 1024 * 1024)
+    await a.kill()
+    fill(path.join(disk.dir, 'filler'))
+    await a.start()
+    for (const name of names) assert.ok((await a.client.map(name).get(bytes('large'))).found)
+    await a.kill()
   })
 })

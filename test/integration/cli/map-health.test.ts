@@ -156,6 +156,7 @@ describe('health reporting', () => {
     const survey = new MapHealthChecker({
       servedMaps: () => all,
       failures,
+      unlistedNames: () => [],
     } as unknown as HostedMaps)
     const problemsOf = () =>
       evaluateChecks(

@@ -100,6 +100,7 @@ const CASES: Case[] = [
   ['/v1/keys', 'GET', '/v1/keys?limit=0', 400],
   ['/v1/page', 'GET', '/v1/page?values=true&limit=1', 200],
   ['/v1/export', 'GET', '/v1/export', 200],
+  ['/v1/members/unknown', 'DELETE', '/v1/members/unknown', 200],
   ['/v1/peers/{peer}', 'DELETE', '/v1/peers/stranger', 404],
   ['/v1/peers/{peer}', 'DELETE', '/v1/peers/PEER_ID', 200],
   [

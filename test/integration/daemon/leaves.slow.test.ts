@@ -1,6 +1,6 @@
 /** What any member says of the leaves of the whole fleet, with whole daemons. */
 import assert from 'node:assert/strict'
-import { cpSync } from 'node:fs'
+import { rmSync, cpSync } from 'node:fs'
 import { defaultConfig } from '../../../src/index.ts'
 import type { Daemon, HearsayError } from '../../../src/index.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
@@ -105,6 +105,7 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
     assert.equal(await linkOf(), connectedAt)
     await fleet.stop()
     assert.ok(!log.has(/no member is reached/), 'the copy has dialled further members')
+    rmSync(fleet.path('copy', 'duplicate'))
     assert.equal(textOf((await fleet.restart('copy')).map('own'), 'k'), 'v')
   })
 

@@ -343,14 +343,6 @@ describe('a cluster with a signed member list', function () {
     assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
   })
 
-  it('warns that a new join ticket does not readmit a removed machine', async () => {
-    const a = await found()
-    await (await add(a, 'b')).stop()
-    await rosterOf(a).remove({ member: 'b', timeoutMs: 0 })
-    await add(a, 'b')
-    assert.match(warnings.join(), /ticket is ignored.*empty data directory/)
-  })
-
   it('no longer treats the holder of a replaced admin key as an admin', async () => {
     const a = await found()
     const b = await add(a, 'b')

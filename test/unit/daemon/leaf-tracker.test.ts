@@ -153,6 +153,17 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
     assert.equal(messages, before)
   })
 
+  it('names the machine that was stopped last, but not each new port of one machine', async () => {
+    connect(a, 'original', MINUTE_MS)
+    await pass(3)
+    const shown = ['10.0.0.7/tcp/1', '10.0.0.7/tcp/2', '10.0.0.8/tcp/3']
+    for (const [at, address] of shown.entries()) {
+      a.onDuplicateLeaf('p', `/ip4/${address}`)
+      await pass(1)
+      assert.equal(a.records.get('p')?.clone?.address, `/ip4/${shown[at === 1 ? 0 : at]}`)
+    }
+  })
+
   it('does not report a duplicate identity when a restarted leaf node still has a dead connection to another member', async () => {
     const crashed = connect(a, 'earlier', MINUTE_MS)
     await pass(3)

@@ -77,6 +77,7 @@ describe('health monitoring', () => {
     return new MapHealthChecker({
       servedMaps: () => [map],
       failures: new Map(),
+      unlistedNames: () => [],
     } as unknown as HostedMaps)
   }
   const kindsOf = (survey: MapHealthChecker): string[] => survey.problems().map(({ kind }) => kind)

@@ -230,7 +230,10 @@ export class LeafFleet {
   #partsOf(machine: Machine, tickets: string[]) {
     const lines: LogLine[] = []
     const log = notingLog(lines)
+    let wasRemoved = false
     const roster = new RosterNetwork({
+      wasRemoved: () => wasRemoved,
+      onRemoved: () => void (wasRemoved = true),
       self: machine.peer,
       roster: () => machine.roster,
       addressesFromJoinTickets: () => tickets,

@@ -189,6 +189,11 @@ export class GarbageCollector {
     this.#forcedGcMark.sendTo(peer)
   }
 
+  /** The last member of a named map may still have writing leaves. */
+  onLastMember(): void {
+    if (!this.#host.policy.isNamedMap) this.#setHadOtherMembers(false)
+  }
+
   onLinkDown(peer: Peer): void {
     this.#isolatedGroup.onLinkDown(peer.id, this.#host.now().mono)
     const { peers, options } = this.#host
