@@ -3,7 +3,7 @@ import { DISKS_AND_CLOCKS } from './disks-and-clocks.ts'
 import { FALSE_CLAIMS } from './false-claims.ts'
 import { HEARSAY } from './hearsay.ts'
 import type { Regression } from './history.ts'
-import { LOST_WRITES } from './lost-writes.ts'
+import { ALARMS } from './alarms.ts'
 import { ONE_DOT } from './one-dot.ts'
 import { REMOVALS } from './removals.ts'
 import { STORIES } from './stories.ts'
@@ -15,7 +15,7 @@ export const REGRESSIONS: readonly Regression[] = [
   ...DISKS_AND_CLOCKS,
   ...FALSE_CLAIMS,
   ...HEARSAY,
-  ...LOST_WRITES,
+  ...ALARMS,
   ...ONE_DOT,
   ...REMOVALS,
 ]

@@ -150,11 +150,11 @@ export class PullInitiator {
     // Replicas with equal contexts can still have different watermarks. The response to any bucket
     // request carries the watermarks of all actors, so request bucket 0 to get them.
     if (chosen.size === 0 && coversAllActors && this.#sentOrderState !== undefined) chosen.add(0)
-    if (chosen.size === 0) return 'none'
     for (const bucket of chosen) pulledBuckets.add(bucket)
     this.#buckets = chosen
     if (this.#sentContext.actors > this.#sizes.actorsInline)
       this.#equalBuckets = allBucketsExcept(buckets)
+    if (chosen.size === 0) return 'none'
     const context = new Map<ActorId, Intervals>()
     for (const bucket of chosen) {
       for (const [actor, set] of this.#sentContext.bucket(bucket)) context.set(actor, set)

@@ -138,6 +138,8 @@ export class PullPhase {
     if (request === 'malformed') return this.#channel.abortAsMalformed('buckets')
     if (request !== 'none') return this.#channel.sendRequest('pullRequest', request)
     this.#pull = undefined
+    // It has brought nothing, but shows that the peer has seen the dots of the equal buckets.
+    this.#peerView.recordFinishedPull(pull)
     this.#onDone()
   }
 

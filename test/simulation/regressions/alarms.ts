@@ -1,4 +1,5 @@
-/** Verdicts and alarms after a writer has lost its disk, or keys were freed without it. In data format 2. */
+/** Wrong verdicts and alarms that the simulator found in fleets with member lists. */
+import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import { put, remove } from '../scenario.ts'
 import type { Action } from '../scenario.ts'
 import { formedScenario, lease, write } from './history.ts'
@@ -6,7 +7,25 @@ import type { Regression } from './history.ts'
 
 const command = (node: number, line: string): Action => ({ do: 'command', node, line })
 
-export const LOST_WRITES: Regression[] = [
+export const ALARMS: Regression[] = [
+  [
+    'a convergence check applies the removal of a dot in a bucket that no pull has fetched (R4)',
+    formedScenario(
+      4_107_451,
+      {
+        nodes: 3,
+        format: 'format 1',
+        endMs: 51_101,
+        sizes: { ...SIZES, chunkBytes: 1_000, chunkRanges: 1, actorsInline: 1, actorsPerPull: 1 },
+        faults: { gossipLoss: 0.5 },
+      },
+      [
+        [2, 15_961, command(1, 'INCRBY balance *')],
+        [3, 19_763, command(0, 'PEXPIRE balance 3000')],
+        [19, 19_775, { do: 'probe', probe: 'converged', node: 0, other: 1 }],
+      ],
+    ),
+  ],
   [
     'the first write on an empty disk follows no earlier run of its daemon (O3)',
     formedScenario(
