@@ -106,9 +106,10 @@ async function fullDisk(vm: Machine): Promise<void> {
 /** The table may have more than the journal: entries that the power cut has taken from that. */
 async function compare(vm: Machine, table: string[], lastMessage: string): Promise<void> {
   const parse = (line: string) => JSON.parse(line) as Record<string, string | undefined>
-  const output = await vm.run(
-    'journalctl --output json --output-fields MESSAGE,SYSLOG_IDENTIFIER 2>/dev/null | gzip | base64 -w0',
-  )
+  // Boot by boot, because one listing can omit entries after the clock has gone back.
+  const output = await vm.run(`for boot in $(journalctl --field _BOOT_ID 2>/dev/null); do
+    journalctl _BOOT_ID=$boot --output json --output-fields MESSAGE,SYSLOG_IDENTIFIER 2>/dev/null
+  done | gzip | base64 -w0`)
   const all = gunzipSync(Buffer.from(output, 'base64')).toString().trim().split('\n').map(parse)
   const last = all.find((entry) => entry['MESSAGE'] === lastMessage)!
   const isOwn = (entry: (typeof all)[number]) => entry['SYSLOG_IDENTIFIER'] === 'hearsay-append'
