@@ -207,7 +207,9 @@ export class Recovery {
     sim.eventually('never converged', this.#agreeMs, () => {
       const asked = sim.probes.converge.askFleet(node, IN_FLIGHT_MS)
       fleet.until(() => asked.fleetResult !== undefined, 2 * IN_FLIGHT_MS)
-      return asked.fleetResult?.converged === true ? undefined : JSON.stringify(asked.fleetResult)
+      // The core answers for the daemons that it reaches, and a link may still wait for its redial.
+      const { converged = false, count = 0 } = asked.fleetResult ?? {}
+      return converged && count >= sim.peers.length ? undefined : JSON.stringify(asked.fleetResult)
     })
     const dot = node.live.replica.watermarks.lastDot
     if (dot !== undefined && sim.peers.length > 1) {

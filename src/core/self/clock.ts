@@ -33,7 +33,7 @@ import type { Now } from '../now.ts'
  */
 const STEADY_MS = 10 * 60_000
 /**
- * If the wall clock advances this much more than the monotonic clock between two events, the
+ * If the wall clock and the monotonic clock move apart by this much between two events, the
  * machine was suspended or its clock was stepped.
  */
 const SLEEP_MS_MIN = 1_000
@@ -99,10 +99,10 @@ export class ClockMonitor {
     return true
   }
 
-  /** Whether the machine may have slept since the last event. */
+  /** Whether the machine may have slept since the last event. A step back can hide a sleep. */
   wasMachineSuspended(now: Now): boolean {
     const { wall, mono } = this.#lastEventAt
-    return now.wall - wall - (now.mono - mono) >= SLEEP_MS_MIN
+    return Math.abs(now.wall - wall - (now.mono - mono)) >= SLEEP_MS_MIN
   }
 
   /** Records a peer's clock offset from its digest: its clock minus this one, in milliseconds. */

@@ -1,6 +1,6 @@
 /** Wrong verdicts and alarms that the simulator found in fleets with member lists. */
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
-import { put, remove } from '../scenario.ts'
+import { DAY_MS, put, remove } from '../scenario.ts'
 import type { Action } from '../scenario.ts'
 import { formedScenario, lease, write } from './history.ts'
 import type { Regression } from './history.ts'
@@ -8,6 +8,15 @@ import type { Regression } from './history.ts'
 const command = (node: number, line: string): Action => ({ do: 'command', node, line })
 
 export const ALARMS: Regression[] = [
+  [
+    'a machine whose clock was set back while it slept does not wake up complete',
+    formedScenario(4_106_187, { endMs: 21_037, repair: { interval: 1_000 } }, [
+      [4, 5_606, command(1, 'SADD clash a')],
+      [9, 8_750, { do: 'sleep', node: 0, ms: 22_247 }],
+      [6, 10_839, command(1, 'DEL clash')],
+      [18, 16_121, { do: 'clockJump', node: 0, ms: -DAY_MS }],
+    ]),
+  ],
   [
     'a convergence check applies the removal of a dot in a bucket that no pull has fetched (R4)',
     formedScenario(
