@@ -256,7 +256,10 @@ export class Recovery {
       const summaries = outOfOrder.map(({ live: { replica } }) =>
         replica.context.actors > sizes.actorsInline ? replica.context.bucketHashes().length : 0,
       )
-      const requestBytes = outOfOrder.length === 0 ? 0 : IDLE_BYTES + Math.max(...summaries)
+      // One with gaps also asks for those, on a timer of its own.
+      const requests = outOfOrder.some(({ live }) => live.replica.context.gapCount > 0) ? 2 : 1
+      const requestBytes =
+        outOfOrder.length === 0 ? 0 : requests * (IDLE_BYTES + Math.max(...summaries))
       return bytes > IDLE_BYTES + requestBytes
         ? `${bytes} bytes for each direction and interval`
         : undefined

@@ -85,6 +85,8 @@ export interface SessionHost extends PeerReportChecks {
   onPeerWatermarks(isVerified: boolean, actorsAhead: Iterable<ActorId>): void
   /** Whether this replica, if it does not know its write-order watermarks, may use this peer's. */
   mayRebuildWatermarks(): boolean
+  /** Whether this replica, if it is out of order and equals the peer, may take the peer's. */
+  mayAdoptWatermarks(): boolean
   /**
    * Called when this replica has rebuilt its lost watermarks from the peer's. A watermark is the
    * counter up to which a replica has applied one actor's writes in order.

@@ -355,13 +355,14 @@ export class RepairSession {
   }
 
   /**
-   * A read-only leaf cannot tell that writes are lost, so it could wait for them for ever. But with
-   * exactly the data of its upstream, it is as much in order as that is (L6 no-reader-dots).
+   * A replica without a link to the writer cannot tell that writes are lost, so it could wait for
+   * them for ever. But with exactly the data of a peer that is in order, it is in order too
+   * (O9 order-recovery).
    */
-  #adoptWatermarksIfEqualToUpstream(): void {
+  #adoptWatermarksIfEqualToPeer(): void {
     const { host } = this.#channel
     const { peerWatermarks, hasAllPeerDots = false } = this.#pullPhase ?? {}
-    if (host.divergenceListener === undefined || host.replica.watermarks.isOrderGuaranteed) return
+    if (!host.mayAdoptWatermarks()) return
     if (!hasAllPeerDots || peerWatermarks?.isVerified !== true) return
     if (!peerWatermarks.areAllWritesInOrder || this.#equalAtDots === undefined) return
     this.#channel.commit(0, (change) => {
@@ -394,7 +395,7 @@ export class RepairSession {
       isCaughtUp && this.#mayRestoreWriteOrder ? this.#pullPhase?.peerWatermarks : undefined
     if (peerWatermarks !== undefined)
       channel.commit(0, (change) => this.#restoreWriteOrder(change, peerWatermarks))
-    else this.#adoptWatermarksIfEqualToUpstream()
+    else this.#adoptWatermarksIfEqualToPeer()
     channel.whenCommitted(() => channel.end(changes > 0 ? 'repaired' : 'equal'))
   }
 }

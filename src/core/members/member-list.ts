@@ -379,7 +379,7 @@ export class MemberList {
       const added = this.#add(record, now)
       added.firstSeen = now.wall - knownMs
       this.#setLastSeen(added, silentMs, now)
-    } else if (!isNewer(record, entry.record)) return
+    } else if (!isNewer(record, entry.record) && !this.#defersToUpstream(entry, record)) return
     else if (entry === this.#self) this.#updateRecord(entry, {}, record.version)
     else {
       const isFirst = this.hasHolders && entry.record.version === 0
@@ -390,6 +390,15 @@ export class MemberList {
       const isLater = !entry.isReachable && !record.isGone && now.mono - silentMs > entry.seenAt
       if (isLater || (isFirst && !entry.isReachable)) this.#setLastSeen(entry, silentMs, now)
     }
+  }
+
+  /**
+   * Nobody takes another's record from a leaf, so a member that has restarted with an earlier clock
+   * cannot refute the version that the leaf has. Version 0 is only a placeholder.
+   */
+  #defersToUpstream(entry: Entry, { version, hash }: MemberRecord): boolean {
+    const isOther = entry !== this.#self && hash !== entry.record.hash
+    return this.#self.isLeaf === true && isOther && version > 0
   }
 
   #setLastSeen(entry: Entry, silentMs: number, { wall, mono }: Now): void {

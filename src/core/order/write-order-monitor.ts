@@ -116,6 +116,12 @@ export class WriteOrderMonitor {
     )
   }
 
+  /** Not at once: a Pub/Sub message that has overtaken its write leaves no trace in the data. */
+  mayAdoptWatermarksOfPeer({ complete, isLeaf }: Peer): boolean {
+    const lostForMs = this.#host.now().mono - (this.#orderLostAt ?? Infinity)
+    return complete && !isLeaf && lostForMs >= PERSISTENT_DIFFERENCE_MS
+  }
+
   logIfWriteOrderUnverified(peer?: Peer): void {
     if (peer?.watermarks?.isVerified === true) return
     const message = 'no peer can vouch for the order of earlier writes. Order is kept from now on'

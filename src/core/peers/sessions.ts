@@ -308,6 +308,7 @@ export class AntiEntropySessions {
       onPeerWatermarks: (isVerified, offered) =>
         order.recordWatermarkReportFromPeer(peer, isVerified, offered),
       mayRebuildWatermarks: () => order.mayRebuildWatermarksFromPeer(peer),
+      mayAdoptWatermarks: () => order.mayAdoptWatermarksOfPeer(peer),
       onWatermarksRebuilt: () => order.logIfWriteOrderUnverified(peer),
       mayReconcileRanges: () => peer.mayReconcileRanges(this.#host.now().mono),
       onRangeReconciliationStart: () => peer.recordReconciliationStart(this.#host.now().mono),

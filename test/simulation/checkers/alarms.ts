@@ -66,7 +66,12 @@ export class AlarmChecker implements Observer {
       case 'ORDER_BROKEN': {
         const isWriter = (one: SimNode): boolean =>
           String(actor).endsWith(toHex(this.#fleet.peerHashOf(one)))
-        return hasFalseClaims || forgetting.size > 0 || [...lostDisks].some(isWriter)
+        // Nobody waits for a writer that it has never heard of, or that is overdue (O9).
+        const list = this.#fleet.roster.lists.of(node)
+        const isUnexpected = (one: SimNode): boolean =>
+          one !== node && (list.get(one.id)?.isOverdue ?? true)
+        const excused = [...lostDisks, ...this.#fleet.peers.filter(isUnexpected)]
+        return hasFalseClaims || forgetting.size > 0 || excused.some(isWriter)
       }
       case 'ORDER_PRESUMED':
         return this.#mayBeUnverified

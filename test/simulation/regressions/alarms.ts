@@ -1,13 +1,62 @@
 /** Wrong verdicts and alarms that the simulator found in fleets with member lists. */
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
-import { DAY_MS, put, remove } from '../scenario.ts'
+import { DAY_MS, put, puts, remove } from '../scenario.ts'
 import type { Action } from '../scenario.ts'
-import { formedScenario, lease, write } from './history.ts'
+import { blind, formedScenario, lease, write } from './history.ts'
 import type { Regression } from './history.ts'
 
 const command = (node: number, line: string): Action => ({ do: 'command', node, line })
 
 export const ALARMS: Regression[] = [
+  [
+    'a pulled delete of several siblings does not lower the limit of removals by more than one (R13)',
+    formedScenario(
+      4_107_369,
+      {
+        nodes: 4,
+        writers: 1,
+        isFormed: false,
+        endMs: 32_656,
+        logBytes: 1_000,
+        repair: { interval: 30_000, gapDelay: 10, windowBytes: 100_000, removalsMax: 3 },
+        expiry: { purgeInterval: 5_000 },
+        limits: { inboxBytes: 1_000 },
+        faults: { linkDelay: [1, 20], gossipDelay: [1, 400] },
+      },
+      [
+        [23, 41, write(0, ...puts(52, 66, 40))],
+        [24, 50, write(0, put(50, 0))],
+        [25, 53, write(3, put(50, 4))],
+        [27, 55, write(1, put(39, 4), put(117, 4), blind(22, 30), remove(19))],
+        [28, 58, write(3, put(139, 30))],
+        [3, 73, command(3, 'SET quota * PX 1000')],
+        [8, 1_546, command(3, 'INCRBY quota *')],
+        [9, 1_548, command(0, 'SET quota * PX 1000')],
+        [29, 1_580, write(1, ...puts(295, 6, 400), ...puts(1, 49, 400))],
+      ],
+    ),
+  ],
+  [
+    'a leaf takes the record of a member that has restarted with an earlier clock (N3)',
+    formedScenario(5_102_788, { nodes: 4, writers: 1, skewMs: 60_000, endMs: 858 }, [
+      [4, 15, { do: 'loseLogs', node: 1 }],
+      [5, 96, { do: 'copyDisk', node: 0 }],
+      [7, 96, { do: 'copyDisk', node: 1 }],
+      [9, 96, { do: 'copyDisk', node: 2 }],
+      [6, 858, { do: 'restoreDisk', node: 0, copy: 5, downMs: 3_000 }],
+      [8, 858, { do: 'restoreDisk', node: 1, copy: 7, downMs: 1 }],
+      [10, 858, { do: 'restoreDisk', node: 2, copy: 9, downMs: 3_000 }],
+    ]),
+  ],
+  [
+    'a member without a link to the writer is in order again, although the write behind a message is lost (O9)',
+    formedScenario(1, { nodes: 3, topology: 'star', endMs: 30_000, orderWait: 0 }, [
+      [1, 0, { do: 'partition', side: [2], ms: Infinity }],
+      [2, 100, write(2, put(2, 8))],
+      [3, 200, { do: 'probe', probe: 'publish', node: 2, other: 1 }],
+      [4, 300, { do: 'wipeDisk', node: 2, downMs: 1 }],
+    ]),
+  ],
   [
     'a machine whose clock was set back while it slept does not wake up complete',
     formedScenario(4_106_187, { endMs: 21_037, repair: { interval: 1_000 } }, [
@@ -61,7 +110,7 @@ export const ALARMS: Regression[] = [
     ),
   ],
   [
-    'a reader that equals its upstream is in order again, although the write that it waited for is lost (L6)',
+    'a reader that equals its upstream is in order again, although the write that it waited for is lost (O9)',
     formedScenario(730_327, { nodes: 3, readers: 2, endMs: 822, orderWait: 0 }, [
       [122, 94, write(2, put(1, 8), remove(8), put(10, 4), put(11, 15_000))],
       [183, 97, { do: 'restartAll', downMs: 1 }],
@@ -70,7 +119,7 @@ export const ALARMS: Regression[] = [
     ]),
   ],
   [
-    'a reader is in order again after it has moved away from a member that waited for a lost write (L6)',
+    'a reader is in order again after it has moved away from a member that waited for a lost write (O9)',
     formedScenario(1, { nodes: 3, readers: 1, endMs: 30_000, orderWait: 0 }, [
       [1, 0, { do: 'rates', faults: { gossipLoss: 1 } }],
       [2, 0, { do: 'move', node: 3 }],

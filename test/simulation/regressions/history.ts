@@ -62,12 +62,16 @@ export function formedScenario(
   seed: number,
   {
     repair,
+    limits,
+    expiry,
     faults,
     orderWait = 10_000,
     ...world
   }: Partial<Omit<World, 'faults' | 'settings'>> & {
     faults?: Partial<Faults>
     repair?: Partial<CoreSettings['repair']>
+    limits?: Partial<CoreSettings['limits']>
+    expiry?: Partial<CoreSettings['expiry']>
     orderWait?: number
   },
   steps: [id: number, at: number, action: Action][],
@@ -75,8 +79,9 @@ export function formedScenario(
   const settings = {
     ...SETTINGS,
     repair: { ...SETTINGS.repair, ...repair },
+    limits: { ...SETTINGS.limits, ...limits },
     order: { wait: orderWait },
-    expiry: { skew: 3_000, grace: 61_000, purgeInterval: 10_000, hold: DAY_MS },
+    expiry: { skew: 3_000, grace: 61_000, purgeInterval: 10_000, hold: DAY_MS, ...expiry },
   }
   return {
     seed,

@@ -35,6 +35,8 @@ interface Key {
   /** It was touched before the last node switched to format 2. */
   isOld: boolean
   hasTtl: boolean
+  /** A command in format 2 has left it with a TTL. */
+  hasFormat2Ttl: boolean
   /** Every command knew all earlier ones, and all clocks were right. */
   isSerial: boolean
   /** The latest command of each node. */
@@ -154,6 +156,7 @@ export class CommandClients implements Observer {
         stamps: [],
         isOld,
         hasTtl: false,
+        hasFormat2Ttl: false,
         isSerial: true,
         latest: new Map(),
       }
@@ -228,6 +231,7 @@ export class CommandClients implements Observer {
       if (key.hasTtl && before.subkeys.size === 0) key.isSerial = false
       if (after.deadline !== Infinity) {
         key.hasTtl = true
+        key.hasFormat2Ttl ||= exchange.format === 2
         this.lastDeadline = Math.max(this.lastDeadline, after.deadline)
       }
       key.isSerial &&= key.stamps.every((one) => surelyKnows(stamp.knew, one))
@@ -324,7 +328,9 @@ export class CommandClients implements Observer {
   }
 
   /** What format 1 promises despite races: a PERSIST that no later command saw keeps its subkeys (K10). */
-  #checkPersisted(name: string, { latest, stamps }: Key): void {
+  #checkPersisted(name: string, { latest, stamps, hasFormat2Ttl }: Key): void {
+    // An expiry record covers every item of format 1, also those of a concurrent PERSIST (E14).
+    if (hasFormat2Ttl) return
     const [node] = this.#fleet.running as [SimNode]
     for (const { stamp, exchange } of latest.values()) {
       const { words, answer, after } = exchange

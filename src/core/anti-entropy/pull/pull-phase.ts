@@ -15,6 +15,7 @@ import type { DotRange } from '../../dots/codec.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
+import { dotToLookupKey } from '../../map/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
 import type { SessionChannel } from '../session-channel.ts'
@@ -271,7 +272,9 @@ export class PullPhase {
     }
     // A delete from the peer's removal log bypasses the guard, so do not count it. The exception is
     // a deleted item whose dot the responder's context lacks: this pull will not remove that item.
-    unknownEffectCount -= logged.filter((one) => pull.responderCovers(one.removed)).length
+    // One delete is logged once for each sibling.
+    const proven = logged.filter((one) => pull.responderCovers(one.removed))
+    unknownEffectCount -= new Set(proven.map(({ mutation }) => dotToLookupKey(mutation))).size
     if (unknownEffectCount <= 0) return
     this.#unknownEffectCount += unknownEffectCount
     this.#channel.host.adjustMassDeletionLimit(unknownEffectCount)
