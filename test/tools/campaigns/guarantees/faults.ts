@@ -5,9 +5,11 @@
 import { bytes } from '../../../harness/daemons.ts'
 import type { Seeded } from '../../../harness/seeded.ts'
 import { eventually } from '../timeouts.ts'
-import { DAEMONS, MAPS, mapsOf, MEMBERS, NAMED_MAP } from './cluster.ts'
+import { DAEMONS, MAPS, mapsOf, MEMBERS, NAMED_MAP, writersOf } from './cluster.ts'
+import { TOOLS } from './history.ts'
 import { prepareRaces } from './races.ts'
 import type { Stage } from './stage.ts'
+import { Operator } from './tools.ts'
 
 export interface Fault {
   name: string
@@ -19,6 +21,8 @@ const SLOW_KBIT = [256, 512, 1_024]
 const CATCH_UP_KBIT = 1_024
 /** Writes of the whole fleet. */
 const WRITES = [5, 30] as const
+/** The killed daemons of a round on which an operator works. Each command is a process, so more would cost time. */
+const OPERATED = 2
 
 const othersThan = (name: string): string[] => MEMBERS.filter((one) => one !== name)
 
@@ -51,20 +55,34 @@ export function drawRound(random: Seeded): Fault[] {
   const shuffled = <T>(all: readonly T[]): T[] => random.some(all, all.length)
   const networks = shuffled(Object.entries(NETWORK_FAULTS))
   const processes = shuffled(Object.entries(PROCESS_FAULTS))
+  const killed = writersOf(NAMED_MAP).filter((one) =>
+    processes[DAEMONS.indexOf(one)]![0].startsWith('killed'),
+  )
+  const [tools, operated] = [shuffled(TOOLS), random.some(killed, OPERATED)]
   const pairs = DAEMONS.map((victim, i): Fault => {
     const [where, breakNetwork] = networks[i]!
     const [what, breakProcess] = processes[i]!
+    const tool = operated.includes(victim) ? tools[i] : undefined
+    const map = random.pick(mapsOf(victim))
     return {
-      name: `${victim} is ${what}, ${where}`,
+      name: `${victim} is ${what}, ${where}${tool === undefined ? '' : `, during ${tool} in ${map}`}`,
       async run(stage) {
         await breakNetwork(stage, victim, random)
-        await stage.untilWrites(random.int(...WRITES))
-        await breakProcess(stage, victim, random)
+        const writes = stage.untilWrites(random.int(...WRITES))
+        const strike = () => breakProcess(stage, victim, random)
+        if (tool === undefined) await writes.then(strike)
+        else
+          await Promise.all([
+            writes,
+            new Operator(stage, stage.workload.client(victim, map)).work(tool, strike),
+          ])
         await stage.read(victim)
       },
     }
   })
-  return shuffled([...pairs, isolatedHub(random), loneRecovery(random), brokenCatchUp(random)])
+  const all = [...pairs, isolatedHub(random), loneRecovery(random), brokenCatchUp(random)]
+  // Last, so that its megabytes need not cross a slow link.
+  return [...shuffled(all), brokenRevive(random)]
 }
 
 function isolatedHub(random: Seeded): Fault {
@@ -109,6 +127,21 @@ function loneRecovery(random: Seeded): Fault {
       await stage.cluster.crash(victim, async () => stage.cluster.partition([victim]))
       await stage.read(victim)
       await stage.untilWrites(2, victim)
+    },
+  }
+}
+
+function brokenRevive(random: Seeded): Fault {
+  const victim = random.pick([...MEMBERS, 'writer'])
+  const map = random.pick(mapsOf(victim))
+  return {
+    name: `${victim} is killed during the revive of a key of ${map} that takes several commits`,
+    async run(stage) {
+      const operator = new Operator(stage, stage.workload.client(victim, map), {
+        hasLargeKey: true,
+      })
+      await operator.work('revive', () => stage.cluster.crash(victim, async () => {}))
+      await stage.read(victim)
     },
   }
 }

@@ -20,6 +20,14 @@ export interface WriteId {
 
 export type OutageCause = 'join' | 'kill' | 'stop' | 'pause'
 
+export const TOOLS = ['import', 'backup', 'del', 'revive', 'export'] as const
+export type Tool = (typeof TOOLS)[number]
+
+/** For each key that exists, its value or size, and its deadline: `10 until 1767225600000`. */
+export type KeyStates = Record<string, string>
+/** What a rival writes. */
+export const RIVAL_STATE = 'mine'
+
 interface Fields {
   /** Without an acknowledgement it may have happened or not. */
   write: Replica & { n: number; isAcknowledged: boolean }
@@ -55,6 +63,14 @@ interface Fields {
   race: { map: string; key: string; expected: string }
   /** A prefix now has this many keys, which have replaced those of the prefix before. */
   bulk: { map: string; prefix: string; keys: number }
+  /** Keys that are imported, backed up and deleted. Those under `revived` are then revived. */
+  source: Replica & { prefix: string; keys: KeyStates; large: string[]; revived: string }
+  /** A client's write of a key that is being revived on the same daemon. */
+  rival: Replica & { key: string; isAcknowledged: boolean }
+  /** The keys of a source after a command or after `all` faults; otherwise at a moment that says `kept`. */
+  keys: Replica & { prefix: string; keys: KeyStates; after?: Tool | 'all' }
+  /** The number of keys that a command reports. */
+  count: Replica & { tool: Tool; counted: number; expected: number }
   /** A replica after the last fault and the last write. */
   final: Replica & {
     view: View

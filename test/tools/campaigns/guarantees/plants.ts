@@ -1,4 +1,5 @@
 /** Bugs that `--plant` puts into the real daemons, each with the checker that must find it. */
+import type { KeyRestore } from '../../../../src/api/daemon.ts'
 import { GossipBroadcaster } from '../../../../src/core/gossip/broadcaster.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { WriteOrderWatermarks } from '../../../../src/core/order/watermarks.ts'
@@ -7,6 +8,7 @@ import { EngineView } from '../../../../src/core/view.ts'
 import { ReplicationWaiter } from '../../../../src/daemon/data/replication-waiter.ts'
 import { Watchers } from '../../../../src/daemon/data/watchers.ts'
 import { StoreWriter } from '../../../../src/daemon/engine/store-writer.ts'
+import { HostedMap } from '../../../../src/daemon/maps/hosted-map.ts'
 import type { CheckerName } from './checkers/all.ts'
 
 /** Replaces a method of a class. The replacement is made of the original one and its object. */
@@ -20,6 +22,15 @@ function wrap<T extends object, K extends keyof T>(
   prototype[name] = function (this: T, ...args: unknown[]) {
     return (replace(original.bind(this) as T[K], this) as Method)(...args)
   } as T[K]
+}
+
+/** Changes each restore on its way into the map. An unfinished key passes for one that exists. */
+function changeRestores(change: (restore: KeyRestore) => KeyRestore): void {
+  wrap(HostedMap, 'writeBlock', (writeBlock) => async (operations, stream) => {
+    const changed = operations.map((one) => (one.op === 'restore' ? change(one) : one))
+    const { outcomes } = await writeBlock(changed, stream)
+    return { outcomes: outcomes.map((one) => (one === 'unfinished' ? 'exists' : one)) }
+  })
 }
 
 export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> = {
@@ -100,6 +111,15 @@ export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> =
         'notify',
         (changed) => (keys, position) => changed([...keys].reverse(), position),
       ),
+  },
+  'revive-overwrites': {
+    foundBy: 'tools',
+    install: () => changeRestores((restore) => ({ ...restore, existing: 'replace' })),
+  },
+  'revive-skips-half-a-key': {
+    foundBy: 'tools',
+    install: () =>
+      changeRestores((restore) => ({ ...restore, id: String(process.pid).padStart(8, '0') })),
   },
   'false-rollback': {
     foundBy: 'alarms',

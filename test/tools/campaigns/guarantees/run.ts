@@ -13,6 +13,7 @@ import { drawRound } from './faults.ts'
 import type { History } from './history.ts'
 import { readRace } from './races.ts'
 import { Stage } from './stage.ts'
+import { readKeys } from './tools.ts'
 import { QUESTIONS } from './workload.ts'
 
 const FIRST_SYNC_KBIT = 2_048
@@ -138,6 +139,8 @@ async function readFinal({ history, workload }: Stage, client: Client): Promise<
   const bulk: Record<string, number> = {}
   for (const { prefix } of history.of('bulk', { map }))
     bulk[prefix] = (await client.http.count({ prefix: bytes(prefix) })).count
+  for (const { prefix } of history.of('source', { map }))
+    await readKeys(history, client, prefix, 'all')
   const exportHash = hash.digest('hex')
   history.add('final', { ...client.replica, view, watched: watcher.view, exportHash, races, bulk })
 }

@@ -53,7 +53,7 @@ export class Workload {
         const random = new Seeded(this.#seed, `${daemon} ${map} ${job}`)
         loops.add(async () => {
           const began = now()
-          await this.#attempt(client, () => step(random))
+          await this.attempt(client, () => step(random))
           const backoff = Math.min(BACKOFF.factor * (now() - began), BACKOFF.msMax)
           return Math.max(random.int(0, 2 * PAUSE_MS[job]), backoff)
         })
@@ -125,7 +125,7 @@ export class Workload {
     const away = this.#history.of('outage').filter(({ end }) => end === Infinity)
     for (const client of this.#clientsOf(map)) {
       if (away.some(({ daemon }) => daemon === client.replica.daemon)) continue
-      void this.#attempt(client, () => client.readHttp())
+      void this.attempt(client, () => client.readHttp())
     }
   }
 
@@ -133,7 +133,8 @@ export class Workload {
     return this.clients.filter(({ replica }) => replica.map === map)
   }
 
-  async #attempt({ replica }: Client, request: () => Promise<unknown>): Promise<void> {
+  /** Records an error instead of throwing it. */
+  async attempt({ replica }: Client, request: () => Promise<unknown>): Promise<void> {
     const start = now()
     try {
       await request()

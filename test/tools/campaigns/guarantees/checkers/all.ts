@@ -1,6 +1,7 @@
 /** Runs every checker on a history. */
 import type { History } from '../history.ts'
 import { availability, convergence, deletes, durability, merging } from './data.ts'
+import { tools } from './tools.ts'
 import { alarms, completeness, confirmations, converged, order } from './verdicts.ts'
 import { watches } from './watches.ts'
 
@@ -15,6 +16,7 @@ const CHECKERS = {
   confirmations,
   converged,
   watches,
+  tools,
   alarms,
 }
 export type CheckerName = keyof typeof CHECKERS

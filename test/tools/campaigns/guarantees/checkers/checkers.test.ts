@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { alarmsInLog } from '../alarms.ts'
 import { History } from '../history.ts'
-import type { EventType, FieldsOf, OutageCause } from '../history.ts'
+import type { EventType, FieldsOf, KeyStates, OutageCause, Tool } from '../history.ts'
 import { entryOf, WINDOW, windowAt } from '../model.ts'
 import type { View } from '../model.ts'
 import { check, hasPassed } from './all.ts'
@@ -232,6 +232,59 @@ describe('the consistency check of a recorded cluster history', () => {
   it("flags a watcher whose final state differs from the replica's", () => {
     final(at(2))
     finds('watches', /its watcher has a:1 $/, () => final(at(2), { watched: at(1) }))
+  })
+
+  describe('of import and revive', () => {
+    const [prefix, whole] = ['t/', '10 until 5']
+    const BACK = { 't/back/a': whole, 't/back/large': whole }
+    const ALL = { ...BACK, 't/gone': whole }
+    const shows = (keys: KeyStates, after?: Tool | 'all') =>
+      add('keys', { daemon: 'a', map, prefix, keys, ...(after && { after }) })
+    beforeEach(() =>
+      add('source', {
+        daemon: 'a',
+        map,
+        prefix,
+        keys: ALL,
+        large: ['t/back/large'],
+        revived: 't/back/',
+      }),
+    )
+
+    it('flags a part of a key, unless the key is large and a command still runs', () => {
+      shows({ 't/back/large': '3 until 5' })
+      finds('tools', /has 3 until 5 in t\/back\/a/, () => shows({ 't/back/a': '3 until 5' }))
+    })
+
+    it('flags a key without its TTL, also a large one', () => {
+      finds('tools', /has 10 in t\/back\/large/, () => shows({ 't/back/large': '10' }))
+    })
+
+    it('flags a large key that stays incomplete', () => {
+      shows(ALL, 'import')
+      shows(BACK, 'export')
+      finds('tools', /final.*has 3 until 5/, () =>
+        shows({ ...BACK, 't/back/large': '3 until 5' }, 'all'),
+      )
+    })
+
+    it('flags a key that a range delete has left', () => {
+      shows({}, 'del')
+      finds('tools', /in t\/gone, not nothing/, () => shows(ALL, 'all'))
+    })
+
+    it("flags a client's write that a revive has replaced, unless it was not acknowledged", () => {
+      add('rival', { daemon: 'a', map, key: 't/back/large', isAcknowledged: false })
+      add('rival', { daemon: 'a', map, key: 't/back/a', isAcknowledged: true })
+      shows({ ...BACK, 't/back/a': 'mine' }, 'export')
+      finds('tools', /in t\/back\/a, not mine/, () => shows(BACK, 'all'))
+    })
+
+    it('flags a wrong count', () => {
+      finds('tools', /counts 2 keys in del, not 3/, () =>
+        add('count', { daemon: 'a', map, tool: 'del', counted: 2, expected: 3 }),
+      )
+    })
   })
 
   for (const line of ['{"level":40,"code":"REMOVALS_HELD"}', '{"level":50,"code":"ANY"}']) {
