@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { peakMiB } from '../bench/machine.ts'
 import { until } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
-import { program, wholeNumber } from '../../harness/program.ts'
+import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { campaign, warningsOf, withFleet } from './campaign.ts'
 import { buildPlant } from './forward/plant.ts'
@@ -232,7 +232,7 @@ const options = program(
   .option('--leaves <n>', `${FULL.leaves} if absent`, wholeNumber(1))
   .option('--lines <n>', `of all leaves together; ${FULL.lines} if absent`, wholeNumber(1))
   .option('--kbit <n>', 'of each link, in each direction', wholeNumber(8), 256)
-  .option('--seed <n>', 'of the kills', wholeNumber(0), 1)
+  .addOption(seedOption('--seed <n>', 'of the kills'))
   .parse()
   .opts<Options>()
 

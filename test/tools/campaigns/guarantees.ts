@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { Option } from 'commander'
 import type { ProcessCluster } from '../../harness/daemons.ts'
-import { program, wholeNumber } from '../../harness/program.ts'
+import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
 import { check, hasPassed } from './guarantees/checkers/all.ts'
 import type { Result } from './guarantees/checkers/all.ts'
@@ -22,7 +22,7 @@ const { seeds, selfTest, ...options } = program(
   'npm run campaign -- guarantees',
   'Checks each guarantee against what clients see under faults.',
 )
-  .option('--seed <s>', 'the first seed', wholeNumber(0), 1)
+  .addOption(seedOption('--seed <s>', 'the first seed'))
   .option('--seeds <n>', 'how many', wholeNumber(1), 1)
   .option('--rounds <n>', 'how often a seed has each kind of fault', wholeNumber(1), 1)
   .option('--power-loss', 'each kill also discards unsynced data; needs strace')
