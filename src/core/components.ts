@@ -173,6 +173,7 @@ export function createEngineComponents(
   const convergence = new ConvergenceProtocols({
     ...shared,
     self: { peer: options.peerId, name: options.name },
+    memberList: options.members,
     randomBytes: (length) => random.bytes(length),
     hasLoss: () => loss.detectedAt > 0,
     readOnlySyncState: () => readerState?.divergence.syncState,

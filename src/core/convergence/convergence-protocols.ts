@@ -8,6 +8,8 @@ import type { ShutdownDrainHost } from './drain.ts'
 import { WriteConfirmations } from './write-confirmations.ts'
 import { FleetConvergenceCheck } from './fleet-convergence-check.ts'
 import type { FleetConvergenceCheckHost } from './fleet-convergence-check.ts'
+import { SharedFleetChecks } from './shared-fleet-checks.ts'
+import type { SharedFleetChecksHost } from './shared-fleet-checks.ts'
 import { StalenessChecker } from './staleness-checker.ts'
 import type { DispatchOutcome } from '../life-cycle.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -16,7 +18,7 @@ import type { CatchUpChecksHost } from '../peers/catch-up-checks.ts'
 import type { LinkMessage } from '../wire/link.ts'
 
 type ConvergenceProtocolsHost = Omit<
-  FleetConvergenceCheckHost & ShutdownDrainHost,
+  FleetConvergenceCheckHost & SharedFleetChecksHost & ShutdownDrainHost,
   'catchUpChecks'
 > &
   CatchUpChecksHost
@@ -25,6 +27,7 @@ export class ConvergenceProtocols {
   readonly catchUpChecks: CatchUpChecks
   readonly peerCheck: PeerConvergenceCheck
   readonly fleetCheck: FleetConvergenceCheck
+  readonly sharedFleetChecks: SharedFleetChecks
   readonly confirmations: WriteConfirmations
   readonly staleness: StalenessChecker
   readonly drain: ShutdownDrain
@@ -34,6 +37,7 @@ export class ConvergenceProtocols {
     const protocolHost = { ...host, catchUpChecks: this.catchUpChecks }
     this.peerCheck = new PeerConvergenceCheck(protocolHost)
     this.fleetCheck = new FleetConvergenceCheck(protocolHost)
+    this.sharedFleetChecks = new SharedFleetChecks(protocolHost, this.fleetCheck)
     this.confirmations = new WriteConfirmations(protocolHost)
     this.staleness = new StalenessChecker(protocolHost)
     this.drain = new ShutdownDrain(protocolHost)
@@ -48,6 +52,9 @@ export class ConvergenceProtocols {
     } else if (message.type === 'stopping') this.drain.onStopping(peer, message.body)
     else if (message.type === 'coverAnswer') this.confirmations.onResponse(peer, message.body)
     else if (message.type === 'tourReport') this.fleetCheck.onSubtreeReport(peer, message.body)
+    else if (message.type === 'tourWant') this.sharedFleetChecks.onRequest(peer, message.body)
+    else if (message.type === 'tourTaken') this.sharedFleetChecks.onTaken(peer, message.body)
+    else if (message.type === 'tourOutcome') this.sharedFleetChecks.onOutcome(peer, message.body)
     else if (message.type === 'tourSpread')
       this.fleetCheck.onCatchUpRequestFromParent(peer, message.body)
     else if (message.type === 'tourAsk') {
@@ -59,6 +66,7 @@ export class ConvergenceProtocols {
   }
 
   onPeerHello(peer: Peer): void {
+    this.fleetCheck.onPeerHello(peer)
     this.confirmations.onPeerHello(peer)
     this.drain.onPeerHello(peer)
   }
@@ -66,6 +74,7 @@ export class ConvergenceProtocols {
   onLinkDown(peer: Peer): void {
     this.catchUpChecks.onLinkDown(peer)
     this.fleetCheck.onLinkDown(peer)
+    this.sharedFleetChecks.onLinkDown(peer)
     this.confirmations.onLinkDown(peer)
     this.drain.onLinkDown(peer)
   }
@@ -74,6 +83,7 @@ export class ConvergenceProtocols {
     this.catchUpChecks.onTick()
     this.peerCheck.onTick()
     this.fleetCheck.onTick()
+    this.sharedFleetChecks.onTick()
     this.confirmations.onTick()
     this.drain.afterEvents()
   }
@@ -85,6 +95,7 @@ export class ConvergenceProtocols {
       catchUpChecks.nextWakeupAt(),
       peerCheck.nextWakeupAt(),
       fleetCheck.nextWakeupAt(),
+      this.sharedFleetChecks.nextWakeupAt(),
       confirmations.nextWakeupAt(),
       drain.nextWakeupAt(),
     )

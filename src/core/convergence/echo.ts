@@ -53,6 +53,10 @@ export class EchoWave {
     return this.#state === 'finished'
   }
 
+  isAwaiting(peer: Peer): boolean {
+    return this.#awaitedPeers.has(peer)
+  }
+
   floodRequest(peers: Iterable<Peer>): void {
     for (const peer of peers) {
       this.#awaitedPeers.add(peer)

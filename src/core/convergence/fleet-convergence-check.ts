@@ -10,7 +10,8 @@
  *    subtree, and of those that lag (the laggards).
  *
  * Any doubt marks a daemon as a laggard, and fails the check: a missing report, a failed catch-up
- * check, a link that was lost or opened meanwhile, or a store that has lost records.
+ * check, a link that was lost meanwhile, a new link to a daemon that the check has missed, or a
+ * store that has lost records. Clients share checks (`shared-fleet-checks.ts`).
  *
  * On the wire, one check is called a tour, and the field `tour` is its id. `tourAsk` starts the
  * first phase, and `tourSpread` the second. `tourReport` carries the reports up the tree.
@@ -20,6 +21,7 @@
  */
 import type { FleetConvergenceResult, Laggard, SyncState } from '../query-results.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
+import { evictOldest } from '../evict-oldest.ts'
 import { TIMEOUT_MS_MAX } from './peer-convergence-check.ts'
 import type { ConvergenceHost } from './peer-convergence-check.ts'
 import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from './echo.ts'
@@ -30,6 +32,8 @@ import { syncBarrier } from '../work.ts'
 const LISTED_MEMBERS_MAX = 1024
 const LAGGARDS_MAX = 128
 const TEXT_MAX = 256
+/** How many ids of checks are remembered, so that a late duplicate request restarts none. */
+const JOINED_IDS_MAX = 1024
 /** The fraction of the timeout for the first phase, in which the root collects all changes. */
 const GATHER_FRACTION = 0.5
 /** A child in the spanning tree gets this fraction of its parent's remaining time as a timeout. */
@@ -48,12 +52,14 @@ export interface FleetConvergenceCheckHost extends ConvergenceHost {
   randomBytes(count: number): Uint8Array
 }
 
+export type FleetCheckOutcome = Omit<FleetConvergenceResult, 'asOf' | 'durationMs'>
+
 interface RunningCheck {
   id: string
   /** The peer from which the request arrived first; absent on the daemon that started the check. */
   parent: Peer | undefined
-  /** The client's request; present only on the daemon that started the check. */
-  client: { id: number; asOf: number; startedAt: number } | undefined
+  /** Takes the outcome; present only on the daemon that started the check. */
+  done: ((outcome: FleetCheckOutcome) => void) | undefined
   /** Monotonic time by which this daemon must have collected the changes of its subtree. */
   gatherDeadlineAt: number
   /** Monotonic time when the whole check times out. */
@@ -62,6 +68,8 @@ interface RunningCheck {
   gather?: EchoWave
   /** The second phase, in which changes flow down the spanning tree. Absent until it begins. */
   spread?: EchoWave
+  /** Asks the peers that were linked meanwhile whether they take part. Absent until the end. */
+  newLinks?: EchoWave
   /**
    * Whether the parent in the spanning tree has asked this daemon to catch up with the parent's
    * changes. That request starts the second phase (`spread`) here.
@@ -69,6 +77,8 @@ interface RunningCheck {
   isCatchUpRequested: boolean
   /** The peers that were linked when the request arrived. */
   linkedAtStart: Set<Peer>
+  /** The peers that are asked as soon as they have sent their hello. */
+  awaitingHello: Set<Peer>
   /** The children in the spanning tree that have finished the first phase, and await the second. */
   children: Set<Peer>
   /** The number of daemons in this daemon's subtree, including itself. */
@@ -79,27 +89,23 @@ interface RunningCheck {
 
 export class FleetConvergenceCheck {
   readonly #host: FleetConvergenceCheckHost
-  /**
-   * The checks in which this daemon takes part, by request id. A check that another daemon started
-   * stays until its deadline, so that a late duplicate request does not restart it.
-   */
+  /** The unfinished checks in which this daemon takes part, by request id. */
   readonly #checks = new Map<string, RunningCheck>()
+  readonly #joinedIds = new Set<string>()
 
   constructor(host: FleetConvergenceCheckHost) {
     this.#host = host
   }
 
-  startCheck(clientId: number, withinMs: number): void {
-    const { mono, wall } = this.#host.now()
+  startCheck(withinMs: number, done: (outcome: FleetCheckOutcome) => void): void {
     const id = toBinaryString(this.#host.randomBytes(ECHO_ID_BYTES))
-    const client = { id: clientId, asOf: wall, startedAt: mono }
     const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
     const check = this.#createCheck(
-      { id, parent: undefined, client },
+      { id, parent: undefined, done },
       within * GATHER_FRACTION,
       within,
     )
-    if (this.#makeRoomForCheck()) return this.#startGatheringPeerChanges(check)
+    if (this.#checks.size < ECHOES_MAX) return this.#startGatheringPeerChanges(check)
     this.#addLaggard(check, { ...this.#host.self, why: 'busy' })
     this.#finishCheck(check)
   }
@@ -110,13 +116,14 @@ export class FleetConvergenceCheck {
   onRequest(peer: Peer, wire: LinkBodies['tourAsk']): boolean {
     if (wire.tour.length !== ECHO_ID_BYTES) return false
     const id = toBinaryString(wire.tour)
-    if (this.#checks.has(id)) this.#reportToParent(peer, id, REPORT_TYPE.already)
+    if (this.#checks.has(id) || this.#joinedIds.has(id))
+      this.#reportToParent(peer, id, REPORT_TYPE.already)
     // If too many checks are running, drop the request. The missing report then fails the check.
-    else if (this.#makeRoomForCheck()) {
+    else if (this.#checks.size < ECHOES_MAX) {
       const withinMs = Math.min(wire.withinMs, TIMEOUT_MS_MAX)
       const gatherMs = Math.min(wire.gatherMs, withinMs)
       this.#startGatheringPeerChanges(
-        this.#createCheck({ id, parent: peer, client: undefined }, gatherMs, withinMs),
+        this.#createCheck({ id, parent: peer, done: undefined }, gatherMs, withinMs),
       )
     }
     return true
@@ -125,8 +132,11 @@ export class FleetConvergenceCheck {
   onSubtreeReport(peer: Peer, wire: LinkBodies['tourReport']): void {
     const check = this.#checks.get(toBinaryString(wire.tour))
     if (check === undefined) return
-    const { gather, spread } = check
-    if (wire.step === REPORT_TYPE.already) gather?.onPeerResponse(peer)
+    const { gather, spread, newLinks } = check
+    if (newLinks?.isAwaiting(peer) === true) {
+      if (wire.step !== REPORT_TYPE.already) this.#markLinkedMeanwhile(check)
+      newLinks.onPeerResponse(peer)
+    } else if (wire.step === REPORT_TYPE.already) gather?.onPeerResponse(peer)
     else if (wire.step === REPORT_TYPE.gathered) {
       gather?.onPeerResponse(peer, (done) => {
         check.children.add(peer)
@@ -156,11 +166,16 @@ export class FleetConvergenceCheck {
     )
   }
 
+  onPeerHello(peer: Peer): void {
+    for (const check of this.#checks.values())
+      if (check.awaitingHello.delete(peer)) this.#askToJoin(check, peer)
+  }
+
   onLinkDown(peer: Peer): void {
     for (const check of this.#checks.values()) {
       if (check.parent === peer) this.#checks.delete(check.id)
       else if (check.children.delete(peer)) this.#markUnresponsive(check, peer, 'link-lost')
-      else (check.spread ?? check.gather)?.onLinkDown(peer)
+      else (check.newLinks ?? check.spread ?? check.gather)?.onLinkDown(peer)
     }
   }
 
@@ -169,8 +184,9 @@ export class FleetConvergenceCheck {
     for (const check of this.#checks.values()) {
       check.gather?.onTick(mono)
       check.spread?.onTick(mono)
+      check.newLinks?.onTick(mono)
       if (mono < check.deadlineAt || !this.#checks.delete(check.id)) continue
-      if (check.client === undefined) continue
+      if (check.done === undefined) continue
       this.#addLaggard(check, { ...this.#host.self, why: 'late' })
       this.#finishCheck(check)
     }
@@ -178,27 +194,16 @@ export class FleetConvergenceCheck {
 
   nextWakeupAt(): number {
     let deadline = Infinity
-    for (const { gather, deadlineAt } of this.#checks.values()) {
-      deadline = Math.min(deadline, deadlineAt, gather?.nextWakeupAt() ?? Infinity)
+    for (const { gather, newLinks, deadlineAt } of this.#checks.values()) {
+      deadline = Math.min(deadline, deadlineAt, (newLinks ?? gather)?.nextWakeupAt() ?? Infinity)
     }
     return deadline
   }
 
   // Starting a check, running its two phases, and finishing it.
 
-  /**
-   * Returns whether there is room for another check. If the table is full, first evicts the oldest
-   * finished check. Finished checks otherwise stay until their deadline, so frequent client
-   * requests would fill the table.
-   */
-  #makeRoomForCheck(): boolean {
-    if (this.#checks.size < ECHOES_MAX) return true
-    const answered = [...this.#checks.values()].find(({ spread }) => spread?.isFinished)
-    return answered !== undefined && this.#checks.delete(answered.id)
-  }
-
   #createCheck(
-    origin: Pick<RunningCheck, 'id' | 'parent' | 'client'>,
+    origin: Pick<RunningCheck, 'id' | 'parent' | 'done'>,
     gatherMs: number,
     withinMs: number,
   ): RunningCheck {
@@ -209,6 +214,7 @@ export class FleetConvergenceCheck {
       deadlineAt: mono + withinMs,
       isCatchUpRequested: false,
       linkedAtStart: new Set(this.#host.peers.values()),
+      awaitingHello: new Set(),
       children: new Set(),
       count: 1,
       members: [this.#host.self.peer],
@@ -217,18 +223,12 @@ export class FleetConvergenceCheck {
   }
 
   #startGatheringPeerChanges(check: RunningCheck): void {
-    const { id, parent, gatherDeadlineAt, deadlineAt } = check
-    const times = {
-      gatherMs: this.#childTimeoutMs(gatherDeadlineAt),
-      withinMs: this.#childTimeoutMs(deadlineAt),
-    }
+    const { id, parent, gatherDeadlineAt } = check
     this.#checks.set(id, check)
+    this.#joinedIds.add(id)
+    evictOldest(this.#joinedIds, JOINED_IDS_MAX)
     check.gather = new EchoWave(gatherDeadlineAt, {
-      // A peer that has not sent its hello gets no request, so it times out and fails the check.
-      sendRequest: (peer) => {
-        if (peer.hello !== undefined)
-          this.#host.send(peer, 'tourAsk', { tour: fromBinaryString(id), ...times })
-      },
+      sendRequest: (peer) => this.#askToJoin(check, peer),
       abandon: (peer, why) => this.#markUnresponsive(check, peer, why),
       onFinished: () =>
         this.#afterFsync(check, () => {
@@ -239,6 +239,15 @@ export class FleetConvergenceCheck {
     check.gather.floodRequest([...check.linkedAtStart].filter((peer) => peer !== parent))
   }
 
+  #askToJoin({ id, gatherDeadlineAt, deadlineAt, awaitingHello }: RunningCheck, peer: Peer): void {
+    if (peer.hello === undefined) return void awaitingHello.add(peer)
+    this.#host.send(peer, 'tourAsk', {
+      tour: fromBinaryString(id),
+      gatherMs: this.#childTimeoutMs(gatherDeadlineAt),
+      withinMs: this.#childTimeoutMs(deadlineAt),
+    })
+  }
+
   #askChildrenToCatchUp(check: RunningCheck): void {
     const { id, deadlineAt, children } = check
     const withinMs = this.#childTimeoutMs(deadlineAt)
@@ -247,29 +256,33 @@ export class FleetConvergenceCheck {
       sendRequest: (peer) =>
         this.#host.send(peer, 'tourSpread', { tour: fromBinaryString(id), withinMs }),
       abandon: (peer, why) => this.#markUnresponsive(check, peer, why),
-      onFinished: () => this.#finishCheck(check),
+      onFinished: () => this.#verifyNewLinks(check),
     })
     check.spread.floodRequest(children)
   }
 
+  /**
+   * A link that was opened during the check may lead to a daemon that the flood has missed. It is
+   * harmless if that daemon has already joined through another link, and is judged there. One that
+   * joins only now fails the check here, so it does not matter what it tells others afterwards.
+   */
+  #verifyNewLinks(check: RunningCheck): void {
+    const dueAt = this.#host.now().mono + this.#childTimeoutMs(check.deadlineAt)
+    check.newLinks = new EchoWave(dueAt, {
+      sendRequest: (peer) => this.#askToJoin(check, peer),
+      abandon: () => this.#markLinkedMeanwhile(check),
+      onFinished: () => this.#finishCheck(check),
+    })
+    const peers = [...this.#host.peers.values()]
+    check.newLinks.floodRequest(peers.filter((peer) => !check.linkedAtStart.has(peer)))
+  }
+
   #finishCheck(check: RunningCheck): void {
-    const { self, peers } = this.#host
-    const hasNewLink = [...peers.values()].some((peer) => !check.linkedAtStart.has(peer))
-    if (hasNewLink) this.#addLaggard(check, { ...self, why: 'linked-meanwhile' })
-    if (this.#host.hasLoss()) this.#addLaggard(check, { ...self, why: 'loss' })
-    const { id, parent, client, count, members, laggards } = check
-    if (parent !== undefined) return this.#reportToParent(parent, id, REPORT_TYPE.done, check)
+    if (this.#host.hasLoss()) this.#addLaggard(check, { ...this.#host.self, why: 'loss' })
+    const { id, parent, done, count, members, laggards } = check
     this.#checks.delete(id)
-    if (client === undefined) return
-    const result: FleetConvergenceResult = {
-      converged: laggards.length === 0,
-      asOf: client.asOf,
-      durationMs: Math.round(this.#host.now().mono - client.startedAt),
-      count,
-      members,
-      laggards,
-    }
-    this.#host.emit({ type: 'fleetConvergence', id: client.id, result })
+    if (parent !== undefined) this.#reportToParent(parent, id, REPORT_TYPE.done, check)
+    else done?.({ converged: laggards.length === 0, count, members, laggards })
   }
 
   /**
@@ -295,13 +308,12 @@ export class FleetConvergenceCheck {
 
   #reportToParent(parent: Peer, id: string, step: number, result?: RunningCheck): void {
     if (this.#host.peers.get(parent.id) !== parent) return
-    const laggards = result?.laggards.map(({ missingMs = 0, ...rest }) => ({ missingMs, ...rest }))
     this.#host.send(parent, 'tourReport', {
       tour: fromBinaryString(id),
       step,
       count: result?.count ?? 0,
       members: result?.members ?? [],
-      laggards: laggards ?? [],
+      laggards: encodeLaggards(result?.laggards ?? []),
     })
   }
 
@@ -316,17 +328,14 @@ export class FleetConvergenceCheck {
   // Building the result: which daemons are in this daemon's subtree, and which of them lag.
 
   #mergeSubtreeResult(check: RunningCheck, wire: LinkBodies['tourReport']): void {
-    check.count += Math.max(wire.count, 1)
-    const members = wire.members.filter((member) => member.length <= TEXT_MAX)
+    const { count, members, laggards } = decodeFindings(wire)
+    check.count += count
     check.members.push(...members.slice(0, LISTED_MEMBERS_MAX - check.members.length))
-    for (const { peer, name, why, lacking, missingMs } of wire.laggards) {
-      this.#addLaggard(check, {
-        peer: peer.slice(0, TEXT_MAX),
-        name: name.slice(0, TEXT_MAX),
-        why: why.slice(0, TEXT_MAX) as SyncState,
-        ...(lacking === undefined ? {} : { lacking, missingMs }),
-      })
-    }
+    for (const laggard of laggards) this.#addLaggard(check, laggard)
+  }
+
+  #markLinkedMeanwhile(check: RunningCheck): void {
+    this.#addLaggard(check, { ...this.#host.self, why: 'linked-meanwhile' })
   }
 
   #markUnresponsive(check: RunningCheck, { id, hello }: Peer, why: SyncState): void {
@@ -352,5 +361,27 @@ export class FleetConvergenceCheck {
       ...(lacking === undefined ? {} : { lacking }),
       ...(since === undefined ? {} : { missingMs: Math.round(this.#host.now().mono - since) }),
     }
+  }
+}
+
+type WireFindings = Pick<LinkBodies['tourReport'], 'count' | 'members' | 'laggards'>
+
+export function encodeLaggards(laggards: readonly Laggard[]): WireFindings['laggards'] {
+  return laggards.map(({ missingMs = 0, ...rest }) => ({ missingMs, ...rest }))
+}
+
+/** Bounds what a peer reports about a part of the fleet, or all of it. */
+export function decodeFindings(wire: WireFindings): Omit<FleetCheckOutcome, 'converged'> {
+  return {
+    count: Math.max(wire.count, 1),
+    members: wire.members.filter(({ length }) => length <= TEXT_MAX).slice(0, LISTED_MEMBERS_MAX),
+    laggards: wire.laggards
+      .slice(0, LAGGARDS_MAX)
+      .map(({ peer, name, why, lacking, missingMs }) => ({
+        peer: peer.slice(0, TEXT_MAX),
+        name: name.slice(0, TEXT_MAX),
+        why: why.slice(0, TEXT_MAX) as SyncState,
+        ...(lacking === undefined ? {} : { lacking, missingMs }),
+      })),
   }
 }

@@ -28,10 +28,6 @@ export interface StalenessCheckerHost {
   emit(effect: CoreEffect): void
 }
 
-interface PendingCheck {
-  pendingPeerCount: number
-}
-
 export class StalenessChecker {
   readonly #host: StalenessCheckerHost
   #waitingClientCount = 0
@@ -57,19 +53,26 @@ export class StalenessChecker {
    */
   checkStaleness(id: number, staleMs: number, withinMs: number): void {
     const { mono } = this.#host.now()
-    const stale = this.#stalePeers(staleMs, mono)
-    if (stale.length === 0 || this.#waitingClientCount >= WAITING_CLIENTS_MAX)
-      return this.#emitStalenessResult(id, mono)
-    const check: PendingCheck = { pendingPeerCount: stale.length }
-    this.#waitingClientCount++
+    if (this.#waitingClientCount >= WAITING_CLIENTS_MAX) return this.#emitStalenessResult(id, mono)
     const deadlineAt = mono + withinMs
-    for (const peer of stale) {
-      this.#host.catchUpChecks.requestCheck(peer, deadlineAt, () => {
-        if (--check.pendingPeerCount > 0) return
+    const asked = new Set<Peer>()
+    // Repeats for the peers that were linked meanwhile, so that a new link does not fail the read.
+    const catchUp = (): void => {
+      const stale = this.#stalePeers(staleMs, mono).filter((peer) => !asked.has(peer))
+      if (stale.length === 0 || (asked.size > 0 && this.#host.now().mono >= deadlineAt)) {
         this.#waitingClientCount--
-        this.#emitStalenessResult(id, mono)
-      })
+        return this.#emitStalenessResult(id, mono)
+      }
+      let pendingCount = stale.length
+      for (const peer of stale) {
+        asked.add(peer)
+        this.#host.catchUpChecks.requestCheck(peer, deadlineAt, () => {
+          if (--pendingCount === 0) catchUp()
+        })
+      }
     }
+    this.#waitingClientCount++
+    catchUp()
   }
 
   #stalePeers(staleMs: number, mono: number): Peer[] {

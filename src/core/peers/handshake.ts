@@ -86,6 +86,7 @@ export class HelloHandshake {
       name,
       isOrdered: true,
       omitsSkipped: true,
+      sharesTours: true,
       ...(release === undefined ? {} : { release }),
       ...(identity === undefined ? {} : { identity: fromBinaryString(identity) }),
       ...(members === undefined ? {} : { memberList: true }),
@@ -148,6 +149,7 @@ export class HelloHandshake {
     peer.hasMemberList = hello.memberList === true
     peer.preservesWriteOrder = hello.isOrdered === true
     peer.canOmitSkippedItems = hello.omitsSkipped === true
+    peer.sharesFleetChecks = hello.sharesTours === true
     peer.requestedIntervalMs = Math.min(hello.idleMs ?? 0, REQUESTED_INTERVAL_MS_MAX)
     this.announceMapIdentity(peer)
     if (isFirst) this.resolveHelloWaiters(peer, true)

@@ -117,6 +117,8 @@ export class Peer {
    * skipped for lack of memory (R19 skip-when-full).
    */
   canOmitSkippedItems = false
+  /** From the hello: whether the peer takes requests for a fleet-wide check. */
+  sharesFleetChecks = false
   readonly fullReplicaPause = new OutOfMemorySyncPause()
   /** The highest data format that the peer offers; 0 before its hello. */
   formatMax = 0

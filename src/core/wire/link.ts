@@ -26,6 +26,9 @@
  * | tourAsk        | both      | starts a fleet-wide check (`fleet-convergence-check.ts`)         |
  * | tourSpread     | both      | asks the receiver to catch up, and to pass the request on        |
  * | tourReport     | both      | the progress or the result of the fleet-wide check               |
+ * | tourWant       | both      | asks for a share in a check (`shared-fleet-checks.ts`)           |
+ * | tourTaken      | both      | acknowledges that request                                        |
+ * | tourOutcome    | both      | the result of the shared check                                   |
  * | stopping       | both      | the sender is draining, or has drained (`drain.ts`)              |
  * | memberDigest   | both      | after hello: hashes of the member list (`member-gossip.ts`)      |
  * | memberUpdates  | both      | member records that differ, or have changed                      |
@@ -65,6 +68,9 @@ export interface LinkBodies {
   tourAsk: messages.TourAsk
   tourSpread: messages.TourSpread
   tourReport: messages.TourReport
+  tourWant: messages.TourWant
+  tourTaken: messages.TourTaken
+  tourOutcome: messages.TourOutcome
   stopping: messages.Stopping
   memberDigest: messages.MemberDigest
   memberUpdates: messages.MemberUpdates
@@ -111,6 +117,9 @@ const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } }
   roundReport: { byte: 28, codec: messages.RoundReport.codec() },
   roundFence: { byte: 29, codec: messages.RoundFence.codec() },
   roundHistory: { byte: 30, codec: messages.RoundHistory.codec() },
+  tourWant: { byte: 31, codec: messages.TourWant.codec() },
+  tourTaken: { byte: 32, codec: messages.TourTaken.codec() },
+  tourOutcome: { byte: 33, codec: messages.TourOutcome.codec() },
 }
 
 const TYPE_OF_BYTE = new Map(
@@ -120,6 +129,7 @@ const TYPE_OF_BYTE = new Map(
 const DECODE_LIMITS: object = {
   actors: ENTRIES_MAX,
   context: ENTRIES_MAX,
+  ids: ENTRIES_MAX,
   items: ENTRIES_MAX,
   keys: ENTRIES_MAX,
   ranges: ENTRIES_MAX,

@@ -8,6 +8,11 @@ import type { Now } from '../../core/now.ts'
 import { settlesWithin } from '../../util/settles-within.ts'
 import { readSystemClocks } from '../now.ts'
 
+/** The reasons for a failed check that the next check will probably not meet. */
+const TRANSIENT_REASONS: ReadonlySet<string> = new Set(['link-lost', 'linked-meanwhile'])
+/** How many checks that failed for such reasons one read passes over. */
+const RETRIES_MAX = 3
+
 export interface TimedConvergenceCheck {
   began: Now
   result: FleetConvergenceResult
@@ -25,22 +30,27 @@ export class ConvergenceCheckCache {
   /**
    * A check that began at `requestedAt` or later, or one at most `staleMs` older whose result
    * `suffices`. Undefined if the time runs out while the check of another read is running.
+   * A check that failed only because links changed is repeated while there is time.
    */
   async getOrRunCheck(
     requestedAt: Now,
     { staleMs, timeoutMs }: { staleMs: number; timeoutMs: number },
     suffices: (result: FleetConvergenceResult) => boolean,
   ): Promise<TimedConvergenceCheck | undefined> {
-    for (;;) {
+    let failed: TimedConvergenceCheck | undefined
+    for (let retries = 0; ;) {
       const latest = this.#latest
-      if (latest !== undefined) {
-        if (latest.began.mono >= requestedAt.mono) return latest
-        if (convergenceCheckAgeMs(latest, requestedAt) <= staleMs && suffices(latest.result))
+      const leftMs = requestedAt.mono + timeoutMs - performance.now()
+      if (latest !== undefined && latest !== failed) {
+        if (latest.began.mono >= requestedAt.mono) {
+          if (!isTransientFailure(latest.result) || leftMs <= 0 || retries++ === RETRIES_MAX)
+            return latest
+          failed = latest
+        } else if (convergenceCheckAgeMs(latest, requestedAt) <= staleMs && suffices(latest.result))
           return latest
       }
-      const leftMs = requestedAt.mono + timeoutMs - performance.now()
-      if (this.#running === undefined) return this.#startConvergenceCheck(Math.max(0, leftMs))
-      if (!(await settlesWithin(this.#running, leftMs))) return undefined
+      if (this.#running === undefined) await this.#startConvergenceCheck(Math.max(0, leftMs))
+      else if (!(await settlesWithin(this.#running, leftMs))) return failed
     }
   }
 
@@ -51,6 +61,10 @@ export class ConvergenceCheckCache {
       .finally(() => (this.#running = undefined))
     return this.#running
   }
+}
+
+function isTransientFailure({ laggards }: FleetConvergenceResult): boolean {
+  return laggards.length > 0 && laggards.every(({ why }) => TRANSIENT_REASONS.has(why))
 }
 
 /** Uses both clocks, because the monotonic one stops while the machine sleeps. */

@@ -211,6 +211,9 @@ class LinkUse {
       case 'coverAnswer':
       case 'tourSpread':
       case 'tourReport':
+      case 'tourWant':
+      case 'tourTaken':
+      case 'tourOutcome':
       case 'hello':
       case 'refused':
       case 'neighbours':

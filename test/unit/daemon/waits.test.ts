@@ -84,7 +84,7 @@ describe('a read with bounded staleness', () => {
     )
     assert.match(
       await refusal([], { expectsPeers: true }),
-      /: no peer is connected, although some are configured or known$/,
+      /: no peer is connected, although some are configured or known; "hearsay doctor" says/,
     )
   })
 
@@ -143,6 +143,21 @@ describe('bounded staleness with indirectly connected members:', () => {
     time.setWallClock(Date.now() + 60_000)
     await waits.freshen(options)
     assert.equal(echoes(), 2)
+  })
+
+  it('a read repeats a check that failed because a link changed, a few times', async () => {
+    const lost = { converged: false, laggards: [{ peer: 'far', why: 'link-lost' }] }
+    const good = { converged: true, count: 3, members: ['me', 'hub', 'far'], laggards: [] }
+    const results: object[] = [lost, lost, good]
+    const { waits } = world(
+      ({ type }) =>
+        type === 'fresh' ? { peers: [{ peer: 'hub', ageMs: 0 }] } : { result: results.shift() },
+      { far: ['far'] },
+    )
+    assert.deepEqual(await waits.freshen(options), { ageMs: 0 })
+    const flapping = behindHub(lost)
+    await assert.rejects(flapping.waits.freshen(options), /far did not confirm \(link-lost\)$/)
+    assert.equal(flapping.echoes(), 4)
   })
 
   it('a read fails with an error that names any unreachable or unresponsive member', async () => {
