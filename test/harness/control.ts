@@ -10,7 +10,7 @@ export const utf8 = (text: string): Uint8Array => Buffer.from(text)
 /** The option of a write that has seen no value of its key, and so is concurrent with all. */
 export const blind = (key: Uint8Array) => ({ token: encodeToken(toBinaryString(key), []) })
 
-export const silent = { info() {}, error() {} }
+export const silent = { info() {}, warn() {}, error() {} }
 
 export interface Raw {
   status: number

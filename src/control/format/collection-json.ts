@@ -14,11 +14,12 @@ import { COLLECTIONS, parseScoreText } from '../../api/data-types.ts'
 import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { DaemonMap, PartView, SiblingView } from '../../api/daemon.ts'
 import { formatStreamError } from './http-errors.ts'
-import { formatSiblingJson, parseSiblingJson } from './entry-json.ts'
+import { formatSiblingJsonChunks, parseSiblingJson } from './entry-json.ts'
 import { formatBytesField, requireBytesField } from './json.ts'
 import type { JsonObject } from './json.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from './limits.ts'
 import { formatArguments, parseOpArguments } from './mutation-json.ts'
+import { formatInSlices } from './value-slices.ts'
 
 /** A field of a hash with the value that is shown. */
 export interface Field {
@@ -30,6 +31,11 @@ export interface Field {
 
 export function formatElementJson({ add }: CollectionType, element: Part): string {
   return `{${formatArguments(add, element).join(',')}}`
+}
+
+export function formatElementJsonChunks(type: CollectionType, element: Part): Iterable<string> {
+  if (element.value === undefined) return [formatElementJson(type, element)]
+  return formatInSlices(element.value, (value) => formatElementJson(type, { ...element, value }))
 }
 
 export function parseElementJson({ add }: CollectionType, object: JsonObject): Part {
@@ -64,12 +70,23 @@ function formatElementLine(
   type: CollectionType,
   { name, siblings, value }: PartView,
   withSiblings: boolean,
-): string {
+): Iterable<string> {
   const [shown] = siblings
-  if (shown === undefined) return formatElementJson(type, makeCollectionElement(type, name, value))
-  if (!withSiblings)
-    return formatFieldJson({ ...shown, field: name, siblingCount: siblings.length })
-  return `{${formatBytesField('field', name)},"siblings":[${siblings.map(formatSiblingJson).join(',')}]}`
+  if (shown === undefined)
+    return formatElementJsonChunks(type, makeCollectionElement(type, name, value))
+  if (withSiblings) return formatFieldSiblings(name, siblings)
+  return formatInSlices(shown.value, (bytes) =>
+    formatFieldJson({ kind: shown.kind, field: name, value: bytes, siblingCount: siblings.length }),
+  )
+}
+
+function* formatFieldSiblings(name: Uint8Array, siblings: SiblingView[]): Generator<string> {
+  let before = `{${formatBytesField('field', name)},"siblings":[`
+  for (const sibling of siblings) {
+    yield* formatSiblingJsonChunks(sibling, before)
+    before = ','
+  }
+  yield ']}'
 }
 
 export function formatFieldJson({ field, value, kind, siblingCount }: Field): string {
@@ -101,12 +118,15 @@ export function* appendHashFields(
   let comma = ''
   for (const page of paginateElements(collections, key, COLLECTIONS.hash)) {
     for (const { name, siblings } of page) {
-      text +=
-        comma + formatElementJson(COLLECTIONS.hash, { field: name, value: siblings[0]!.value })
+      text += comma
       comma = ','
-      if (text.length < CHUNK_BYTES) continue
-      yield text
-      text = ''
+      const field = { field: name, value: siblings[0]!.value }
+      for (const piece of formatElementJsonChunks(COLLECTIONS.hash, field)) {
+        text += piece
+        if (text.length < CHUNK_BYTES) continue
+        yield text
+        text = ''
+      }
     }
   }
   yield `${text}]}`
@@ -121,7 +141,15 @@ export async function* streamElementLines(
     for (const page of pages) {
       let text = ''
       for (const part of page) {
-        text += `${formatElementLine(type, part, all)}\n`
+        for (const piece of formatElementLine(type, part, all)) {
+          if (text.length >= CHUNK_BYTES) {
+            yield text
+            text = ''
+            await setImmediate()
+          }
+          text += piece
+        }
+        text += '\n'
         if (text.length < CHUNK_BYTES) continue
         yield text
         text = ''

@@ -24,6 +24,7 @@ import {
   parseTokenField,
 } from './json.ts'
 import type { JsonObject } from './json.ts'
+import { formatInSlices } from './value-slices.ts'
 
 /** One key of a listing: its winner, without the value unless the caller asked for it. */
 export interface ListedKey {
@@ -77,8 +78,12 @@ function formatVersionFields(
   )
 }
 
-export function formatSiblingJson(sibling: SiblingView): string {
-  return `{${formatBytesField('value', sibling.value)},${formatMetadataFields(sibling)}}`
+/** A sibling in pieces, after the text `before`. */
+export function formatSiblingJsonChunks(sibling: SiblingView, before: string): Iterable<string> {
+  return formatInSlices(
+    sibling.value,
+    (value) => `${before}{${formatBytesField('value', value)},${formatMetadataFields(sibling)}}`,
+  )
 }
 
 /** The JSON fields of a sibling, except its value. */
@@ -87,7 +92,7 @@ export function formatMetadataFields(sibling: SiblingView): string {
 }
 
 /**
- * An entry in pieces, one for each sibling. Siblings from peers are always accepted, so a whole entry can be longer than
+ * An entry in pieces, at least one for each sibling. Siblings from peers are always accepted, so a whole entry can be longer than
  * the longest string.
  */
 export function* formatEntryJsonChunks(
@@ -98,7 +103,7 @@ export function* formatEntryJsonChunks(
   const opening = token === undefined ? '' : `"token":${JSON.stringify(token)},`
   let piece = `{${formatBytesField('key', entry.key)},${opening}"siblings":[`
   for (const sibling of entry.siblings) {
-    yield piece + formatSiblingJson(sibling)
+    yield* formatSiblingJsonChunks(sibling, piece)
     piece = ','
   }
   yield `${entry.siblings.length === 0 ? piece : ''}]${moreFields}}`
@@ -127,6 +132,20 @@ export function formatListedKeyJson(entry: EntryView, options: { values: boolean
   return (
     `{${formatBytesField('key', entry.key)},"siblingCount":${entry.siblings.length},` +
     `"token":${JSON.stringify(entry.token)},${formatVersionFields(winner)}${kind}${value}}`
+  )
+}
+
+export function formatListedKeyJsonChunks(
+  entry: EntryView,
+  options: { values: boolean },
+): Iterable<string> {
+  const winner = entry.siblings[0]
+  if (!options.values || winner === undefined) return [formatListedKeyJson(entry, options)]
+  return formatInSlices(winner.value, (value) =>
+    formatListedKeyJson(
+      { ...entry, siblings: entry.siblings.with(0, { ...winner, value }) },
+      options,
+    ),
   )
 }
 

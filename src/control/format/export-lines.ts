@@ -10,12 +10,15 @@
  * The sibling has no value, so `import` of version 0.1.0 refuses the line. Otherwise it would read the key as an empty string.
  */
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
-import type { CollectionType } from '../../api/data-types.ts'
 import type { DaemonMap, EntryView, SiblingView } from '../../api/daemon.ts'
 import { formatMetadataFields, formatEntryJsonChunks } from './entry-json.ts'
 import { formatBytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
-import { paginateElements, formatElementJson, toOneWritePerSibling } from './collection-json.ts'
+import {
+  paginateElements,
+  formatElementJsonChunks,
+  toOneWritePerSibling,
+} from './collection-json.ts'
 
 /**
  * The siblings that can be restored: the winner, and the strings beside it. Hidden values of other types would come back as
@@ -38,12 +41,34 @@ export function* formatExportLines(map: DaemonMap, entry: EntryView): Generator<
   }
   const type = COLLECTIONS[shown.kind]
   const key = `${formatBytesField('key', entry.key)},"siblings":[{${formatMetadataFields(shown)}}]`
-  let continued = ''
-  for (const parts of formatElementsInChunks(map, entry.key, type)) {
-    if (continued !== '') yield '\n'
-    yield `{${key},"${type.parts}":[${parts}]${continued}}`
-    continued = ',"continued":true'
+  const opening = `{${key},"${type.parts}":[`
+  let closing = ']}'
+  let before = opening
+  let lineLength = 0
+  let text = ''
+  for (const page of paginateElements(map.kinds, entry.key, type)) {
+    for (const part of page) {
+      for (const one of toOneWritePerSibling(type, part)) {
+        text += before
+        if (before === ',') lineLength += 1
+        before = ','
+        for (const piece of formatElementJsonChunks(type, one)) {
+          text += piece
+          lineLength += piece.length
+          if (text.length < CHUNK_BYTES) continue
+          yield text
+          text = ''
+        }
+      }
+      if (lineLength < CHUNK_BYTES) continue
+      yield text + closing
+      closing = '],"continued":true}'
+      before = `\n${opening}`
+      lineLength = 0
+      text = ''
+    }
   }
+  if (lineLength > 0) yield text + closing
   return undefined
 }
 
@@ -52,23 +77,4 @@ const SHORT_SIZE_MAX = 8
 
 export function isLargeCollection({ siblings }: EntryView): boolean {
   return (siblings[0]?.size ?? 0) > SHORT_SIZE_MAX
-}
-
-function* formatElementsInChunks(
-  map: DaemonMap,
-  key: Uint8Array,
-  type: CollectionType,
-): Generator<string> {
-  let text = ''
-  for (const page of paginateElements(map.kinds, key, type)) {
-    for (const part of page) {
-      for (const one of toOneWritePerSibling(type, part)) {
-        text += `${text === '' ? '' : ','}${formatElementJson(type, one)}`
-      }
-      if (text.length < CHUNK_BYTES) continue
-      yield text
-      text = ''
-    }
-  }
-  if (text !== '') yield text
 }

@@ -16,7 +16,7 @@ import type { TextPlace } from './json-fault.ts'
 
 // Tab, line feed and carriage return are left out: they are text.
 // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
-const CONTROL_CHARACTER = /[\u0000-\u0008\u000b\u000c\u000e-\u001f]/
+export const CONTROL_CHARACTER = /[\u0000-\u0008\u000b\u000c\u000e-\u001f]/
 const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** The names of fields that contain bytes. */

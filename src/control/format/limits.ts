@@ -1,6 +1,6 @@
 /**
  * Every limit of the control socket, with its reason. Together they limit what callers can make the daemon hold in memory:
- * about 256 MiB of unfinished input, and for each open stream one chunk and one value.
+ * about 256 MiB of unfinished input, and for each open stream a few chunks. `held-values.ts` counts the value that it sends.
  */
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 

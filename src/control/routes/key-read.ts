@@ -148,7 +148,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       if (entry === undefined) throw notFoundError(map.completeness())
       const field = queryParamBytes(request.originalUrl, 'field')
       const member = queryParamBytes(request.originalUrl, 'member')
-      if (field !== undefined) return sendField(reply, map, entry, field)
+      if (field !== undefined) return sendField(context, reply, map, entry, field)
       if (member !== undefined) {
         const send = request.query.parts === 'scores' ? sendScore : replyWhetherSetHasMember
         return send(reply, map, entry, member)
@@ -182,10 +182,13 @@ export function keyReadRoute(app: App, context: ControlContext): void {
             ? paginateElements(kinds, name, type)
             : kinds.range(name, type.kind, { ...ranks, ...scores, ...(cursor && { cursor }) })
         sendNdjson(reply, streamElementLines(pages, { type, all: all === true, signal }))
-      } else if (all === true) {
-        // In pieces, because all siblings together can be longer than the longest possible string.
+        return reply
+      }
+      context.createValueHolder(reply).holdEntry(() => map, entry)
+      // In pieces, because all siblings together can be longer than the longest possible string.
+      if (all === true)
         sendNdjson(reply, formatEntryJsonChunks(entry, entry.token), 'application/json')
-      } else sendValue(reply, entry.siblings)
+      else sendValue(reply, entry.siblings)
       return reply
     },
   )
@@ -222,6 +225,7 @@ function parseScoreCursor(url: string): ScoreCursor | undefined {
 }
 
 function sendField(
+  context: ControlContext,
   reply: FastifyReply,
   map: MapReader,
   entry: EntryView,
@@ -231,6 +235,9 @@ function sendField(
   const field = map.kinds.field(entry.key, name)
   if (field === undefined) throw new HearsayError('NOT_FOUND', 'the hash does not have this field')
   sendEntryHeaders(reply, entry, field.siblings)
+  context
+    .createValueHolder(reply)
+    .hold(field.siblings, () => map.kinds.field(entry.key, name)?.siblings)
   return sendValue(reply, field.siblings)
 }
 

@@ -2,11 +2,11 @@
 import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
-import type { EntryView, KeyRange, MapReader } from '../../api/daemon.ts'
+import type { EntryView, KeyRange, MapReader, WatchEvent } from '../../api/daemon.ts'
 import { count, flag, text, texts } from '../../api/fields.ts'
 import { DATABASE_COUNT, DATABASES_PREFIX, databasePrefix } from '../../core/data-types/index.ts'
 import { fromBinaryString } from '../../core/dots/bytes.ts'
-import { formatListedKeyJson } from '../format/entry-json.ts'
+import { formatListedKeyJson, formatListedKeyJsonChunks } from '../format/entry-json.ts'
 import { formatExportLines, isLargeCollection } from '../format/export-lines.ts'
 import {
   END_MARKER,
@@ -142,11 +142,10 @@ function parseListingOptions(
       line: (folder) => `{${formatBytesField('folder', folder.subarray(start.length))}}`,
     },
     line: (entry) => {
-      const line = formatListedKeyJson(
-        { ...entry, key: entry.key.subarray(start.length) },
-        { values },
-      )
-      return hasFields(entry) ? appendHashFields(line, kinds, entry.key) : [line]
+      const listed = { ...entry, key: entry.key.subarray(start.length) }
+      return hasFields(entry)
+        ? appendHashFields(formatListedKeyJson(listed, { values }), kinds, entry.key)
+        : formatListedKeyJsonChunks(listed, { values })
     },
     isLong: (entry) => hasFields(entry) && isLargeCollection(entry),
   }
@@ -172,9 +171,10 @@ export function streamRoutes(app: App, context: ControlContext): void {
   /** One for each map of a listing. Also prepares the reply. */
   function resolveMapsToList(reply: FastifyReply, query: z.infer<typeof ListQuery>): MapListing[] {
     const signal = context.createStreamSignal(reply)
+    const holder = context.createValueHolder(reply)
     const listingOf = (map: MapReader): MapListing => ({
       map,
-      options: { ...parseListingOptions(map, reply.request.originalUrl, query), signal },
+      options: { ...parseListingOptions(map, reply.request.originalUrl, query), signal, holder },
     })
     const pattern = context.mapPatternOf(reply.request)
     const listings =
@@ -258,7 +258,12 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const map = context.mapOf(request)
       const range = parseKeyRange(request.originalUrl)
       const line = (entry: EntryView): Iterable<string> => formatExportLines(map, entry)
-      const options = { signal: context.createStreamSignal(reply), line, isLong: isLargeCollection }
+      const options = {
+        signal: context.createStreamSignal(reply),
+        holder: context.createValueHolder(reply),
+        line,
+        isLong: isLargeCollection,
+      }
       void reply.header(PARTIAL_HEADER, String(isKeyRangeRestricted(range)))
       if (isKeyRangeRestricted(range))
         return sendNdjson(reply, streamListings(map, { ...options, ...range }))
@@ -330,10 +335,15 @@ export function streamRoutes(app: App, context: ControlContext): void {
               prefix,
               signal,
             })
+      const values = {
+        holder: context.createValueHolder(reply),
+        mapOf: ({ map }: WatchEvent) =>
+          map === undefined ? context.mapOf(request) : daemon.map(map),
+      }
       void reply
         .type(framing.type)
         .headers(UNBUFFERED)
-        .send(new WatchBody(events, signal, context.watchHeartbeatMs, framing))
+        .send(new WatchBody(events, signal, context.watchHeartbeatMs, framing, values))
     },
   )
 }

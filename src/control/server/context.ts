@@ -8,11 +8,17 @@ import {
   MemoryReservation,
 } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+import { ThrottledLog } from '../../util/throttled-log.ts'
+import { ValueHolder } from './held-values.ts'
 import { MapScopedStatus } from './map-scoped-status.ts'
 import { onlyPermittedMapOf, mapInPath } from './map-choice.ts'
 import { onRequestEnd } from './request-end.ts'
 import { buildReplicaStateHeaders } from '../format/headers.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
+
+const SLOW_READER =
+  'an HTTP client was disconnected: it was still reading a large value that has been overwritten or deleted, and there is no memory to keep that. Read faster, or raise limits.memory'
 
 /** Bytes of bodies and lines that have not arrived completely, for all requests together. */
 export class InputBudget {
@@ -44,18 +50,20 @@ export class ControlContext {
   readonly input: InputBudget
   readonly #streams = new Set<AbortController>()
   readonly #memory: () => RequestMemoryBudget
+  readonly #disconnects: ThrottledLog
   closing = false
 
   constructor(
     options: Pick<
       ControlContext,
       'daemon' | 'mapName' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
-    >,
+    > & { log: Pick<Log, 'warn'> },
     memory = (): RequestMemoryBudget => new RequestMemoryBudget(),
     inputBytesMax?: number,
   ) {
     this.input = new InputBudget(inputBytesMax)
     this.#memory = memory
+    this.#disconnects = new ThrottledLog(options.log)
     this.daemon = options.daemon
     this.mapName = options.mapName
     this.version = options.version
@@ -101,6 +109,17 @@ export class ControlContext {
     const reservation = new MemoryReservation(this.#memory)
     onRequestEnd(reply, () => reservation.release())
     return reservation
+  }
+
+  /** Accounts for the large values of one response, until that is over. */
+  createValueHolder(reply: FastifyReply): ValueHolder {
+    const holder = new ValueHolder(this.#memory, () => {
+      const { raw, routeOptions } = reply.request
+      this.#disconnects.warn('slow reader', { route: routeOptions.url }, SLOW_READER)
+      raw.socket.destroy()
+    })
+    onRequestEnd(reply, () => holder.close())
+    return holder
   }
 
   /** Aborts when the caller has disconnected, without a reason, or when the server closes, with STOPPING. */

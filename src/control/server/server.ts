@@ -80,7 +80,7 @@ export interface ApiOptions {
     admit: Hook
   }
   version: string
-  log: Pick<Log, 'info' | 'error'>
+  log: Pick<Log, 'info' | 'warn' | 'error'>
   /** The daemon's budget for the memory of requests. Without it, only the fixed limits apply. */
   memory?: () => RequestMemoryBudget
   /** If absent, all maps are open. */
@@ -127,7 +127,7 @@ export async function serveApi(
     snapshotReadTimeoutMs = SNAPSHOT_READ_TIMEOUT_MS,
   } = options
   const context = new ControlContext(
-    { daemon, mapName, version, watchHeartbeatMs, snapshotReadTimeoutMs },
+    { daemon, mapName, version, watchHeartbeatMs, snapshotReadTimeoutMs, log: options.log },
     memory,
     tcp?.inputBytesMax,
   )

@@ -45,7 +45,8 @@ export class ReplyQueue {
   addMessage(message: AggregateReply, protocol: Protocol): void {
     if (this.pendingCount === 0) return this.#output.add(message, protocol)
     let bytes = MESSAGE_BYTES
-    for (const word of message.items) if (typeof word === 'string') bytes += word.length
+    for (const word of message.items)
+      if (typeof word === 'string' || word instanceof Uint8Array) bytes += word.length
     this.#slots.push({ protocol, reply: message, bytes })
     this.#messageBytes += bytes
   }

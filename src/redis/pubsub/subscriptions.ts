@@ -1,9 +1,10 @@
 /** The subscriptions at this daemon: channels and patterns with their clients. */
 import { compileGlob } from '../resp/glob.ts'
+import { COPIED_BYTES_MAX } from '../resp/reply.ts'
 
 interface Listener {
   /** Sends a Pub/Sub message to the client. */
-  sendPushMessage(elements: readonly string[]): void
+  sendPushMessage(elements: readonly (string | Uint8Array)[]): void
 }
 
 /** Number of subscribers, by channel or pattern. */
@@ -90,14 +91,18 @@ export class Subscriptions {
   }
 
   deliver(channel: string, text: string, kind: ChannelKind = 'channels'): void {
+    // A large message is encoded once, and its subscribers share the bytes.
+    let encoded: Uint8Array | undefined
+    const payload = (): string | Uint8Array =>
+      text.length > COPIED_BYTES_MAX ? (encoded ??= Buffer.from(text, 'latin1')) : text
     for (const client of this.#named[kind].get(channel) ?? []) {
-      client.sendPushMessage([kind === 'shards' ? 'smessage' : 'message', channel, text])
+      client.sendPushMessage([kind === 'shards' ? 'smessage' : 'message', channel, payload()])
     }
     if (kind === 'shards') return
     for (const [pattern, { matches, clients }] of this.#patterns) {
       if (!matches(channel)) continue
       for (const client of clients) {
-        client.sendPushMessage(['pmessage', pattern, channel, text])
+        client.sendPushMessage(['pmessage', pattern, channel, payload()])
       }
     }
   }

@@ -245,6 +245,24 @@ describe('the Redis connection handler', () => {
     })
   }
 
+  it('disconnects subscribers that do not read when their messages together outgrow the memory', async () => {
+    const { requests } = redis.driver.map.memory
+    requests.setFreeMemoryProbe(() => ({ heap: Infinity, all: 32 * MIB }))
+    // The driver's monitor would put the real numbers back.
+    requests.setFreeMemoryProbe = () => undefined
+    const reader = redis.client()
+    const stalled = Array.from({ length: 4 }, () => redis.client())
+    for (const client of [reader, ...stalled]) await client.say('SUBSCRIBE a')
+    for (const client of stalled) client.socket.block()
+    for (let round = 0; round < 7; round++) await publish(MIB / 2)
+    assert.equal(stateOf(reader), 'reading')
+    assert.deepEqual(stalled.map(stateOf).sort(), ['closed', 'closed', 'reading', 'reading'])
+    redis.log.take('warn', /disconnected: it does not keep up with its messages/)
+    for (const client of stalled) client.socket.destroy()
+    await redis.settle()
+    assert.equal(requests.freeHeap, 32 * MIB)
+  })
+
   it('buffers a reply above 32 MiB for a client that is not a subscriber', async () => {
     const client = redis.client()
     await client.say(`SET a ${VALUE}`)
