@@ -73,8 +73,11 @@ export const CHUNK_BYTES = 64 * 1024
 /** Keys that one step of a listing visits, so that a listing does not delay everything else. */
 export const SCAN_KEYS_MAX = 256
 
-/** A step of a listing ends after a filter has read values of this size, bytes. It may parse each of them. */
-export const FILTERED_BYTES_MAX = 1024 * 1024
+/** A filter lets other work run after this time, milliseconds. */
+export const FILTER_STEP_MS = 10
+
+/** A filter may pause within a larger value, and reserves the memory to parse it, bytes. */
+export const FILTERED_AT_ONCE_BYTES_MAX = 8 * 1024
 
 /** Nodes of one JSON value that a filter parses. Each may take 100 bytes of heap, and 16 MiB can hold ten times as many. */
 export const JSON_NODES_MAX = 1_000_000

@@ -172,9 +172,15 @@ export function streamRoutes(app: App, context: ControlContext): void {
   function resolveMapsToList(reply: FastifyReply, query: z.infer<typeof ListQuery>): MapListing[] {
     const signal = context.createStreamSignal(reply)
     const holder = context.createValueHolder(reply)
+    const filterMemory = context.createMemoryReservation(reply)
     const listingOf = (map: MapReader): MapListing => ({
       map,
-      options: { ...parseListingOptions(map, reply.request.originalUrl, query), signal, holder },
+      options: {
+        ...parseListingOptions(map, reply.request.originalUrl, query),
+        signal,
+        holder,
+        filterMemory,
+      },
     })
     const pattern = context.mapPatternOf(reply.request)
     const listings =

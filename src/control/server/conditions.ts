@@ -4,6 +4,7 @@
  *
  * `where` names a field of a hash, and `where-json` a path in a string that is JSON. docs/guides/queries.md has the rules.
  */
+import { isAscii } from 'node:buffer'
 import { Big } from 'big.js'
 import type { EntryView, Kinds } from '../../api/daemon.ts'
 import { parseDecimalBytes, parseDecimal } from '../../core/data-types/index.ts'
@@ -11,18 +12,23 @@ import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { quoteBytes } from '../../text/escapes.ts'
 import {
-  estimateNodeCount,
   parseExactJson,
   parseJsonPath,
+  parseExactJsonInSteps,
+  flatten,
+  TOO_MANY_NODES,
   toScalar,
   valuesAt,
 } from '../format/json-path.ts'
-import type { JsonPath, Scalar } from '../format/json-path.ts'
+import type { JsonPath, Scalar, Steps } from '../format/json-path.ts'
 import { badRequest } from '../format/json.ts'
-import { CONDITIONS_MAX, JSON_NODES_MAX } from '../format/limits.ts'
+import { CHUNK_BYTES, CONDITIONS_MAX, JSON_NODES_MAX } from '../format/limits.ts'
 
 /** Whether a key meets all conditions. Undefined if it is no candidate: no hash for `where`, no JSON for `where-json`. */
-export type EntryFilter = (entry: EntryView) => boolean | undefined
+export type Verdict = boolean | undefined
+
+/** The work on a JSON value grows with its size, so it is done in steps. */
+export type EntryFilter = (entry: EntryView) => Verdict | Steps<Verdict>
 
 const CONDITION = /^([^=<>]+)(=|[<>]=?)(.*)$/s
 const JSON_CONDITION = /^((?:\\.|[^\\=<>])+)(==?|[<>]=?)(.*)$/s
@@ -89,26 +95,48 @@ interface JsonCondition {
 /** It skips a byte-order mark. */
 const UTF8 = new TextDecoder()
 
+/** Enough of a value to see that it is no JSON object or array, unless it begins with white space. */
+const HEAD_BYTES = 64
+/** The decoded text, the text with wrapped numbers, and the strings that are parsed from it. */
+const TEXT_COPIES = 3
+/** Values that one step compares. */
+const STEP_VALUES = 1024
+
 /** The filter throws VALUE_TOO_LARGE: to skip such a value would make the result wrong. */
 function createJsonFilter(conditions: JsonCondition[]): EntryFilter {
-  return ({ key, siblings: [winner] }) => {
-    const text = winner?.kind === 'register' ? UTF8.decode(winner.value) : ''
-    if (!/^\s*[[{]/.test(text)) return undefined
-    if (text.length > JSON_NODES_MAX && estimateNodeCount(text) > JSON_NODES_MAX) {
-      const message = `where-json: ${quoteBytes(Buffer.from(key))} has more than ${JSON_NODES_MAX} JSON nodes; split it, or choose a range without it`
-      throw new HearsayError('VALUE_TOO_LARGE', message)
-    }
-    const document = parseExactJson(text)
-    if (document === undefined) return undefined
-    return conditions.every(({ path, accepts }) =>
-      valuesAt(document, path)
-        .flat()
-        .some((value) => {
-          const scalar = toScalar(value)
-          return scalar !== undefined && accepts(scalar)
-        }),
-    )
+  return ({ key, siblings: [winner] }) =>
+    winner?.kind === 'register' ? matchJson(key, winner.value, conditions) : undefined
+}
+
+function* matchJson(
+  key: Uint8Array,
+  bytes: Uint8Array,
+  conditions: JsonCondition[],
+): Steps<Verdict> {
+  if (bytes.length > CHUNK_BYTES) {
+    if (/^\s*[^\s[{]/.test(UTF8.decode(bytes.subarray(0, HEAD_BYTES)))) return undefined
+    yield TEXT_COPIES * bytes.length * (isAscii(bytes) ? 1 : 2)
   }
+  const text = UTF8.decode(bytes)
+  if (!/^\s*[[{]/.test(text)) return undefined
+  const document = yield* parseExactJsonInSteps(text, JSON_NODES_MAX)
+  if (document === undefined) return undefined
+  if (document === TOO_MANY_NODES) {
+    const message = `where-json: ${quoteBytes(Buffer.from(key))} has more than ${JSON_NODES_MAX} JSON nodes; split it, or choose a range without it`
+    throw new HearsayError('VALUE_TOO_LARGE', message)
+  }
+  for (const { path, accepts } of conditions) {
+    yield 0
+    const values = flatten(valuesAt(document, path))
+    let at = 0
+    for (; at < values.length; at++) {
+      const scalar = toScalar(values[at])
+      if (scalar !== undefined && accepts(scalar)) break
+      if ((at + 1) % STEP_VALUES === 0) yield 0
+    }
+    if (at === values.length) return false
+  }
+  return true
 }
 
 function parseJsonCondition(bytes: Uint8Array): JsonCondition {

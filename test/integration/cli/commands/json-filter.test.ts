@@ -132,6 +132,18 @@ describeEachMap('the --where-json filter', (served) => {
     })
   })
 
+  it('compares exactly in a large value, wherever its steps end', async () => {
+    const rows = Array.from({ length: 5_000 }, (_, n) => `{"t":"\\":1e100,\\\\","n": ${n}}`)
+    await map.put('steps/1', `{"rows":[${rows.join()},{"n": 9007199254740993}]}`)
+    for (const [whereJson, count] of [
+      ['rows.n=9007199254740993', 1],
+      ['rows.n=9007199254740992', 0],
+      ['rows.n=1024', 1],
+      ['rows[4999].t="\\":1e100,\\\\"', 1],
+    ] as const)
+      assert.equal(await map.count('steps/', { whereJson }), count, whereJson)
+  })
+
   it('is rejected if it is malformed, or would have no effect', async () => {
     for (const [flags, message] of [
       ['price', /expected a path, one of/],
