@@ -32,6 +32,7 @@ import { IsolatedGroup } from './isolated-group.ts'
 import { LostTtlExtensionDetector } from './lost-ttl-extensions.ts'
 import { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
 import { MemberWatcher } from './member-changes.ts'
+import { ReconnectRound } from './reconnect-round.ts'
 import { GcRoundProtocol } from './round.ts'
 import type { GcRoundHost } from './round.ts'
 import {
@@ -88,6 +89,7 @@ export class GarbageCollector {
   readonly #evictor: GarbageEvictor
   readonly #confirmations = new ExpiryConfirmations()
   readonly #memberWatcher: MemberWatcher | undefined
+  readonly #reconnectRound: ReconnectRound
   #isRoundRunning = false
   /** Whether another daemon began a GC round while this daemon's round was running. */
   #overlapsOtherRound = false
@@ -103,11 +105,6 @@ export class GarbageCollector {
    */
   #onDemandBackoffUntil = -Infinity
   #wantsOnDemandRound = false
-  /**
-   * When to run an extra GC round because a member has reconnected; Infinity if none is planned.
-   */
-  #reconnectRoundAt = Infinity
-  #lastReconnectRoundAt = -Infinity
   /**
    * The state at the last GC round: the bytes of garbage left, the revision of the member list, and
    * the absent members.
@@ -142,6 +139,7 @@ export class GarbageCollector {
       this.#forcedGcMark,
     )
     this.#memberWatcher = options.members && new MemberWatcher(options.members)
+    this.#reconnectRound = new ReconnectRound(host)
     this.#rounds = new GcRoundProtocol({
       ...host,
       describeSelfAsParticipant: () => this.#describeSelfAsParticipant(),
@@ -287,7 +285,7 @@ export class GarbageCollector {
     const next = Math.min(
       this.#periodicRoundAt ?? Infinity,
       this.#nextOnDemandGcAt(),
-      this.#reconnectRoundAt,
+      this.#reconnectRound.dueAt,
     )
     return Math.min(
       this.#isRoundRunning ? Infinity : next,
@@ -318,7 +316,7 @@ export class GarbageCollector {
     const interval = gcIntervalMs(options)
     if (!replica.incarnations.hasDeadlinesOrGarbage) {
       this.#periodicRoundAt = undefined
-      this.#reconnectRoundAt = Infinity
+      this.#reconnectRound.cancel()
       this.#wantsOnDemandRound = false
       return this.#evictIfMemoryIsShort()
     }
@@ -330,11 +328,7 @@ export class GarbageCollector {
       (this.#isAnyMemberUnreachable() ? Math.min(interval, ROUND_PAUSE_MS) : interval) *
         (0.5 + options.random.float() / 2)
     const isScheduled = mono >= Math.min(this.#periodicRoundAt, this.#nextOnDemandGcAt())
-    if (!isScheduled && mono < this.#reconnectRoundAt) return
-    if (this.#reconnectRoundAt < Infinity && mono >= this.#reconnectRoundAt) {
-      this.#reconnectRoundAt = Infinity
-      this.#lastReconnectRoundAt = mono
-    }
+    if (!this.#reconnectRound.takeTurn(mono) && !isScheduled) return
     this.#wantsOnDemandRound = false
     this.#periodicRoundAt = mono + interval
     // After a membership change, run a GC round even without garbage, to record which members are
@@ -367,19 +361,14 @@ export class GarbageCollector {
     }
     if (changes.reconnectedPeers.length === 0 || options.metered === true) return
     if (replica.incarnations.garbageSize(wall).items === 0) return
-    // A member has reconnected, so get its confirmation before it goes offline again. Only the
-    // daemon that runs the GC round keeps the confirmation, and that daemon may restart or go
-    // offline too. So several daemons each run a round: the member's neighbours, and every daemon
-    // with an inbound connection, which is probably a hub (E6 confirm-before-collect).
+    // A member has reconnected, so get its confirmation before it goes offline again. That is up to
+    // its neighbours, and to the daemons with an inbound connection, which probably stay online
+    // (E6 confirm-before-collect).
     const shouldRunOwnRound =
       changes.reconnectedPeers.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
-    if (!shouldRunOwnRound || this.#reconnectRoundAt < Infinity) return
-    const soon = mono + ROUND_PAUSE_MS * (0.5 + options.random.float())
-    this.#reconnectRoundAt = Math.max(
-      soon,
-      this.#lastReconnectRoundAt + options.settings.expiry.purgeInterval,
-    )
+    if (!shouldRunOwnRound || this.#reconnectRound.dueAt < Infinity) return
+    this.#reconnectRound.plan(mono)
   }
 
   #isAnyMemberUnreachable(): boolean {
@@ -414,7 +403,8 @@ export class GarbageCollector {
     this.#periodicRoundAt = mono + interval * (2 + options.random.float())
     this.#overlapsOtherRound ||= this.#isRoundRunning
     this.#pauseUntil = this.#onDemandBackoffUntil = mono + ROUND_PAUSE_MS
-    if (!this.#isAnyMemberUnreachable()) this.#reconnectRoundAt = Infinity
+    if (this.#isAnyMemberUnreachable()) this.#reconnectRound.onJoinedRemoteRound()
+    else this.#reconnectRound.cancel()
     this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
     this.#memberListRevision = options.members?.revision ?? -1
     this.#absentMembers = new Set()

@@ -1,0 +1,89 @@
+/**
+ * When this daemon runs a GC round because a member has reconnected (E6 confirm-before-collect).
+ *
+ * Only the daemon that runs a round keeps its confirmations, and it may restart or go offline. So
+ * several daemons run one. But each round floods the fleet, so their number must not grow with it.
+ * Hubs always do. The others take turns, the longest running first, and skip theirs once they have
+ * joined a few rounds. So the same daemons gather the confirmations of one return after another.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import type { Peer } from '../../peers/peer.ts'
+import type { EngineOptions } from '../../settings.ts'
+
+/** The mean delay of the first round, in which the returning member opens its other links. */
+const DELAY_MS = 1_000
+/** With each such step, the turn comes for twice as many members. */
+const TURN_STEP_MS = 500
+const ENOUGH_ROUNDS = 3
+/** A peer with at most this many links is taken for a spoke, and this daemon for its hub. */
+const SPOKE_LINKS_MAX = 2
+
+interface ReconnectRoundHost {
+  options: Pick<EngineOptions, 'members' | 'random' | 'settings'>
+  peers: ReadonlyMap<string, Peer>
+}
+
+export class ReconnectRound {
+  readonly #host: ReconnectRoundHost
+  /** When to decide on the planned round; Infinity if there is none. All times are monotonic. */
+  #dueAt = Infinity
+  #turnAt = Infinity
+  #lastDecidedAt = -Infinity
+  #joinedRoundCount = 0
+
+  constructor(host: ReconnectRoundHost) {
+    this.#host = host
+  }
+
+  get dueAt(): number {
+    return this.#dueAt
+  }
+
+  plan(mono: number): void {
+    const { random, settings } = this.#host.options
+    const earliest = this.#lastDecidedAt + settings.expiry.purgeInterval
+    this.#dueAt = Math.max(mono + DELAY_MS * (0.5 + random.float()), earliest)
+    this.#turnAt =
+      Math.max(mono + DELAY_MS, earliest) + TURN_STEP_MS * Math.log2(1 + this.#seniorMemberCount())
+    this.#joinedRoundCount = 0
+  }
+
+  cancel(): void {
+    this.#dueAt = Infinity
+  }
+
+  onJoinedRemoteRound(): void {
+    this.#joinedRoundCount++
+  }
+
+  /** Whether to run the planned round now. True at most once for each plan. */
+  takeTurn(mono: number): boolean {
+    if (mono < this.#dueAt) return false
+    const isHub = [...this.#host.peers.values()].some(isSpoke)
+    if (!isHub && mono < this.#turnAt) {
+      this.#dueAt = this.#turnAt
+      return false
+    }
+    this.#dueAt = Infinity
+    this.#lastDecidedAt = mono
+    return isHub || this.#joinedRoundCount < ENOUGH_ROUNDS
+  }
+
+  /** The version of a member's record starts at the wall-clock time when the member started. */
+  #seniorMemberCount(): number {
+    const { members } = this.#host.options
+    if (members === undefined) return 0
+    const own = members.self.record
+    return members
+      .expected()
+      .filter(
+        ({ isReachable, record: { version, peer } }) =>
+          isReachable && (version === own.version ? peer < own.peer : version < own.version),
+      ).length
+  }
+}
+
+function isSpoke({ isLeaf, neighbourNonces: { size } }: Peer): boolean {
+  return isLeaf || (size > 0 && size <= SPOKE_LINKS_MAX)
+}
