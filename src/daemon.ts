@@ -7,6 +7,7 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import pino from 'pino'
 import { FORGET_AFTER_MS } from './config/config.ts'
 import type { DaemonConfig } from './config/config.ts'
+import { checkEmbeddedConfig } from './config/embedded.ts'
 import { readKeyFile } from './config/key-file.ts'
 import {
   ROSTER_LISTEN,
@@ -72,9 +73,12 @@ const LEAVES_FILE = 'leaves.json'
  * cannot start.
  */
 export async function createDaemon(
-  givenConfig: DaemonConfig,
+  uncheckedConfig: DaemonConfig,
   givenOptions: Partial<DaemonOptions> = {},
 ): Promise<Daemon> {
+  const givenConfig = checkEmbeddedConfig(uncheckedConfig, (message) =>
+    process.emitWarning(message, { type: 'HearsayWarning', code: 'HEARSAY_UNKNOWN_OPTION' }),
+  )
   const { log = pino({ level: 'warn' }, new LogDestination('stderr')) } = givenOptions
   const options = { ...givenOptions, log }
   const [listen, announce, bootstrap] = [

@@ -153,7 +153,7 @@ const normalizeName = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
  * The setting that was probably meant by `key` in section `at`: one with a similar name there, or with the same name
  * elsewhere.
  */
-function suggestSetting(at: readonly string[], key: string): string {
+export function suggestSetting(at: readonly string[], key: string): string {
   if (at[0] === 'extraSockets') return '; known here: path, protocol, access, map, mode, group'
   if (at[0] === 'http' && at[1] === 'tokens') return '; known here: file, access, map'
   const settings = settingPaths()
@@ -171,7 +171,7 @@ function suggestSetting(at: readonly string[], key: string): string {
 }
 
 /** Puts the settings of `above` over those of `below`; lists are replaced as a whole. */
-function mergeSettings<T extends object>(below: T, above: object): T {
+export function mergeSettings<T extends object>(below: T, above: object): T {
   const merged = { ...below } as Record<string, unknown>
   for (const [key, value] of Object.entries(above)) {
     if (value === undefined) continue
@@ -181,7 +181,7 @@ function mergeSettings<T extends object>(below: T, above: object): T {
   return merged as T
 }
 
-function isSection(value: unknown): value is object {
+export function isSection(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 

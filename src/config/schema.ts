@@ -429,7 +429,7 @@ export function settingsSchema(base: PathBase) {
 
 export type Settings = NonNullable<z.output<ReturnType<typeof settingsSchema>>>
 
-interface SchemaNode {
+export interface SchemaNode extends Pick<z.ZodType, 'safeParse'> {
   unwrap(): { shape?: Record<string, SchemaNode> }
 }
 

@@ -1,6 +1,8 @@
 /** What the settings and the data directory mean for the start of a daemon. */
 import assert from 'node:assert/strict'
-import { cpSync, writeFileSync } from 'node:fs'
+import { once } from 'node:events'
+import { cpSync, existsSync, writeFileSync } from 'node:fs'
+import { defaultConfig } from '../../../src/config/config.ts'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { until, utf8 } from '../../harness/control.ts'
@@ -35,6 +37,35 @@ describe('a starting daemon', () => {
       })
     })
   }
+
+  it('reads a setting that is spelt as in the settings file', async () => {
+    const limits = { ...defaultConfig().limits, valueBytes: '1KiB', memory: '1GiB' }
+    const daemon = await daemons.start('a', { limits, listen: '127.0.0.1:0' } as never)
+    await daemon.put(utf8('k'), new Uint8Array(1024))
+    await assert.rejects(daemon.put(utf8('k'), new Uint8Array(1025)), { code: 'VALUE_TOO_LARGE' })
+    assert.match((await daemon.status()).addresses.join(), /^\/ip4\/127\.0\.0\.1\//)
+  })
+
+  for (const [name, settings] of Object.entries({
+    'limits.memory': { limits: { ...defaultConfig().limits, memory: 'lots' } },
+    drainTimeout: { drainTimeout: Number.NaN },
+    repair: { repair: 5 },
+    first: { first: 'perhaps' },
+  })) {
+    it(`names the setting "${name}" if its value cannot be read, and creates nothing`, async () => {
+      await assert.rejects(daemons.start('a', settings as never), {
+        code: 'BAD_CONFIG',
+        message: new RegExp(`^${name}: expected `),
+      })
+      assert.equal(existsSync(daemons.path('a')), false)
+    })
+  }
+
+  it('starts with an unknown setting, and warns of it', async () => {
+    const warning = once(process, 'warning') as Promise<[Error]>
+    await daemons.start('a', { bootstraps: ['127.0.0.1:1'] } as never)
+    assert.match((await warning)[0].message, /^bootstraps: unknown .*did you mean bootstrap\?/)
+  })
 
   it('requires `adopt` to bring data written in standalone mode into a cluster', async () => {
     await (await daemons.start('a')).put(utf8('k'), utf8('v'))
