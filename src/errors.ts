@@ -95,6 +95,9 @@ export type ErrorCode = (typeof ERROR_CODES)[number]
 export const REMOVED_FROM_FLEET =
   'this daemon was removed from the fleet, so its writes stay here. Keep its data directory: "hearsayd --join TICKET" with a new ticket brings it back with them'
 
+export const NO_ROSTER_ADVICE =
+  'this daemon has no roster. If a member has one, join it with a ticket of "hearsay fleet invite" and "hearsayd --join"; if none has, "hearsay fleet init" makes one'
+
 /** Throws PROGRAM_REPLACED, the likely cause of a failed dynamic import in a running daemon. */
 export function throwRestartRequired(cause: unknown): never {
   const message = 'the files of the program were replaced since this daemon was started: restart it'

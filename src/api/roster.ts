@@ -60,7 +60,7 @@ export const RosterView = z.strictObject({
   ),
   wasRemoved: flag
     .describe(
-      'Present, and true, if a member has said since the start that this daemon was removed. Absent up to 0.3.0.',
+      'Present, and true, if a member has said that this daemon was removed. Absent up to 0.3.0.',
     )
     .exactOptional(),
   isLeaf: flag.describe('Present, and true, if this daemon is a leaf.').exactOptional(),
@@ -96,6 +96,10 @@ export const RosterSummary = RosterView.omit({
   pending: z
     .array(RosterMember)
     .describe('Members that have not joined, or have not confirmed a removal.'),
+  withOtherRoster: z
+    .array(NamedPeer)
+    .describe('Present if connected members have a roster with another admin key.')
+    .exactOptional(),
 })
 export type RosterSummary = z.infer<typeof RosterSummary>
 

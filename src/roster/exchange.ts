@@ -31,6 +31,8 @@ type Message = z.infer<typeof Message>
 type RosterDelta = Pick<Message, 'records' | 'receipts' | 'proof'>
 
 export interface Exchanged {
+  /** The label of the peer's admin key. */
+  admin: string
   /** What the peer says of this daemon. */
   standing: MembershipState
   /** The peer was offered everything up to this revision, if it is a member or a leaf. */
@@ -82,7 +84,7 @@ export async function exchangeRoster(
     const theirs = decodeMessage(await channel.receive())
     const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
     const isWhole = withReceipts || (sameRecords && sameReceipts)
-    const result = { standing: theirs.you, revision: isWhole ? revision : 0 }
+    const result = { admin: theirs.admin, standing: theirs.you, revision: isWhole ? revision : 0 }
     // While a fleet moves to a new admin key, each side admits by its own roster.
     if (theirs.admin !== admin) return result
     if (sameRecords && (sameReceipts || !withReceipts)) return result

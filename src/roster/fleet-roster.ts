@@ -11,7 +11,7 @@ import {
   newNetworkKey,
   readKeyFile,
 } from '../config/key-file.ts'
-import { HearsayError, REMOVED_FROM_FLEET } from '../errors.ts'
+import { HearsayError, NO_ROSTER_ADVICE, REMOVED_FROM_FLEET } from '../errors.ts'
 import type { Member } from '../api/membership.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Grants } from '../net/map-network.ts'
@@ -272,7 +272,8 @@ export class FleetRoster implements RosterAdmin {
 
   summary(): RosterSummary | undefined {
     const roster = this.#maintainer.state?.roster
-    return roster && summariseRoster(roster, this.#membersView(roster))
+    const others = this.network.peersWithOtherRoster()
+    return roster && summariseRoster(roster, this.#membersView(roster), others)
   }
 
   init({ newKey = false } = {}): Promise<Initialised> {
@@ -281,6 +282,7 @@ export class FleetRoster implements RosterAdmin {
       let keptAdminKey = false
       if (before === undefined || newKey) {
         const kept = newKey ? undefined : await files.findAdminKey()
+        if (!newKey && kept === undefined) await this.#assertNoPeerHasRoster()
         await this.#createRoster(before, kept)
         keptAdminKey = kept !== undefined
       } else if (
@@ -302,6 +304,17 @@ export class FleetRoster implements RosterAdmin {
         ...(isReady ? {} : { restartWith: withPublicListenFlag(this.#host.commandLine ?? []) }),
       }
     })
+  }
+
+  async #assertNoPeerHasRoster(): Promise<void> {
+    const peer = await this.network.findPeerWithRoster()
+    if (peer === undefined) return
+    const name = this.#fleet.members.all().find((member) => member.peer === peer)?.name ?? peer
+    throw new HearsayError(
+      'ROSTER_EXISTS',
+      `the fleet has a roster already: ${name} holds it. Run "hearsay fleet invite ${this.#config.name}" where the admin key is, ` +
+        'and start this daemon once with --join and that ticket. If the admin key is lost: "hearsay fleet init --new-key"',
+    )
   }
 
   invite(request: InviteRequest): Promise<Invited> {
@@ -560,7 +573,7 @@ export class FleetRoster implements RosterAdmin {
     throw new HearsayError(
       'NO_ROSTER',
       state === undefined
-        ? 'this daemon has no roster: "hearsay fleet init" makes one, and "hearsayd --join" joins one'
+        ? NO_ROSTER_ADVICE
         : 'the daemon must be restarted first: "hearsay fleet init" prints the command again',
     )
   }

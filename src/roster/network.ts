@@ -9,6 +9,7 @@ import type { RosterPort } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
 import { exchangeRoster } from './exchange.ts'
+import type { Exchanged } from './exchange.ts'
 import { createJoinEncrypter } from './join-protocol.ts'
 import type { Inviter } from './join-protocol.ts'
 import { LeafRosterSync } from './leaf-roster-sync.ts'
@@ -19,6 +20,8 @@ export const ROSTER_PROTOCOL = '/hearsay/roster/1'
 
 /** The receipts of a large fleet are collected for this long, and then passed on together. */
 const SPREAD_DELAY_MS = 50
+/** How long a frozen peer may delay `fleet init`. */
+const PROBE_MS = 5000
 
 export interface NetworkHost {
   self: PeerId
@@ -37,6 +40,8 @@ export class RosterNetwork implements RosterPort {
   readonly #host: NetworkHost
   /** Up to which revision each connected member was updated. */
   readonly #sentRevision = new Map<PeerId, number>()
+  /** The label of the admin key of each connected member that has a roster. */
+  readonly #adminOf = new Map<PeerId, string>()
   readonly #sending = new Set<PeerId>()
   /** The roster to which the revisions in `#sentRevision` belong. */
   #sentRoster: Roster | undefined
@@ -93,22 +98,41 @@ export class RosterNetwork implements RosterPort {
     if (roster === undefined || peer === this.#host.self) return
     const channel = new StreamChannel(stream, signal)
     const proof = roster.membershipRecordOf(this.#host.self)
-    const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
+    const exchanged = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
+    const { standing } = exchanged
     // A removed daemon gets no records, so it has only the word of the peer.
     if (standing === 'removed' && this.admits(peer)) this.#host.onRemoved(peer)
     if (!this.admits(peer)) await channel.waitForPeerClose()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
-    else this.#recordSentRevision(roster, peer, revision)
+    else this.#recordExchange(roster, peer, exchanged)
     channel.detachFromStream()
+  }
+
+  /** The connected members whose roster has another admin key. No change passes between two rosters. */
+  peersWithOtherRoster(): Set<PeerId> {
+    const own = this.#host.roster()?.label
+    return new Set([...this.#adminOf].filter(([, admin]) => admin !== own).map(([peer]) => peer))
+  }
+
+  /** For a daemon without a roster: a connected peer that has one, which it shows by accepting the protocol. */
+  async findPeerWithRoster(): Promise<PeerId | undefined> {
+    const probes = (this.#node?.getConnections() ?? []).map(async (connection) => {
+      const signal = AbortSignal.timeout(PROBE_MS)
+      const stream = await connection.newStream(ROSTER_PROTOCOL, { signal })
+      stream.abort(new Error('this daemon has no roster'))
+      return connection.remotePeer.toString()
+    })
+    return Promise.any(probes).catch(() => undefined)
   }
 
   async attach(node: Libp2p): Promise<void> {
     this.#node = node
     // The handshake carries no receipts, and the roster may have changed since.
     node.addEventListener('connection:open', () => this.broadcastUpdates())
-    node.addEventListener('peer:disconnect', ({ detail }) =>
-      this.#sentRevision.delete(detail.toString()),
-    )
+    node.addEventListener('peer:disconnect', ({ detail }) => {
+      this.#sentRevision.delete(detail.toString())
+      this.#adminOf.delete(detail.toString())
+    })
     await this.registerProtocol()
   }
 
@@ -163,13 +187,8 @@ export class RosterNetwork implements RosterPort {
     const roster = this.#host.roster()!
     try {
       const channel = new StreamChannel(stream)
-      const { revision } = await exchangeRoster(
-        roster,
-        peer,
-        channel,
-        this.#lastSentRevision(roster, peer),
-      )
-      this.#recordSentRevision(roster, peer, revision)
+      const since = this.#lastSentRevision(roster, peer)
+      this.#recordExchange(roster, peer, await exchangeRoster(roster, peer, channel, since))
       await stream.close({ signal: AbortSignal.timeout(MESSAGE_MS) })
     } catch (error) {
       stream.abort(error as Error)
@@ -179,6 +198,11 @@ export class RosterNetwork implements RosterPort {
 
   #lastSentRevision(roster: Roster, peer: PeerId): number {
     return roster === this.#sentRoster ? (this.#sentRevision.get(peer) ?? 0) : 0
+  }
+
+  #recordExchange(roster: Roster, peer: PeerId, { admin, revision }: Exchanged): void {
+    this.#adminOf.set(peer, admin)
+    this.#recordSentRevision(roster, peer, revision)
   }
 
   #recordSentRevision(roster: Roster, peer: PeerId, revision: number): void {

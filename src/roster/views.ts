@@ -88,8 +88,15 @@ export function mapsViewOf({ maps }: Roster): MapsView {
   }
 }
 
-export function summariseRoster({ maps }: Roster, view: MembersView): RosterSummary {
+export function summariseRoster(
+  { maps }: Roster,
+  view: MembersView,
+  peersWithOtherRoster: ReadonlySet<PeerId>,
+): RosterSummary {
   const { members, invited, removed, ...rest } = view
+  const withOtherRoster = members
+    .filter(({ peer }) => peersWithOtherRoster.has(peer))
+    .map(({ peer, name }) => ({ peer, name }))
   const pending = members.filter(({ joined, unconfirmed }) => !joined || unconfirmed > 0)
   const unconfirmedFirst = removed.toSorted((a, b) => +(b.unconfirmed > 0) - +(a.unconfirmed > 0))
   return {
@@ -104,6 +111,7 @@ export function summariseRoster({ maps }: Roster, view: MembersView): RosterSumm
     invited: invited.slice(0, LISTED_MAX),
     removed: unconfirmedFirst.slice(0, LISTED_MAX),
     pending: pending.slice(0, LISTED_MAX),
+    ...(withOtherRoster.length > 0 && { withOtherRoster: withOtherRoster.slice(0, LISTED_MAX) }),
   }
 }
 

@@ -17,7 +17,13 @@ export const rosterCheck: Check = {
     if (roster!.needsRestart) {
       return 'The roster is in force only after a restart. "hearsay fleet init" prints the command again.'
     }
-    const { removed, pending } = roster!
+    const { removed, pending, withOtherRoster } = roster!
+    if (withOtherRoster !== undefined) {
+      return (
+        `The fleet has two rosters: that of ${formatPeerNames(withOtherRoster)} has another admin key. Invitations, removals and named maps do not pass between them. ` +
+        'Run "hearsay fleet invite" where the admin key to keep is, and start each member of the other roster once with --join and its ticket.'
+      )
+    }
     const late = removed.filter(
       ({ at, unconfirmed }) => unconfirmed > 0 && now - at >= UNCONFIRMED_LONG_MS,
     )

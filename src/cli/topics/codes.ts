@@ -105,8 +105,9 @@ const MEANINGS: Record<ErrorCode, string> = {
   ALLOW_LIST_NOT_IN_FORCE:
     'There is no allow list yet, and this would create one that disconnects connected peers. "hearsay allow add --connected" creates one with all that are connected.',
   NO_ROSTER:
-    'This daemon has no roster in force. "hearsay fleet init" makes one, and "hearsayd --join" joins one.',
-  ROSTER_EXISTS: 'The fleet has a roster already. "hearsay fleet status" shows it.',
+    'This daemon has no roster in force. "hearsayd --join" joins that of a member. If no member has one, "hearsay fleet init" makes one.',
+  ROSTER_EXISTS:
+    'The fleet has a roster already. "hearsay fleet status" shows it on a member that has joined.',
   ROSTER_FULL:
     'The roster has too many members, leaves, grants or maps, or too long a history. "hearsay fleet init --new-key" creates one without history.',
   NO_ADMIN_KEY:

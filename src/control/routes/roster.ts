@@ -3,7 +3,7 @@ import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
 import { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../../api/requests.ts'
 import type { RosterAdmin } from '../../api/roster.ts'
-import { HearsayError } from '../../errors.ts'
+import { HearsayError, NO_ROSTER_ADVICE } from '../../errors.ts'
 import type { App } from '../schemas/openapi.ts'
 import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
@@ -14,11 +14,7 @@ const BODY_BYTES_MAX = 4096
 
 const MapName = MapRequest.pick({ name: true })
 
-const noRosterError = (): HearsayError =>
-  new HearsayError(
-    'NO_ROSTER',
-    'this daemon has no roster: "hearsay fleet init" makes one, and "hearsayd --join" joins one',
-  )
+const noRosterError = (): HearsayError => new HearsayError('NO_ROSTER', NO_ROSTER_ADVICE)
 
 export function rosterRoutes(app: App, { daemon }: ControlContext): void {
   const admin = (): RosterAdmin => {

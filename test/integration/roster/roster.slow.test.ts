@@ -270,9 +270,37 @@ describe('a cluster with a signed member list', function () {
     assert.deepEqual((await rosterOf(a).remove({ member: 'x', timeoutMs: 60_000 })).unconfirmed, [])
 
     // A roster of its own, with the same members, gives it nothing.
-    await rosterOf(x).init()
+    await rosterOf(x).init({ newKey: true })
     await assert.rejects(x.connect(await addressOf(b)), /was removed/)
     assert.deepEqual([rosterOf(b).view()!.admin, names(b)], [made.admin, ['a', 'b']])
+  })
+
+  it('is not created a second time by mistake, and fails both doctors while there are two', async () => {
+    const networkKey = keyFile()
+    const a = await start('a', { networkKey })
+    const old = { networkKey, bootstrap: [await addressOf(a)] }
+    let b = await start('b', old)
+    const knowsBoth = (one: Daemon) =>
+      one.membership.members().filter(({ name }) => name).length === 2
+    await until('both to know the other', () => [a, b].every(knowsBoth))
+    await rosterOf(a).init()
+    await assert.rejects(rosterOf(b).init(), {
+      code: 'ROSTER_EXISTS',
+      message: /a holds it.*fleet invite b.*--join/,
+    })
+    assert.equal(existsSync(daemons.path('b', 'admin.key')), false)
+    assert.ok(isLinked(a, b))
+
+    const problems = async (one: Daemon) =>
+      evaluateChecks(await one.status(), Date.now()).problems.join()
+    await rosterOf(b).init({ newKey: true })
+    await until('the doctor of a', async () => /two rosters: that of b/.test(await problems(a)))
+    await until('the doctor of b', async () => /two rosters: that of a/.test(await problems(b)))
+
+    await b.stop()
+    b = await add(a, 'b', old)
+    await until('the link', () => isLinked(a, b))
+    for (const one of [a, b]) assert.doesNotMatch(await problems(one), /two rosters/)
   })
 
   it('requires a member to rejoin with a ticket if that member loses the list (F7)', async () => {
