@@ -111,11 +111,11 @@ export class WriteOrderWatermarks {
   }
 
   forActor(actor: ActorId): ActorWatermarks {
-    return watermarkOrDefault(
-      this.#state.marks,
-      actor,
-      intervals.maxCounter(this.#context.get(actor)),
-    )
+    const maxCounter = intervals.maxCounter(this.#context.get(actor))
+    const mark = watermarkOrDefault(this.#state.marks, actor, maxCounter)
+    // Only a corrupt context exceeds `exposed`. A commit then sees nothing left to expose, so
+    // whoever waits for that must agree.
+    return mark.exposed < maxCounter ? { ...mark, exposed: maxCounter } : mark
   }
 
   /**

@@ -133,6 +133,20 @@ export const ALARMS: Regression[] = [
     ]),
   ],
   [
+    'a message that is overdue does not keep the timer spinning after a bit of the context has flipped (O10)',
+    formedScenario(1, { nodes: 2, endMs: 5_000, orderWait: 0 }, [
+      [1, 0, { do: 'rates', faults: { gossipLoss: 1 } }],
+      [2, 0, write(1, put(1, 8))],
+      [3, 100, { do: 'rates', faults: { gossipLoss: 0 } }],
+      [4, 110, write(1, put(2, 8))],
+      [5, 150, { do: 'flipContext', node: 0, bit: 22, ms: 60_000 }],
+      [6, 160, { do: 'rates', faults: { gossipLoss: 1 } }],
+      [7, 160, write(1, put(3, 8))],
+      [8, 200, { do: 'rates', faults: { gossipLoss: 0 } }],
+      [9, 210, { do: 'probe', probe: 'publish', node: 1, other: 0 }],
+    ]),
+  ],
+  [
     'after another key was freed without a member, it may take a trimmed list for a lost extension (E17)',
     formedScenario(730_091, { nodes: 3, writers: 0, endMs: 32_026 }, [
       [0, 0, command(1, 'LPUSH feed # # #')],
