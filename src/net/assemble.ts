@@ -102,7 +102,6 @@ export async function assembleTransport(
   })
   const exchangeSchedule = new ExchangeSchedule({
     exchange: tuning.exchangePeers ? exchange : undefined,
-    neighbours: linkedPeers,
     log,
   })
   const silent = (forMs: number): Connection[] =>

@@ -9,7 +9,6 @@ const ANNOUNCE_DELAY_MS = 1_000
 export interface ExchangeScheduleHost {
   /** Absent if peer exchange is off. */
   exchange: PeerExchange | undefined
-  neighbours(): PeerId[]
   log: Log
 }
 
@@ -34,7 +33,7 @@ export class ExchangeSchedule {
   broadcastPeerList(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined
-    for (const peer of this.#host.neighbours()) void this.sendPeerListTo(peer)
+    for (const peer of this.#host.exchange?.selectRecipients() ?? []) void this.sendPeerListTo(peer)
   }
 
   broadcastPeerListSoon(): void {

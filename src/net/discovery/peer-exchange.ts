@@ -13,8 +13,10 @@
  * for a while.
  *
  * Two daemons with member lists know from those who is running. They send each other only addresses that are new, and nothing
- * if nothing has changed. `legacy-peers.ts` has what older releases need beyond that.
+ * if nothing has changed. If each told each neighbour of a new member, one join would cost the square of the fleet. So most
+ * news waits, and goes to a few peers at a time (`selectRecipients`). `legacy-peers.ts` has what older releases need beyond that.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { decode, encode } from 'it-length-prefixed'
 import type { Connection, Stream } from '@libp2p/interface'
 import * as z from 'zod'
@@ -51,6 +53,11 @@ const DEADLINE_MS = 10_000
 /** How long the message of a peer without a link is kept: longer than it takes to open one. */
 const LINK_EXPECTED_MS = 60_000
 
+/** How many peers get the news that can wait, in one round of messages. */
+const UNHURRIED_RECIPIENTS = 2
+/** A change of the number of links by less than this share can wait. */
+const LINK_COUNT_TOLERANCE = 1 / 4
+
 const Lost = z.array(z.string().max(PEER_ID_LENGTH_MAX)).max(LOST_MAX).optional()
 
 const ExchangeMessage = z.object({
@@ -76,6 +83,15 @@ const ExchangeMessage = z.object({
 
 type ExchangeMessage = z.infer<typeof ExchangeMessage>
 
+type ExchangeFields = Omit<ExchangeMessage, 'peers'>
+
+/** What a linked peer was sent last. */
+interface Sent {
+  /** The addresses of each other peer. */
+  addresses: Map<PeerId, string>
+  fields: ExchangeFields
+}
+
 export interface ExchangeDeps {
   self: PeerId
   neighbours: () => PeerId[]
@@ -97,8 +113,9 @@ export class PeerExchange {
   readonly #deps: ExchangeDeps
   /** The latest message of each linked peer. */
   readonly #reports = new Map<PeerId, ExchangeMessage & Report>()
-  /** What each linked peer was sent last: the addresses of each other peer, and the other fields of the message. */
-  readonly #sent = new Map<PeerId, { addresses: Map<PeerId, string>; fields: string }>()
+  readonly #sent = new Map<PeerId, Sent>()
+  /** Whether a peer without a member list has reported. Such peers need every message at once. */
+  #hasMetLegacyPeer = false
 
   constructor(deps: ExchangeDeps) {
     this.#deps = deps
@@ -130,32 +147,83 @@ export class PeerExchange {
     if (isLost) this.legacy.recordLinkLoss(peer)
   }
 
+  /** The peers for the next round of messages: all whose news cannot wait, and a few of the others. */
+  selectRecipients(): PeerId[] {
+    const neighbours = this.#deps.neighbours()
+    if (this.#hasMetLegacyPeer) return neighbours
+    const fields = this.#fields(neighbours)
+    const [urgent, unhurried]: [PeerId[], PeerId[]] = [[], []]
+    for (const peer of neighbours) {
+      const message = this.#nextMessageTo(peer, neighbours, fields)
+      if (message !== undefined) (this.#isUrgent(peer, message) ? urgent : unhurried).push(peer)
+    }
+    return [...urgent, ...shuffled(unhurried, Math.random).slice(0, UNHURRIED_RECIPIENTS)]
+  }
+
+  /**
+   * Two peers can link as soon as one knows the other's address, so the other can wait. But a peer with few links may be one
+   * that nobody can dial.
+   */
+  #isUrgent(peer: PeerId, { links, accepts, peers }: ExchangeMessage): boolean {
+    const [report, before] = [this.#reports.get(peer), this.#sent.get(peer)?.fields]
+    if (report?.isDelta !== true || before === undefined) return true
+    if (accepts.join() !== before.accepts.join()) return true
+    if (Math.abs(links - before.links) >= Math.max(1, before.links * LINK_COUNT_TOLERANCE))
+      return true
+    const hasFewLinks = 2 * report.links <= links
+    return peers.some(
+      (other) => hasFewLinks || this.#sent.get(other.peer)?.addresses.has(peer) !== true,
+    )
+  }
+
   async sendPeerListTo(peer: PeerId, leaving = false): Promise<void> {
     const connection = this.#deps.connectionTo(peer)
     if (connection === undefined) return
     const neighbours = this.#deps.neighbours()
     this.#dropMessagesOfUnlinkedPeers()
-    const sent = this.#sent.get(peer) ?? { addresses: new Map<PeerId, string>(), fields: '' }
-    this.#sent.set(peer, sent)
-    const isDelta = this.#reports.get(peer)?.isDelta === true
-    const isNews = (one: ExchangeMessage['peers'][number]): boolean =>
-      one.addresses.length > 0 && sent.addresses.get(one.peer) !== joinSortedAddresses(one)
-    const all = this.#peersToAdvertise(peer, neighbours, connection)
-    const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
-    const fields = {
+    const fields = { ...this.#fields(neighbours), ...(leaving ? { leaving } : {}) }
+    const message = this.#nextMessageTo(peer, neighbours, fields)
+    if (message === undefined) return
+    // Noted before it is sent, so that a slow stream does not make others send the same news.
+    const linked = new Set(neighbours)
+    const earlier = [...(this.#sent.get(peer)?.addresses ?? [])]
+    const addresses = new Map(earlier.filter(([other]) => linked.has(other)))
+    for (const one of message.peers)
+      if (one.addresses.length > 0) addresses.set(one.peer, joinSortedAddresses(one))
+    this.#sent.set(peer, { addresses, fields })
+    try {
+      await writeExchangeMessage(connection, message)
+    } catch (error) {
+      this.#sent.delete(peer)
+      throw error
+    }
+  }
+
+  #fields(neighbours: readonly PeerId[]): ExchangeFields {
+    return {
       links: neighbours.length,
       accepts: this.#deps.accepts(),
-      ...(leaving ? { leaving } : {}),
       ...this.legacy.unreachablePeersToAdvertise(neighbours),
       ...(this.#deps.members === undefined ? {} : { memberList: true }),
     }
-    const fieldsText = JSON.stringify(fields)
-    if (isDelta && peers.length === 0 && sent.fields === fieldsText) return
-    await writeExchangeMessage(connection, { ...fields, peers })
-    const linked = new Set(neighbours)
-    for (const other of sent.addresses.keys()) if (!linked.has(other)) sent.addresses.delete(other)
-    for (const one of peers) sent.addresses.set(one.peer, joinSortedAddresses(one))
-    sent.fields = fieldsText
+  }
+
+  /** Undefined if the peer takes only changes, and there are none. */
+  #nextMessageTo(
+    peer: PeerId,
+    neighbours: PeerId[],
+    fields: ExchangeFields,
+  ): ExchangeMessage | undefined {
+    const connection = this.#deps.connectionTo(peer)
+    if (connection === undefined) return undefined
+    const sent = this.#sent.get(peer)
+    const isDelta = this.#reports.get(peer)?.isDelta === true
+    const isNews = (one: ExchangeMessage['peers'][number]): boolean =>
+      one.addresses.length > 0 && sent?.addresses.get(one.peer) !== joinSortedAddresses(one)
+    const all = this.#peersToAdvertise(peer, neighbours, connection)
+    const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
+    if (isDelta && peers.length === 0 && isDeepStrictEqual(sent?.fields, fields)) return undefined
+    return { ...fields, peers }
   }
 
   /** Drops the messages of peers whose link never came up. */
@@ -195,6 +263,7 @@ export class PeerExchange {
     const message = await readExchangeMessage(stream)
     if (message === undefined) return
     const isDelta = message.memberList === true && this.#deps.members !== undefined
+    this.#hasMetLegacyPeer ||= !isDelta
     // The first message may arrive before the link is up on this side. What it says about others can be used anyway, and a
     // peer that sends only changes does not repeat it.
     if (isDelta || this.#deps.connectionTo(from) !== undefined) {

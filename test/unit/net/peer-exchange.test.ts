@@ -14,7 +14,7 @@ import {
 import type { ExchangeDeps } from '../../../src/net/discovery/peer-exchange.ts'
 import { notingLog } from '../../integration/contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
-import { follow, stateOf } from '../../harness/turns.ts'
+import { follow, stateOf, turns } from '../../harness/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import { peerId } from './peer-ids.ts'
 
@@ -121,6 +121,115 @@ describe('an outgoing peer-exchange message', () => {
     await exchange.sendPeerListTo('remote')
     assert.deepEqual(reported[0]!.lost, [lost])
   })
+})
+
+describe('peer exchange in a fleet', () => {
+  const SIZE = 24
+  const ids = Array.from({ length: SIZE + 1 }, (_, index) => peerId(index))
+  const newcomer = ids[SIZE]!
+  const members = {
+    getNameAndRelease: () => ({}),
+    isReachable: () => true,
+    isPermanentlyGone: () => false,
+  }
+  let fleet: Map<string, { exchange: PeerExchange; book: AddressBook; links: Set<string> }>
+  let streams: number
+  let accepts: string[]
+
+  function connectionBetween(from: string, to: string): Connection {
+    const line = new MemoryConnection()
+    const newStream = async (): Promise<Stream> => {
+      streams++
+      const { near, far } = await line.peerOpens()
+      void fleet.get(to)!.exchange.receive(near, from)
+      return far
+    }
+    return { remoteAddr: FAR, newStream } as unknown as Connection
+  }
+
+  async function link(a: string, b: string): Promise<void> {
+    for (const [self, other] of [
+      [a, b],
+      [b, a],
+    ] as const) {
+      const { links, book, exchange } = fleet.get(self)!
+      links.add(other)
+      book.markSeen(other, [FAR])
+      await exchange.sendPeerListTo(other)
+    }
+  }
+
+  /** Each member sends one round of messages. */
+  async function round(): Promise<void> {
+    await turns()
+    for (const { exchange } of fleet.values())
+      for (const peer of exchange.selectRecipients()) await exchange.sendPeerListTo(peer)
+    await turns()
+  }
+
+  beforeEach(async function () {
+    this.timeout(60_000)
+    fleet = new Map()
+    accepts = []
+    for (const self of ids) {
+      const [book, links] = [await AddressBook.open(undefined, notingLog([])), new Set<string>()]
+      const exchange = new PeerExchange({
+        self,
+        neighbours: () => [...links],
+        connectionTo: (peer) => (links.has(peer) ? connectionBetween(self, peer) : undefined),
+        book,
+        accepts: () => accepts,
+        allows: () => true,
+        nameAndRelease: () => ({}),
+        members,
+        learned: () => undefined,
+        leaving: () => undefined,
+      })
+      fleet.set(self, { exchange, book, links })
+    }
+    streams = 0
+  })
+
+  async function formMesh(): Promise<void> {
+    for (const [index, a] of ids.slice(0, SIZE).entries())
+      for (const b of ids.slice(0, index)) await link(a, b)
+    await round()
+    streams = 0
+  }
+
+  const knows = (a: string, b: string): boolean => fleet.get(a)!.book.get(b) !== undefined
+
+  it('opens a few streams for each member when one joins', async () => {
+    await formMesh()
+    for (const peer of ids.slice(0, SIZE)) await link(newcomer, peer)
+    await round()
+    assert.ok(streams <= 6 * SIZE, `${streams} streams`)
+  }).timeout(60_000)
+
+  it('introduces each pair of members that start at once with one bootstrap peer', async () => {
+    const [bootstrap, ...others] = ids
+    // Their addresses are known only a moment after their links are up.
+    for (const peer of others) fleet.get(bootstrap!)!.links.add(peer)
+    for (const peer of others) await link(peer, bootstrap!)
+    await round()
+    for (const a of others) for (const b of others) assert.ok(a === b || knows(a, b))
+  }).timeout(60_000)
+
+  it('tells every member of a new one in the end, and then falls silent', async () => {
+    await formMesh()
+    await link(newcomer, ids[0]!)
+    for (let count = 0; count < SIZE; count++) await round()
+    assert.ok(ids.slice(0, SIZE).every((peer) => knows(peer, newcomer)))
+    streams = 0
+    await round()
+    assert.equal(streams, 0)
+  }).timeout(60_000)
+
+  it('tells all neighbours at once of a change of the accepted secrets', async () => {
+    await formMesh()
+    accepts = ['new']
+    assert.equal(fleet.get(ids[0]!)!.exchange.selectRecipients().length, SIZE - 1)
+  }).timeout(60_000)
 })
 
 describe('the peer-exchange protocol', () => {
