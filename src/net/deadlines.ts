@@ -10,7 +10,7 @@
 /** Longest slice. After each stall, a peer may get up to this much more time than was asked for. */
 const SLICE_MS_MAX = 1_000
 /** Garbage collection and a large batch take tens of milliseconds. If a slice is later than this, the process has stalled. */
-const LATE_MS = 500
+export const LATE_MS = 500
 
 /** Calls `expired` after `ms` awake milliseconds, unless the returned function is called before. */
 export function setPauseAwareTimeout(ms: number, expired: () => void): () => void {

@@ -1,5 +1,6 @@
 /** Periodic maintenance of a running transport. */
 import { peerIdFromString } from '@libp2p/peer-id'
+import { LATE_MS } from './deadlines.ts'
 import { sweepPeerStore } from './libp2p/node.ts'
 import type { Running, TransportHost } from './running.ts'
 import { pruneSurplusLinks } from './link/surplus-links.ts'
@@ -8,6 +9,8 @@ export class TransportMaintenance {
   readonly #host: TransportHost
   readonly #running: Running
   readonly #timers: readonly NodeJS.Timeout[]
+  /** Monotonic time of the last check of the gossip streams. */
+  #watchedAt = performance.now()
 
   constructor(host: TransportHost, running: Running) {
     const { tuning } = host
@@ -28,14 +31,17 @@ export class TransportMaintenance {
   #reopenClosedGossipStreams(): void {
     const { tuning, counters, log } = this.#host
     const { node, links, gossip } = this.#running
+    const now = performance.now()
+    const isLate = now - this.#watchedAt > tuning.watchdogIntervalMs + LATE_MS
+    this.#watchedAt = now
     // gossipsub opens its streams a moment after the link.
-    const settled = performance.now() - tuning.watchdogIntervalMs
+    const settled = now - tuning.watchdogIntervalMs
     const linked = new Map(
       [...links.entries()]
         .filter(([, { establishedAt: upAt }]) => upAt <= settled)
         .map(([peer]) => [peer, node.getConnections(peerIdFromString(peer))]),
     )
-    const { reopened, peersToReconnect } = gossip.repairClosedStreams(linked)
+    const { reopened, peersToReconnect } = gossip.repairClosedStreams(linked, isLate)
     counters.gossipStreamsReopened += reopened
     for (const peer of peersToReconnect) {
       counters.gossipStreamsReopened++

@@ -7,6 +7,7 @@ import type {
   StreamRepairResult,
 } from '../../../src/net/libp2p/patches/gossip-streams.ts'
 import { LINK_PROTOCOL } from '../../../src/net/link/link.ts'
+import { turns } from '../../harness/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 
 const GOSSIP = '/meshsub/1.2.0'
@@ -17,18 +18,23 @@ describe('the watchdog of the gossip streams', () => {
   let streams: GossipStreams
   let outbound: Stream
   let opened: number
+  /** The attempts to open a stream that have begun. Each ends when its function is called. */
+  let attempts: { peer: string; end: () => void }[]
   const watch = (): StreamRepairResult =>
     streams.repairClosedStreams(new Map([['b', [line.connection]]]))
 
   beforeEach(async () => {
     line = new MemoryConnection()
     opened = 0
+    attempts = []
     await line.peerOpens(LINK_PROTOCOL)
     outbound = await line.newStream(GOSSIP)
     gossipsub = {
       peers: new Map([['b', {} as PeerId]]),
       streamsOutbound: new Map([['b', { rawStream: outbound }]]),
       streamsInbound: new Map([['b', { rawStream: (await line.peerOpens(GOSSIP)).near }]]),
+      createOutboundStream: (peer) =>
+        new Promise((end) => attempts.push({ peer: String(peer), end })),
       connect: async (peer) => {
         // gossipsub opens no stream while it remembers one, even a closed one.
         if (!gossipsub.streamsOutbound.has(peer)) opened++
@@ -68,6 +74,48 @@ describe('the watchdog of the gossip streams', () => {
       assert.deepEqual(names, [LINK_PROTOCOL, ...left])
     })
   }
+
+  const open = (peer: string): Promise<void> =>
+    gossipsub.createOutboundStream(peer as unknown as PeerId, line.connection)
+  const checksUntilReconnect = (): number =>
+    Array.from({ length: 50 }, watch).findIndex(
+      ({ peersToReconnect }) => peersToReconnect.length > 0,
+    ) + 1
+
+  it('opens streams to different peers concurrently, and to the same peer in turn', async () => {
+    for (const peer of ['slow', 'b', 'slow']) await open(peer)
+    await turns()
+    assert.deepEqual(
+      attempts.map(({ peer }) => peer),
+      ['slow', 'b'],
+    )
+    attempts[0]!.end()
+    await turns()
+    assert.equal(attempts[2]?.peer, 'slow')
+  })
+
+  it('keeps a link while its own stream is being opened, and not after that has failed', async () => {
+    gossipsub.streamsOutbound.clear()
+    await open('b')
+    await turns()
+    assert.deepEqual([checksUntilReconnect(), opened], [0, 0])
+    attempts[0]!.end()
+    await turns()
+    assert.equal(checksUntilReconnect(), 4)
+  })
+
+  it('repairs, but keeps the link, while this daemon is too busy to check on time', () => {
+    gossipsub.streamsOutbound.clear()
+    for (let check = 0; check < 20; check++) {
+      const result = streams.repairClosedStreams(new Map([['b', [line.connection]]]), true)
+      assert.deepEqual(result, { reopened: 1, peersToReconnect: [] })
+    }
+  })
+
+  it("waits longer for the peer's stream, but not for ever", () => {
+    gossipsub.streamsInbound.clear()
+    assert.equal(checksUntilReconnect(), 16)
+  })
 
   it('counts only consecutive failed checks', () => {
     const { streamsOutbound } = gossipsub

@@ -21,6 +21,7 @@ function gossipsub(waiting: number) {
     streamsInbound: new Map(),
     streamsOutbound: new Map([['b', { rawStream: { writeBufferLength: waiting } }]]),
     connect: () => Promise.resolve(),
+    createOutboundStream: () => Promise.resolve(),
     sendRpcInBatch: () => undefined,
     sendRpc: (_peer: string, rpc: { messages: { data: Uint8Array }[]; control?: string }) => {
       sent.push(rpc.messages)

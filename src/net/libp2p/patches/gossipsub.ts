@@ -33,6 +33,7 @@ const MEMBERS: Members = {
   sendRpc: 'function',
   sendRpcInBatch: 'function',
   connect: 'function',
+  createOutboundStream: 'function',
   'opts.idontwantMinDataSize': 'number',
   'opts.seenTTL': 'number',
   fastMsgIdCache: 'object',
