@@ -14,34 +14,47 @@ import { members } from '../health/member-checks.ts'
 import type { Style } from '../output/output.ts'
 import { isLeafWithoutDefaultMap } from '../health/map-checks.ts'
 
+interface DoctorOptions extends GlobalOptions {
+  all?: boolean
+}
+
 export function doctorCommand(): Command {
   const command = new Command('doctor')
     .description('check everything, and say what to do; exit code 1 if something needs attention')
+    .option('--all', 'at a terminal: also list the checks that are ok')
     .action(async (_options: unknown, self: Command) =>
-      runDoctor(self.optsWithGlobals<GlobalOptions>()),
+      runDoctor(self.optsWithGlobals<DoctorOptions>()),
     )
     .addHelpText(
       'after',
       `
 Each line is one check: "ok", "note" (good to know, but nothing has to be done),
-or "!!" with what is wrong and what to do. The checks cover the store and its
-disk, completeness, peers that do not answer, replication lag, stuck repairs,
-lasting differences, clocks, lost changes, gossip, stalls, memory, bootstrap
-addresses, siblings, copied data directories, and what was dropped. --json
-prints {"well", "findings": [{"check", "level", "text"}]}.`,
+or "!!" with what is wrong and what to do. A terminal shows problems first, then
+notes, and one line for all that is ok. A pipe or a file gets every check.
+
+The checks cover the store and its disk, completeness, peers that do not answer,
+replication lag, stuck repairs, lasting differences, clocks, lost changes,
+gossip, stalls, memory, bootstrap addresses, siblings, copied data directories,
+and what was dropped. --json prints
+{"well", "findings": [{"check", "level", "text"}]}.`,
     )
   return withExamples(command, [
     'hearsay doctor',
+    'hearsay doctor --all',
     'hearsay doctor > /dev/null || echo "look at this machine"',
     'hearsay doctor --json | jq -r \'.findings[] | select(.level == "problem") | .text\'',
   ])
 }
 
-async function runDoctor(options: GlobalOptions): Promise<void> {
+async function runDoctor(options: DoctorOptions): Promise<void> {
   const findings = await withClient(options, collectFindings)
   const problems = findings.filter(({ level }) => level === 'problem')
   if (options.json === true) await printJson({ well: problems.length === 0, findings })
-  else await printFindings(findings, problems.length)
+  else {
+    await printFindings(process.stdout.isTTY ? arrangeForTerminal(findings, options) : findings)
+    await printLine('')
+    await printLine(formatVerdict(findings, styleFor(process.stdout)))
+  }
   // No error message: the lines above have said what is wrong.
   if (problems.length > 0) process.exitCode = EXIT.failed
 }
@@ -80,26 +93,33 @@ const MARKS = {
   problem: ['yellow', '!!  '],
 } as const
 
-async function printFindings(findings: readonly Finding[], problems: number): Promise<void> {
+/** Problems, then notes, then the checks that are ok: as one line, unless `all` is set. */
+function arrangeForTerminal(findings: readonly Finding[], { all }: DoctorOptions): Finding[] {
+  const at = (wanted: Finding['level']) => findings.filter(({ level }) => level === wanted)
+  const ok = at('ok')
+  const folded: Finding = {
+    level: 'ok',
+    check: formatCount(ok.length, 'check'),
+    text: '--all lists them',
+  }
+  return [...at('problem'), ...at('note'), ...(all === true || ok.length < 2 ? ok : [folded])]
+}
+
+async function printFindings(findings: readonly Finding[]): Promise<void> {
   const style = styleFor(process.stdout)
   const width = Math.max(...findings.map(({ check }) => check.length))
   for (const { check, level, text } of findings) {
     const [colour, mark] = MARKS[level]
     await printLine(`${style(colour, mark)}  ${check.padEnd(width)}  ${text}`)
   }
-  await printLine('')
-  await printLine(
-    problems === 0
-      ? formatVerdict(findings, style)
-      : style(
-          ['bold', 'yellow'],
-          `${formatCount(problems, 'check')} of ${findings.length} ${problems === 1 ? 'needs' : 'need'} you.`,
-        ),
-  )
 }
 
-/** For findings without a problem. */
 function formatVerdict(findings: readonly Finding[], style: Style): string {
+  const problems = findings.filter(({ level }) => level === 'problem').length
+  if (problems > 0) {
+    const verdict = `${formatCount(problems, 'check')} of ${findings.length} ${problems === 1 ? 'needs' : 'need'} you.`
+    return style(['bold', 'yellow'], verdict)
+  }
   const notes = new Set(findings.filter(({ level }) => level === 'note').map(({ check }) => check))
   if (notes.has(members.name)) return 'No check has failed, but members are missing.'
   if (notes.has(lag.name)) return 'Nothing needs you, but not all have caught up.'

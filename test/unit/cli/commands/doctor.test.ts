@@ -1,18 +1,20 @@
 /** What `hearsay doctor` prints, its exit code, and how it finds keys with many siblings. */
 import assert from 'node:assert/strict'
+import { stripVTControlCharacters } from 'node:util'
 
 import type { Finding } from '../../../../src/cli/health/doctor.ts'
 import type { Status } from '../../../../src/api/daemon.ts'
 import { useCannedDaemon } from '../../../harness/canned-daemon.ts'
+import { PretendedProcess } from '../../../harness/pretended-process.ts'
 import { status } from '../../../harness/status-fixture.ts'
 import { printed } from '../../../harness/typing.ts'
 
 describe('hearsay doctor', () => {
   const daemon = useCannedDaemon()
 
-  function doctor(changes: Partial<Status>, line = 'doctor') {
+  function doctor(changes: Partial<Status>, line = 'doctor', on: 'pipes' | 'terminal' = 'pipes') {
     daemon.answers['/v1/status'] = { ...status, ...changes }
-    return daemon.type(line)
+    return daemon.type(line, new PretendedProcess(on))
   }
 
   function withSiblings(keys: Record<string, number>) {
@@ -52,6 +54,41 @@ describe('hearsay doctor', () => {
     assert.deepEqual({ code: one.code, err: one.err }, { code: 1, err: '' })
     const two = await doctor({ doubts: { removalsHeld: 2, actorsDoubted: 1 } })
     assert.match(two.out, /\n2 checks of \d+ need you\.\n$/)
+  })
+
+  describe('at a terminal', () => {
+    const unwell = { counters: { dotConflicts: 1 } }
+    const linesOf = ({ out }: { out: string }) => stripVTControlCharacters(out).split('\n')
+
+    it('shows problems, then notes, and one line for the checks that are ok', async () => {
+      const ok = linesOf(await doctor(unwell)).filter((line) => line.startsWith('ok '))
+      const shown = await doctor(unwell, 'doctor', 'terminal')
+      assert.match(
+        linesOf(shown).join('\n'),
+        new RegExp(
+          `^!! +copies .*\\nnote +version .*\\nok +${ok.length} checks +--all lists them\\n\\n1 check of ${ok.length + 2} needs you\\.\\n$`,
+        ),
+      )
+      assert.equal(shown.code, 1)
+    })
+
+    it('--all shows the lines that a pipe gets, with problems and notes first', async () => {
+      const all = linesOf(await doctor(unwell, 'doctor --all', 'terminal'))
+      assert.match(all.join('\n'), /^!! .*\nnote .*\nok +store /)
+      assert.deepEqual(all.toSorted(), linesOf(await doctor(unwell)).toSorted())
+    })
+
+    it('--json has every finding, in the order that a pipe gets', async () => {
+      const findingsOn = async (on: 'pipes' | 'terminal') =>
+        (JSON.parse((await doctor(unwell, 'doctor --json', on)).out) as { findings: Finding[] })
+          .findings
+      assert.deepEqual(await findingsOn('terminal'), await findingsOn('pipes'))
+    })
+  })
+
+  it('keeps the order of the checks in a pipe, also with a problem', async () => {
+    const { out } = await doctor({ counters: { dotConflicts: 1 } })
+    assert.match(out, /^ok +store [^]*\n!! +copies .*\nok /)
   })
 
   it('--json prints the verdict and the findings', async () => {
