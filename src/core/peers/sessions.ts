@@ -290,7 +290,7 @@ export class AntiEntropySessions {
       mayResumePull: () => mayContinuePull(peer, peers.values(), this.#host.now().mono),
       onMissingDotsKnown: (part, wholeContext) => {
         this.#detectRollback(peer, replica.tentative.excludeUndonePurges(part))
-        if (part.size > 0) completeness.stopAssumingFullySynced(startedAt.wall)
+        if (part.size > 0) this.#onPeerIsAhead(peer, startedAt)
         const { mono } = this.#host.now()
         peer.recordMissingDots(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
@@ -351,9 +351,16 @@ export class AntiEntropySessions {
     if (asOf !== undefined) completeness.markFullySyncedAsOf(asOf)
     else if (hasAll && theirs.complete) completeness.onCaughtUpWithSyncedPeer()
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.onUpstreamOutOfDate()
-    if (theirs.dots > 0 && replica.context.dots === 0)
-      completeness.stopAssumingFullySynced(startedAt.wall)
+    if (theirs.dots > 0 && replica.context.dots === 0) this.#onPeerIsAhead(peer, startedAt)
     return { ...plan, isFutile: isPaused && !hasAll }
+  }
+
+  /**
+   * The writes of a leaf that has never synced do not show that the map is older than assumed. If
+   * they ended the assumption, a restart could leave a new map without any complete replica.
+   */
+  #onPeerIsAhead(peer: Peer, { wall }: Now): void {
+    if (!peer.isLeaf || peer.complete) this.#host.completeness.stopAssumingFullySynced(wall)
   }
 
   /**

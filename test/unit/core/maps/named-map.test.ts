@@ -49,6 +49,24 @@ describe('a named map (an additional keyspace)', () => {
     assert.equal(completenessOf(fleet, founder), 'complete-as-of')
   })
 
+  it('stays synced if its only member crashes while it pulls the first write of a leaf', () => {
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 1, hold: HOUR_MS })
+    const [member, leaf] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    fleet.partition(member, leaf)
+    fleet.ask(member, (id) => ({ type: 'found', id }))
+    fleet.send(leaf, [['SET', 'k', 'v']], () => undefined)
+    fleet.pass(MINUTE_MS)
+    fleet.heal()
+    const hasCompared = () => member.live.links.peers.get(leaf.id)?.lastDigest !== undefined
+    assert.ok(fleet.until(hasCompared, MINUTE_MS))
+    assert.equal(member.live.replica.size, 0)
+    fleet.crash(member, member.disk.batches)
+    fleet.restart(member)
+    fleet.pass(2 * MINUTE_MS)
+    for (const node of fleet.nodes) assert.equal(completenessOf(fleet, node), 'complete')
+  })
+
   it('becomes fully synced on its only member, with a trusted clock, even while a leaf is offline', () => {
     const { fleet, nodes } = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = nodes
