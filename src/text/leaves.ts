@@ -21,7 +21,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>>
   'store-failing': ['its store fails, so it refuses writes', 'Is its disk full, or broken?'],
   'store-damaged': ['its store was damaged', 'Check its disk.'],
   'dot-conflict': ['it has seen two changes with one dot', ASK],
-  'rolled-back': ['its store was an old copy', 'Unless a backup was restored, check its disk.'],
+  'rolled-back': ['its store was an old copy', 'Unless it was restored or cloned, check its disk.'],
   'removals-held': ['it holds back removals', 'Run "hearsay removals" on the leaf.'],
   'not-held': ['its settings name a map that it does not hold', 'Grant the map, or correct them.'],
   diverged: [
@@ -30,7 +30,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>>
   ],
   full: [
     'a map is full, or nearly so',
-    'Delete keys, or raise its size: "hearsay map create MAP --size SIZE".',
+    'If it is an outbox, check that "hearsay forward" delivers. Else delete keys, or raise its size: "hearsay map create MAP --size SIZE".',
   ],
   'disk-low': ['its disk is full, or nearly so', 'Free some space on it.'],
   silent: [

@@ -68,7 +68,7 @@ function readPosition(run: AppendRun, id: string, stop: AbortSignal): Promise<St
     const key = positionKey(id)
     const { found, completeness } = await run.client.kinds.field(key, Buffer.from(RECEIPT_FIELD))
     if (!found && completeness.state === 'syncing')
-      throw new HearsayError('NOT_READY', 'its first sync may bring the position in the journal')
+      throw new HearsayError('NOT_READY', 'it may bring the position in the journal')
     if (!found) return { sequence: 0, fields: {} }
     const all: Position = {}
     for await (const { field, value } of await run.client.kinds.fields(key))

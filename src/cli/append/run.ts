@@ -20,6 +20,11 @@ export interface RunSettings extends ProducerOptions {
 
 type Batches = AsyncIterableIterator<LineBatch> | IterableIterator<Uint8Array[]>
 
+const AWAITED: Partial<Record<HearsayError['code'], string>> = {
+  MEMORY_FULL: 'room in the map',
+  NOT_READY: 'the first sync',
+}
+
 export class AppendRun {
   readonly client: ControlClient
   readonly prefix: Uint8Array
@@ -82,7 +87,7 @@ export class AppendRun {
   }
 
   noteWait(cause: HearsayError): void {
-    const what = cause.code === 'MEMORY_FULL' ? 'room in the map' : 'the daemon'
+    const what = AWAITED[cause.code] ?? 'the daemon'
     if (!this.#passesNoticeRateLimit(what)) return
     printToStderr(`waiting for ${what}: ${formatErrorLine(cause)}`)
     this.#hasSaidWait = true

@@ -94,9 +94,14 @@ function describePartition(status: Status): string | undefined {
     silent.length === 0
       ? 'the data is from the backup of a fleet'
       : `${formatNames(silent, silent)} fell silent`
+  // Off the member list alone, it would still have to confirm every removal from the roster.
+  const revoke =
+    status.roster === undefined || silent.length === 0
+      ? ''
+      : ` A member that will not return must also leave the roster: "hearsay remove --revoke --keep-tickets ${silent[0]!.peer}".`
   return (
     `No other member is connected, and ${why}. So this daemon is not converged or fresh. ` +
-    'If it is the whole fleet now: "hearsay remove --away 0s".'
+    `If it is the whole fleet now: "hearsay remove --away 0s".${revoke}`
   )
 }
 
