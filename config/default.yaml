@@ -120,6 +120,10 @@ discovery:
 # that has it can join. Without it the map is local to this machine, and listen must be on loopback.  Flag: --network-key FILE
 networkKey:
 
+# true: begin a new fleet. The daemon makes a network key, an admin key and a roster, and keeps the data that it has. Give it to one
+# machine, and tickets to the others. A daemon that has a roster ignores it.                                  Flag: --init
+init: false
+
 # A ticket that "hearsay fleet invite" has printed. With it the daemon joins a fleet that has a roster, and gets its key file and its
 # name. A daemon that has joined ignores it. With a roster, listen is by default on all IPv4 addresses.        Flag: --join TICKET
 join:

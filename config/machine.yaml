@@ -1,6 +1,7 @@
 # The settings of the machine's daemon: /etc/hearsay/hearsay.yaml. "hearsay help config" has all of them.
 #
-# As it is, the daemon listens on loopback only. To make it a member of a fleet, do this before its first start:
+# "hearsayd --init --service" begins a fleet, and "hearsayd --join TICKET --service" joins one. Neither needs a change here.
+# Otherwise the daemon listens on loopback only. For a fleet with a key file alone, do this before its first start:
 #
 #   1. On one machine: hearsay network-key > /etc/hearsay/fleet.key. Copy that file to the others.
 #   2. On each: chown hearsay /etc/hearsay/fleet.key && chmod 0600 /etc/hearsay/fleet.key

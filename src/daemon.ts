@@ -91,11 +91,12 @@ export async function createDaemon(
   const tls = loadWebSocketTls(settings, log)
   await releaseReserveIfDiskFull(settings.data)
   const data = await openDataDirectory(settings.data)
+  const adopts = settings.adopt || settings.init === true
   try {
     const opened = await openRoster(settings, {
       data,
       assertStoreFits: (clusterId, isLeaf) =>
-        assertStoreCanJoin(data, clusterId, { adopts: settings.adopt, isLeaf }),
+        assertStoreCanJoin(data, clusterId, { adopts, isLeaf }),
       isDuplicate: await wasStoppedAsDuplicate(data),
       tls,
       signal: options.signal,
@@ -122,6 +123,10 @@ function validateConfig(config: DaemonConfig): void {
   if (config.discovery.mdns && isKeyless) {
     const message =
       'discovery.mdns: without a network key, only programs on the same machine can reach a daemon, so finding others on the network is useless; set networkKey, or turn discovery.mdns off'
+    throw new HearsayError('BAD_CONFIG', message)
+  }
+  if (config.init === true && (config.join ?? config.joinFile) !== undefined) {
+    const message = 'init begins a new fleet, and a ticket joins one that exists: give only one'
     throw new HearsayError('BAD_CONFIG', message)
   }
   if (config.bootstrapExpect !== undefined && config.first) {

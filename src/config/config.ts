@@ -106,6 +106,8 @@ export interface DaemonConfig extends CoreSettings {
   }
   /** Path of the key file. If absent, the map is local, and the daemon listens on loopback only. */
   networkKey?: string
+  /** Without a roster, the daemon begins a new fleet: it makes a network key, an admin key and a roster, and keeps its data. */
+  init?: boolean
   /** A ticket of `fleet invite`, or the path of a file that has one. A daemon that has joined ignores them. */
   join?: string
   joinFile?: string
@@ -268,6 +270,7 @@ export function defaultConfig(
     bootstrap: [],
     websocket: {},
     discovery: { mdns: false },
+    init: false,
     joinWait: false,
     adopt: false,
     name: at.hostname,

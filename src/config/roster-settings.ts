@@ -13,8 +13,8 @@ export const ROSTER_LISTEN = '/ip4/0.0.0.0/tcp/0'
 export const USUAL_PORT = 4001
 
 /** Whether the daemon has a roster, or will get one at its start. */
-export function usesRoster({ data, join, joinFile }: DaemonConfig): boolean {
-  return (join ?? joinFile) !== undefined || existsSync(path.join(data, ROSTER_FILE))
+export function usesRoster({ data, init = false, join, joinFile }: DaemonConfig): boolean {
+  return init || (join ?? joinFile) !== undefined || existsSync(path.join(data, ROSTER_FILE))
 }
 
 /** The file may have the whole line that `fleet invite` prints. Throws BAD_TICKET. */

@@ -345,6 +345,7 @@ export function settingsSchema(base: PathBase) {
     }),
     discovery: configSectionSchema({ mdns: booleanSetting() }),
     networkKey: pathSetting(base),
+    init: booleanSetting(),
     join: patternSetting('a ticket of "hearsay fleet invite"', /\S/),
     joinFile: pathSetting(base),
     joinWait: booleanSetting(),

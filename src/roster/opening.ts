@@ -1,9 +1,10 @@
-/** What a daemon does about its roster before it loads the map: it reads the roster, or gets one with a ticket (F7). */
+/** What a daemon does about its roster before it loads the map: it reads the roster, gets one with a ticket (F7), or makes the first. */
 import { existsSync } from 'node:fs'
+import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { DaemonConfig } from '../config/config.ts'
-import { toHex, readKeyFile } from '../config/key-file.ts'
+import { formatNetworkKey, newNetworkKey, toHex, readKeyFile } from '../config/key-file.ts'
 import type { LeafKey, NetworkKey } from '../config/key-file.ts'
 import { replaceKeyFile } from '../config/key-rotation.ts'
 import { readTicketFile } from '../config/roster-settings.ts'
@@ -14,6 +15,7 @@ import { hasEverStoredRoster, upgradeFormatForRoster } from '../store/data-dir.t
 import type { DataDirectory, OpenDataDirectory } from '../store/data-dir.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
+import { signNewRoster, toNamedPeer } from './first-records.ts'
 import { requestJoin } from './join-protocol.ts'
 import type { Joined } from './join-protocol.ts'
 import { retryJoin } from './join-wait.ts'
@@ -88,7 +90,8 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   } else if (isOwn && joining !== undefined) state = await rejoinWithNewTicket(joining, stored)
   if (state === undefined) {
     if (await hasEverStoredRoster(data)) throw files.unusableRosterError('is missing')
-    return { files, state: undefined, config: given }
+    if (given.init !== true) return { files, state: undefined, config: given }
+    state = await beginFleet(given, host, files)
   }
   // The join may have replaced it.
   self = peerIdOf(data)
@@ -106,6 +109,34 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
 }
 
 const peerIdOf = ({ identity }: DataDirectory): PeerId => peerIdFromPrivateKey(identity).toString()
+
+/** The setting `init`. The roster is written last, and keys that exist are kept, so an interrupted start can be repeated. */
+async function beginFleet(
+  { networkKey, name }: DaemonConfig,
+  { data, assertStoreFits, log }: OpeningHost,
+  files: RosterFiles,
+): Promise<RosterState> {
+  if (networkKey !== undefined) {
+    const message = `init: with the key file ${networkKey} this daemon may have a fleet already. Start it without --init, and run "hearsay fleet init", which lists the members`
+    throw new HearsayError('BAD_CONFIG', message)
+  }
+  const keptKey = existsSync(files.networkKey) ? readKeyFile(files.networkKey) : undefined
+  const keptAdminKey = await files.findAdminKey()
+  const key = keptKey ?? newNetworkKey()
+  await assertStoreFits(key.clusterId, false)
+  const adminKey = keptAdminKey ?? (await generateKeyPair('Ed25519'))
+  const self = toNamedPeer(peerIdOf(data), name)
+  const roster = await signNewRoster(adminKey, self, undefined, () => [])
+  const state = { roster, adopts: true, joinedWith: [], secrets: new Map<string, string>() }
+  if (keptKey === undefined) await files.writeNetworkKey(formatNetworkKey(key))
+  if (keptAdminKey === undefined) await files.writeAdminKey(adminKey)
+  await files.write(state)
+  log.info(
+    { admin: roster.label },
+    `began a fleet. Keep a copy of ${files.adminKey} in a safe place. To add a machine: "hearsay fleet invite NAME"`,
+  )
+  return state
+}
 
 function resolveMemberConfig(given: DaemonConfig, files: RosterFiles, { adopts }: RosterState) {
   if (given.networkKey === undefined && !existsSync(files.networkKey)) {

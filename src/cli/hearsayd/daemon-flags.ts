@@ -15,6 +15,7 @@ export interface Flags {
   listen?: string[]
   bootstrap?: string[]
   networkKey?: string
+  init?: boolean
   join?: string
   joinFile?: string
   adopt?: boolean
@@ -53,12 +54,13 @@ export function daemonCommand(): Command {
       collectRepeatedFlag,
     )
     .option('--network-key <file>', 'key file of the fleet ("hearsay network-key" makes one)')
+    .option('--init', 'begin a new fleet, which others join with tickets; safe to repeat')
     .option('--join <ticket>', 'join a fleet with a ticket of "hearsay fleet invite"')
     .option('--join-file <file>', 'join a fleet with the ticket in this file')
     .addOption(
       new Option(
         '--service',
-        'with a ticket, as root: let the systemd service join, and enable it',
+        'with --init or a ticket, as root: let the systemd service do it, and enable it',
       ).conflicts(
         ['config', ...Object.keys(SETTINGS)].filter((flag) => !FOR_SERVICE.includes(flag)),
       ),
@@ -89,13 +91,15 @@ it stops the daemon.
 
 Started as root on the data directory of another user, it runs as that user.
 
-Exit codes: 0 stopped, 1 could not start, 2 wrong usage, 70 a bug.
+Exit codes: 0 stopped, 1 could not start, 2 wrong usage, 70 a bug, 78 it was
+stopped as a clone.
 
 Examples:
   hearsayd
   hearsayd --data /tmp/second --bootstrap /ip4/127.0.0.1/tcp/4001/p2p/12D3KooW…
   hearsayd --network-key fleet.key --listen /ip4/0.0.0.0/tcp/4001 --first
   hearsayd --join hearsay1-…
+  hearsayd --init --service
   hearsayd --join hearsay1-… --service
   hearsayd --config pod.yaml --bootstrap hearsay.example --bootstrap-expect 3
   hearsayd --config /etc/hearsay/hearsay.yaml --log-level debug`,
@@ -103,7 +107,7 @@ Examples:
 }
 
 /** The service has all other settings from its unit. */
-const FOR_SERVICE = ['join', 'joinFile', 'adopt']
+const FOR_SERVICE = ['init', 'join', 'joinFile', 'adopt']
 
 /** The setting of each flag. */
 const SETTINGS: Record<Exclude<keyof Flags, 'config' | 'service'>, readonly string[]> = {
@@ -113,6 +117,7 @@ const SETTINGS: Record<Exclude<keyof Flags, 'config' | 'service'>, readonly stri
   listen: ['listen'],
   bootstrap: ['bootstrap'],
   networkKey: ['networkKey'],
+  init: ['init'],
   join: ['join'],
   joinFile: ['joinFile'],
   adopt: ['adopt'],

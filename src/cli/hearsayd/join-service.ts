@@ -1,5 +1,5 @@
 /**
- * `hearsayd --join TICKET --service`: the systemd service redeems the ticket, and stays enabled.
+ * `hearsayd --service`: the systemd service redeems a ticket or begins a fleet, and stays enabled.
  *
  * So the join has the user, the settings and the environment of the unit, whatever they are. The
  * ticket reaches it in a runtime drop-in, which is removed afterwards.
@@ -13,7 +13,8 @@ import { parseTicket } from '../../roster/ticket.ts'
 import { UNIT } from '../output/systemd-advice.ts'
 
 export interface ServiceJoin {
-  ticket: string
+  /** If absent, the service begins a new fleet. */
+  ticket?: string | undefined
   adopt: boolean
 }
 
@@ -29,7 +30,7 @@ export function joinFleetViaSystemd(
   { runtimeUnits, env }: Systemd,
 ): void {
   const systemctl = (...args: string[]): string => runSystemctl(args, env)
-  parseTicket(ticket)
+  if (ticket !== undefined) parseTicket(ticket)
   const refuse = (why: string) => new HearsayError('BAD_ARGUMENT', `--service: ${why}`)
   if (!existsSync(runtimeUnits)) throw refuse('systemd does not run this machine')
   if (systemctl('show', '--property=LoadState', '--value', UNIT) !== 'loaded')
@@ -41,7 +42,7 @@ export function joinFleetViaSystemd(
     mkdirSync(dropIns, { recursive: true })
     // Every user can read the Environment= of a unit, but not this file.
     const lines = [
-      `JOIN=${ticket.replaceAll(/\s/g, '')}`,
+      ticket === undefined ? 'INIT=true' : `JOIN=${ticket.replaceAll(/\s/g, '')}`,
       'JOIN_WAIT=false',
       ...(adopt ? ['ADOPT=true'] : []),
     ]
@@ -59,7 +60,8 @@ export function joinFleetViaSystemd(
     // Before the ticket goes: an automatic restart without it would begin a fleet of its own.
     systemctl('stop', UNIT)
     const reason = lastStartupError(since, env) ?? (error as Error).message
-    failure = new HearsayError('DAEMON_FAILED', `the service has not joined: ${reason}`)
+    const what = ticket === undefined ? 'begun a fleet' : 'joined'
+    failure = new HearsayError('DAEMON_FAILED', `the service has not ${what}: ${reason}`)
   } finally {
     for (const file of [dropIn, variables]) rmSync(file, { force: true })
     systemctl('daemon-reload')

@@ -199,17 +199,19 @@ function exitOnUncaughtErrors(log: Logger): void {
 }
 
 /** Throws BAD_ARGUMENT, BAD_TICKET, DAEMON_FAILED. */
-async function joinAsService({ join, joinFile, adopt = false }: Flags): Promise<void> {
-  if ((join === undefined) === (joinFile === undefined))
-    throw new HearsayError('BAD_ARGUMENT', '--service: needs either --join or --join-file')
+async function joinAsService({ init, join, joinFile, adopt = false }: Flags): Promise<void> {
+  if ([init, join, joinFile].filter((flag) => flag !== undefined).length !== 1)
+    throw new HearsayError('BAD_ARGUMENT', '--service: needs one of --init, --join and --join-file')
   const { joinFleetViaSystemd } = await import('./join-service.ts')
   // Ctrl-C ends only systemctl, so that the drop-in with the ticket is still removed.
   void waitForStopSignal()
-  const ticket = join ?? readTicketFile(joinFile!)
+  const ticket = joinFile === undefined ? join : readTicketFile(joinFile)
   joinFleetViaSystemd({ ticket, adopt }, { runtimeUnits: RUNTIME_UNITS, env: process.env })
-  process.stdout.write(
-    `The service ${UNIT} runs, and starts at each boot. "hearsay status" shows its fleet.\n`,
-  )
+  const next =
+    init === true
+      ? 'Keep a copy of admin.key from its data directory in a safe place. To add a machine:\n\n  hearsay fleet invite NAME'
+      : '"hearsay status" shows its fleet.'
+  process.stdout.write(`The service ${UNIT} runs, and starts at each boot. ${next}\n`)
 }
 
 /** @returns the exit code */

@@ -100,10 +100,9 @@ function joinInstructions(
   ].join(' ')
   if (networkKey === undefined) {
     return [
-      'For other machines this daemon needs a network key and an address that they can reach. Stop it, then type:',
+      'To make it the first machine of a fleet, with its data, stop it, then type:',
       '',
-      `  ${shellCommandFor('hearsay')} network-key > fleet.key`,
-      `  ${again} --network-key fleet.key --adopt ${LISTEN_ON_ALL}`,
+      `  ${again} --init`,
     ]
   }
   const reachable = addresses.find((address) => !isLoopback(address))

@@ -78,7 +78,7 @@ export async function assertStoreCanJoin(
     'STORE_OF_OTHER_CLUSTER',
     isLocal
       ? `the map in ${data.path} was created without a network key: ${remedy} use another data directory`
-      : `the ticket belongs to another fleet than the map in ${data.path}: use another data directory`,
+      : `the map in ${data.path} belongs to another fleet: use another data directory`,
   )
 }
 

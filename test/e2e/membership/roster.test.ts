@@ -115,10 +115,8 @@ describe(`hearsay fleet${lack}`, function () {
     if (refusal !== undefined) skipBecause(this, refusal)
     const keyless = await run('machine1', 'hearsayd')
     await clientOf('machine1').put(bytes('color'), bytes('blue'))
-    const again = (await ok('machine1', 'hearsay fleet init')).split('\n').at(-1)!.trim()
-    assert.equal(again, 'hearsayd --listen 0.0.0.0:4001')
     await keyless.stop()
-    const first = await run('machine1', again)
+    const first = await run('machine1', 'hearsayd --init')
 
     const line = await ok('machine1', 'hearsay fleet invite pump-7')
     const ticket = line.replace('hearsayd --join ', '')

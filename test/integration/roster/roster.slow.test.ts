@@ -214,7 +214,7 @@ describe('a cluster with a signed member list', function () {
     const [a, other] = [await found(), await found('other')]
     const { ticket } = await rosterOf(a).invite({ name: 'x' })
     await other.stop()
-    await assert.rejects(start('other', { join: ticket }), /another fleet than the map/)
+    await assert.rejects(start('other', { join: ticket }), /the map in .* belongs to another fleet/)
     await assert.rejects(
       start('x', { join: ticket, networkKey: keyFile() }),
       /another fleet than the key file/,
@@ -273,6 +273,48 @@ describe('a cluster with a signed member list', function () {
     await rosterOf(x).init({ newKey: true })
     await assert.rejects(x.connect(await addressOf(b)), /was removed/)
     assert.deepEqual([rosterOf(b).view()!.admin, names(b)], [made.admin, ['a', 'b']])
+  })
+
+  describe('is begun by the setting init', () => {
+    it('in one start that keeps the data, and can be repeated', async () => {
+      const local = await start('a')
+      await local.put(bytes('k'), bytes('1'))
+      await local.stop()
+      const first = await start('a', { init: true })
+      assert.equal(first.completeness().state, 'complete')
+      const { admin } = rosterOf(first).view()!
+      await arrives(await add(first, 'b'), 'k')
+      await first.stop()
+      const again = await start('a', { init: true })
+      assert.deepEqual([rosterOf(again).view()!.admin, names(again)], [admin, ['a', 'b']])
+    })
+
+    it('with the keys that an interrupted start has left', async () => {
+      await (await start('a', { init: true })).stop()
+      await (await start('b')).stop()
+      const keys = ['network.key', 'admin.key']
+      for (const file of keys) copyFileSync(daemons.path('a', file), daemons.path('b', file))
+      assert.equal(rosterOf(await start('b', { init: true })).view()!.isAdmin, true)
+      for (const file of keys)
+        assert.deepEqual(
+          readFileSync(daemons.path('b', file)),
+          readFileSync(daemons.path('a', file)),
+        )
+    })
+
+    it('but not beside a ticket, a key file or the data of another fleet', async () => {
+      const networkKey = keyFile()
+      const keyed = await start('a', { networkKey })
+      await keyed.put(bytes('k'), bytes('1'))
+      await keyed.stop()
+      const init = (more = {}) => start('a', { init: true, ...more })
+      await assert.rejects(init({ join: 'hearsay1-' }), { code: 'BAD_CONFIG', message: /only one/ })
+      await assert.rejects(init({ networkKey }), { code: 'BAD_CONFIG', message: /fleet init/ })
+      await assert.rejects(init(), { code: 'STORE_OF_OTHER_CLUSTER' })
+      const untouched = await start('a', { networkKey })
+      assert.equal(rosterOf(untouched).view(), undefined)
+      assert.notEqual(untouched.get(bytes('k')), undefined)
+    })
   })
 
   it('is not created a second time by mistake, and fails both doctors while there are two', async () => {

@@ -211,6 +211,7 @@ describe('config:', () => {
         'websocket.tlsCaFile': ['/f.crt', '/e.crt', '/e.crt'],
         'discovery.mdns': ['false', 'true', true],
         networkKey: ['/f.key', '/e.key', '/e.key'],
+        init: ['false', 'true', true],
         join: ['hearsay1-f', 'hearsay1-e', 'hearsay1-e'],
         joinFile: ['/f.ticket', '/e.ticket', '/e.ticket'],
         joinWait: ['false', 'true', true],

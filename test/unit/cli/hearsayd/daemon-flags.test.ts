@@ -10,6 +10,7 @@ const VALUES: Record<string, string[]> = {
   '--listen': ['/ip4/127.0.0.1/tcp/7'],
   '--bootstrap': ['/ip4/127.0.0.1/tcp/8'],
   '--network-key': ['/flags/key'],
+  '--init': [],
   '--adopt': [],
   '--name': ['flagged'],
   '--first': [],

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 
 import { joinFleetViaSystemd } from '../../../../src/cli/hearsayd/join-service.ts'
+import type { ServiceJoin } from '../../../../src/cli/hearsayd/join-service.ts'
 import { formatTicket } from '../../../../src/roster/ticket.ts'
 
 const ticket = formatTicket({
@@ -33,7 +34,7 @@ describe('hearsayd --join --service', function () {
   const given = `with 600 HEARSAY_JOIN=${ticket} HEARSAY_JOIN_WAIT=false`
   let dir: string
 
-  function join(state: NodeJS.ProcessEnv, request = { ticket, adopt: false }): void {
+  function join(state: NodeJS.ProcessEnv, request: ServiceJoin = { ticket, adopt: false }): void {
     const env = { PATH: dir, DIR: dir, LOADED: 'loaded', ...state }
     joinFleetViaSystemd(request, { runtimeUnits: path.join(dir, 'units'), env })
   }
@@ -56,6 +57,12 @@ describe('hearsayd --join --service', function () {
   it('starts the systemd unit once with the ticket in a private file, and enables the unit', () => {
     join({}, { ticket, adopt: true })
     assert.deepEqual(calls(), [`restart ${given} HEARSAY_ADOPT=true`, 'enable'])
+  })
+
+  it('lets the unit begin a fleet if there is no ticket', () => {
+    join({}, { adopt: false })
+    const variables = 'HEARSAY_INIT=true HEARSAY_JOIN_WAIT=false'
+    assert.deepEqual(calls(), [`restart with 600 ${variables}`, 'enable'])
   })
 
   it('reports the cause of a failure, and restarts the service only if it was running', () => {

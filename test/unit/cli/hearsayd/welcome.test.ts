@@ -17,10 +17,9 @@ describe('the welcome text of a daemon', () => {
   it('without a network key shows how to restart with a key and the same arguments', () => {
     const typed = ['--data', 'my data', '--listen', '/ip4/127.0.0.1/tcp/4001', '--name=a']
     const text = welcomeText(defaultConfig('/tmp/x'), local, typed)
-    assert.match(text, /needs a network key.*\n\n {2}\S*hearsay network-key > fleet\.key\n/)
     assert.match(
       text,
-      /hearsayd --data 'my data' --name=a --network-key fleet\.key --adopt --listen \/ip4\/0\.0\.0\.0\/tcp\/4001\n/,
+      /first machine of a fleet.*\n\n {2}\S*hearsayd --data 'my data' --name=a --init\n/,
     )
   })
 
