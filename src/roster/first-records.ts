@@ -3,9 +3,27 @@ import type { PrivateKey } from '@libp2p/interface'
 import { NAME } from '../api/maps.ts'
 import type { Member } from '../api/membership.ts'
 import type { NamedPeer, RosterMap } from '../api/roster.ts'
+import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
+import type { RosterNetwork } from './network.ts'
 import { Roster } from './roster.ts'
 import { withPeerIdSuffix } from './tickets.ts'
+
+/** Throws ROSTER_EXISTS: no removal would pass between two rosters. */
+export async function assertNoPeerHasRoster(
+  network: RosterNetwork,
+  members: { all(): readonly Member[] },
+  ownName: string,
+): Promise<void> {
+  const peer = await network.findPeerWithRoster()
+  if (peer === undefined) return
+  const name = members.all().find((member) => member.peer === peer)?.name ?? peer
+  throw new HearsayError(
+    'ROSTER_EXISTS',
+    `the fleet has a roster already: ${name} holds it. Run "hearsay fleet invite ${ownName}" where the admin key is, ` +
+      'and start this daemon once with --join and that ticket. If the admin key is lost: "hearsay fleet init --new-key"',
+  )
+}
 
 /**
  * Signs a new roster that lists `self`. It inherits the members and maps of the `previous` roster.

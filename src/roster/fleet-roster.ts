@@ -40,7 +40,12 @@ import {
   chooseTicketAddresses,
 } from './addresses.ts'
 import type { RosterState } from './files.ts'
-import { addRestoredMaps, signNewRoster, toNamedPeer } from './first-records.ts'
+import {
+  addRestoredMaps,
+  assertNoPeerHasRoster,
+  signNewRoster,
+  toNamedPeer,
+} from './first-records.ts'
 import type { Welcome } from './join-protocol.ts'
 import { RosterMaintainer } from './roster-maintainer.ts'
 import {
@@ -282,7 +287,8 @@ export class FleetRoster implements RosterAdmin {
       let keptAdminKey = false
       if (before === undefined || newKey) {
         const kept = newKey ? undefined : await files.findAdminKey()
-        if (!newKey && kept === undefined) await this.#assertNoPeerHasRoster()
+        if (!newKey && kept === undefined)
+          await assertNoPeerHasRoster(this.network, this.#fleet.members, this.#config.name)
         await this.#createRoster(before, kept)
         keptAdminKey = kept !== undefined
       } else if (
@@ -304,17 +310,6 @@ export class FleetRoster implements RosterAdmin {
         ...(isReady ? {} : { restartWith: withPublicListenFlag(this.#host.commandLine ?? []) }),
       }
     })
-  }
-
-  async #assertNoPeerHasRoster(): Promise<void> {
-    const peer = await this.network.findPeerWithRoster()
-    if (peer === undefined) return
-    const name = this.#fleet.members.all().find((member) => member.peer === peer)?.name ?? peer
-    throw new HearsayError(
-      'ROSTER_EXISTS',
-      `the fleet has a roster already: ${name} holds it. Run "hearsay fleet invite ${this.#config.name}" where the admin key is, ` +
-        'and start this daemon once with --join and that ticket. If the admin key is lost: "hearsay fleet init --new-key"',
-    )
   }
 
   invite(request: InviteRequest): Promise<Invited> {
@@ -570,12 +565,9 @@ export class FleetRoster implements RosterAdmin {
   #requireRosterState(): RosterState {
     const { state } = this.#maintainer
     if (state !== undefined && !this.#lacksNetworkKey) return state
-    throw new HearsayError(
-      'NO_ROSTER',
-      state === undefined
-        ? NO_ROSTER_ADVICE
-        : 'the daemon must be restarted first: "hearsay fleet init" prints the command again',
-    )
+    const mustRestart =
+      'the daemon must be restarted first: "hearsay fleet init" prints the command again'
+    throw new HearsayError('NO_ROSTER', state === undefined ? NO_ROSTER_ADVICE : mustRestart)
   }
 
   #cachedPeerRemovalConfirmations(roster: Roster): RemovalConfirmations {
