@@ -3,7 +3,7 @@ import type { PeerStatus } from '../../api/daemon.ts'
 import { stuckPeers } from '../../api/map-health.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { createMemberNameLookup } from '../output/member-lines.ts'
-import { missingMembers, displayNamesFromStatus } from '../output/names.ts'
+import { missingMembers, displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
 import { isSignificantLag } from '../output/peer-lines.ts'
 import type { Check } from './check.ts'
 
@@ -24,7 +24,7 @@ export const lag: Check = {
       return `${formatCount(dotsBehind, 'change')} of ${nameOf(peer)} missing for ${formatTimeSpan(behindMs)}, none came for ${formatTimeSpan(stuckMs)}${why}`
     })
     return (
-      `Repair is stuck: ${each.join('; ')}. Run "hearsay repair" and read its output. Read the logs of both ` +
+      `Repair is stuck: ${joinFirstFew(each, '; ')}. Run "hearsay repair" and read its output. Read the logs of both ` +
       `daemons. ${MTU_HINT}`
     )
   },
@@ -76,7 +76,7 @@ export const packets: Check = {
     ]
     if (names.length === 0) return undefined
     return (
-      `Connections with ${names.slice(0, NAMED_MAX).join(', ')} open, and then stall as soon as data is sent. Small packets pass, and large ones seem to ` +
+      `Connections with ${joinFirstFew(names)} open, and then stall as soon as data is sent. Small packets pass, and large ones seem to ` +
       'vanish: lower the MTU of the interface, or clamp the TCP MSS on the router or tunnel.'
     )
   },

@@ -4,7 +4,7 @@ import type { Member } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 import { formatAbsence, createMemberNameLookup } from '../output/member-lines.ts'
-import { missingMembers } from '../output/names.ts'
+import { joinFirstFew, missingMemberCount, missingMembers } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
 
@@ -49,13 +49,15 @@ export const members: Check = {
   problem(status, now) {
     const missing = missingMembers(status).filter(({ cause }) => cause !== 'network-key')
     const nameOf = createMemberNameLookup(missingMembers(status))
-    const texts = missing
-      .filter(({ state }) => state === 'refused')
+    const refused = missing.filter(({ state }) => state === 'refused')
+    const texts = refused
+      .slice(0, NAMED_MAX)
       .map((one) =>
         withFullStop(
           `${nameOf(one)} and this daemon do not accept each other: ${sanitizeForTerminal(one.reason ?? 'no reason given')}`,
         ),
       )
+    if (refused.length > NAMED_MAX) texts.push('"hearsay members" shows the others.')
     const away = missing.filter(({ state }) => state === 'away')
     const isLong = away.some(({ lastSeen = now }) => now - lastSeen >= AWAY_LONG_MS)
     const isAbsent = missing.some(({ state }) => state !== 'refused')
@@ -134,6 +136,7 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
   const nameOf = createMemberNameLookup(missingMembers(status))
   const away = missing.filter(({ state }) => state === 'away')
   const unreached = missing.filter(({ state }) => state === 'unreached')
+  const total = missingMemberCount(status)
   const each = away
     .slice(0, NAMED_MAX)
     .map((one, i) => `${nameOf(one)}${i === 0 ? ' has been away' : ''}${formatAbsence(one, now)}`)
@@ -149,15 +152,16 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
     ...(unreached.length === 0
       ? []
       : [`No daemon has answered yet at ${formatNames(unreached, missingMembers(status))}.`]),
+    // A status names only so many.
+    ...(total > missingMembers(status).length
+      ? [`In all, ${formatCount(total, 'member')} are missing.`]
+      : []),
   ].join(' ')
 }
 
 /** The names of `some`, unambiguous among `all`. */
 function formatNames(some: readonly Member[], all: readonly Member[]): string {
-  return (
-    some.slice(0, NAMED_MAX).map(createMemberNameLookup(all)).join(', ') +
-    formatOmittedMemberCount(some)
-  )
+  return joinFirstFew(some.map(createMemberNameLookup(all)))
 }
 
 function formatOmittedMemberCount({ length }: readonly Member[]): string {

@@ -6,7 +6,7 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import { MTU_HINT } from './lag-checks.ts'
 import { membersWithOtherNetworkKey } from './member-checks.ts'
-import { displayNamesFromStatus } from '../output/names.ts'
+import { displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
 import { isUnresponsive } from '../output/peer-lines.ts'
 import { formatCount, formatInstant, formatTimeSpan } from '../../text/quantities.ts'
 import { resyncAdvice } from './map-checks.ts'
@@ -138,9 +138,9 @@ export const difference: Check = {
       (peer) => `${nameOf(peer)} for ${formatTimeSpan(peer.differsMs ?? 0)}`,
     )
     if (status.map?.role === 'reader')
-      return `The data differs from that of ${each.join(', ')}. ${resyncAdvice(status.map.name)}`
+      return `The data differs from that of ${joinFirstFew(each)}. ${resyncAdvice(status.map.name)}`
     return (
-      `The data differs, although no change is known to be missing here: ${each.join(', ')}. The other daemon may be behind: run ` +
+      `The data differs, although no change is known to be missing here: ${joinFirstFew(each)}. The other daemon may be behind: run ` +
       '"hearsay status" there. Then run "hearsay repair" on both. If the data still differs, keep the logs of both for a bug report.'
     )
   },
@@ -179,5 +179,5 @@ export const gossip: Check = {
 }
 
 function formatPeerNames(peers: readonly PeerStatus[], status: Status): string {
-  return peers.map(displayNamesFromStatus(status)).join(', ')
+  return joinFirstFew(peers.map(displayNamesFromStatus(status)))
 }

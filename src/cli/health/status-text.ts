@@ -8,13 +8,17 @@ import { describeDataFormat, describeGarbage, describeTombstones } from './expir
 import { missingMemberCount, displayNamesFromStatus } from '../output/names.ts'
 import { formatTable } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
-import { formatPeerTable } from '../output/peer-lines.ts'
+import { formatPeerTable, isAgreeing, needsAttention } from '../output/peer-lines.ts'
 import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 import { lag } from './lag-checks.ts'
 import { describeWriteOrder } from './order-check.ts'
 import { describeHttpStatus } from './http-check.ts'
 import { describeSyncState, isLeafWithoutDefaultMap, describeUpstreamMember } from './map-checks.ts'
 import { describeLeafNodeCounts } from '../../text/roster.ts'
+
+/** All peers of a full mesh are listed. Of more, only a few are, the exceptions first. */
+const FULL_TABLE_PEERS_MAX = 24
+const SHORT_TABLE_PEERS = 10
 
 export function formatStatus(status: Status, now: number, style: Style): string {
   const title = `${status.name}  hearsay ${status.version}, up ${formatTimeSpan(status.upMs ?? now - status.startedAt)}`
@@ -30,11 +34,23 @@ export function formatStatus(status: Status, now: number, style: Style): string 
       'bold',
       `${formatCount(status.peers.length, 'peer')} connected${missing === 0 ? '' : `, ${missing} missing: "hearsay members"`}`,
     ),
-    ...formatPeerTable(status.peers, displayNamesFromStatus(status), now, style).map(
-      (line) => `  ${line}`,
-    ),
+    ...formatPeers(status, now, style).map((line) => `  ${line}`),
   ]
   return `${lines.join('\n')}\n`
+}
+
+function formatPeers(status: Status, now: number, style: Style): string[] {
+  const { peers } = status
+  const nameOf = displayNamesFromStatus(status)
+  if (peers.length <= FULL_TABLE_PEERS_MAX) return formatPeerTable(peers, nameOf, now, style)
+  const sorted = peers.toSorted(
+    (a, b) => +needsAttention(b) - +needsAttention(a) || +isAgreeing(a) - +isAgreeing(b),
+  )
+  const rest = sorted.splice(SHORT_TABLE_PEERS)
+  return [
+    ...formatPeerTable(sorted, nameOf, now, style),
+    `and ${formatNumber(rest.length)} more, of which ${formatNumber(rest.filter(isAgreeing).length)} agree: "hearsay peers"`,
+  ]
 }
 
 function formatHealthSummary(status: Status, now: number, style: Style): string[] {

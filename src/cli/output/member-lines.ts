@@ -1,11 +1,16 @@
 /** The members of the fleet as aligned lines: missing ones first, with the reason. */
 import type { Member } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
-import { createDisplayNameLookup } from './names.ts'
+import { createDisplayNameLookup, joinFirstFew } from './names.ts'
 import { formatTable } from './output.ts'
 import type { Style } from './output.ts'
 import { formatLagSuffix } from './peer-lines.ts'
 import { formatCount, formatNumber, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
+
+/** The top of a longer table has scrolled off the screen, so the missing members are named below it. */
+const SCREEN_ROWS = 25
+/** How many reasons are shown if there are more than a screen holds. */
+const REASONS_SHOWN = 10
 
 export function formatMemberTable(
   members: readonly Member[],
@@ -14,6 +19,7 @@ export function formatMemberTable(
   silent: readonly Member[] = [],
 ): string[] {
   const nameOf = createMemberNameLookup(members)
+  const missing = members.filter(isMissing)
   const header = ['NAME', 'STATE', 'BEHIND', 'VERSION', 'ADDRESS']
   const rows = members.map((member) => [
     nameOf(member),
@@ -29,6 +35,9 @@ export function formatMemberTable(
     ...coloured,
     '',
     ...formatTotals(members, silent),
+    ...(members.length > SCREEN_ROWS && missing.length > 0
+      ? [`missing: ${joinFirstFew(missing.map(nameOf))}`]
+      : []),
     ...formatAbsenceReasons(members, nameOf),
   ]
 }
@@ -99,9 +108,12 @@ function formatTotals(members: readonly Member[], silent: readonly Member[]): st
 }
 
 function formatAbsenceReasons(members: readonly Member[], nameOf: MemberNameLookup): string[] {
-  return members.flatMap((member) =>
+  const lines = members.flatMap((member) =>
     member.reason === undefined
       ? []
       : [`  ${nameOf(member)}: ${sanitizeForTerminal(member.reason)}`],
   )
+  if (lines.length <= SCREEN_ROWS) return lines
+  const rest = lines.splice(REASONS_SHOWN)
+  return [...lines, `  and ${formatNumber(rest.length)} more reasons: "hearsay members --json"`]
 }

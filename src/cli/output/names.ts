@@ -54,11 +54,12 @@ export function missingMembers({ members }: Status): Member[] {
   return members?.named ?? []
 }
 
-/** The first few names, and how many more there are. */
+/** The first few texts, and how many more there are. */
+export function joinFirstFew(texts: readonly string[], separator = ', '): string {
+  const more = texts.length - LISTED_MAX
+  return texts.slice(0, LISTED_MAX).join(separator) + (more > 0 ? ` and ${more} more` : '')
+}
+
 export function formatTruncatedNames(members: readonly Required<PeerWithName>[]): string {
-  const names = members
-    .slice(0, LISTED_MAX)
-    .map(({ peer, name }) => sanitizeForTerminal(name || peer))
-  const more = members.length - names.length
-  return more === 0 ? names.join(', ') : `${names.join(', ')} and ${more} more`
+  return joinFirstFew(members.map(({ peer, name }) => sanitizeForTerminal(name || peer)))
 }

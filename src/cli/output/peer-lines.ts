@@ -81,10 +81,22 @@ function describeLag({ dotsBehind = 0, behindMs, dotsAhead = 0, aheadMs }: PeerS
   ]
 }
 
-function colourOf(peer: PeerStatus): 'green' | 'yellow' {
+/** Whether the peer's row shows something that an operator may have to act on. */
+export function needsAttention(peer: PeerStatus): boolean {
+  return (
+    isUnresponsive(peer) ||
+    !peer.gossip ||
+    isClockSkewed(peer.clockOffsetMs) ||
+    [peer.behindMs, peer.aheadMs].some(isSignificantLag)
+  )
+}
+
+export function isAgreeing(peer: PeerStatus): boolean {
   return peer.lastDigest?.agreed === true && !peer.repairing && !isUnresponsive(peer)
-    ? 'green'
-    : 'yellow'
+}
+
+function colourOf(peer: PeerStatus): 'green' | 'yellow' {
+  return isAgreeing(peer) ? 'green' : 'yellow'
 }
 
 export function isClockSkewed(offsetMs: number | undefined): boolean {
