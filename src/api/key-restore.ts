@@ -1,14 +1,23 @@
 /** The write of `import` and `restore --revive`: a whole key with its TTL. docs/reference/http.md#whole-keys */
+import { COLLECTIONS, isCollection } from './data-types.ts'
 import type { Part, ValueKind } from './data-types.ts'
 
-/** What happens to a key that exists. `extend` adds the parts to it. */
-export const EXISTING_KEY_POLICIES = ['keep', 'replace', 'extend'] as const
+/**
+ * What happens to a key that exists. `extend` adds the parts to it. `merge` adds the elements that a
+ * hash, set or sorted set of the same type lacks, and is otherwise like `keep`.
+ */
+export const EXISTING_KEY_POLICIES = ['keep', 'replace', 'extend', 'merge'] as const
 export type ExistingKeyPolicy = (typeof EXISTING_KEY_POLICIES)[number]
+
+/** Only elements with a name can be added repeatedly with the same result. */
+export function isMergeable(kind: ValueKind): boolean {
+  return isCollection(kind) && COLLECTIONS[kind].name !== undefined
+}
 
 /**
  * Why a restore has not written its key.
  *
- * - `exists`, `expired`: as they say.
+ * - `exists`, `expired`: as they say. A merge says `exists` of a write whose elements all exist.
  * - `superseded`: the key was deleted or replaced since its earlier parts were written.
  * - `unfinished`: the key exists, but a restore with another `id` has written only a part of it.
  */

@@ -9,7 +9,7 @@
 import type { ControlClient } from '../control/client/client.ts'
 import type { GroupedWriteResult } from '../control/client/streaming-writes.ts'
 import { RESTORE_BYTES } from '../control/format/limits.ts'
-import type { KeyRestore, SkipCause } from '../api/key-restore.ts'
+import type { ExistingKeyPolicy, KeyRestore, SkipCause } from '../api/key-restore.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { BadLine } from './file-key.ts'
@@ -70,12 +70,21 @@ function quoteKey(key: Uint8Array): string {
   return quoteBytes(Buffer.from(key))
 }
 
+type Outcome = SkipCause | 'written' | 'refused'
+
+/** Whether the answer to a later write of a key decides about the key. A merge has written it if any write added something. */
+function overrides(later: Outcome, earlier: Outcome): boolean {
+  return earlier === 'written' ? later !== 'exists' : earlier === 'exists' && later === 'written'
+}
+
 type Keys = AsyncIterable<FileKey> | Iterable<FileKey>
 
 interface ImportOptions {
   /** Whether the source has lines at which an import can resume. */
   lines: boolean
-  existing: 'keep' | 'replace'
+  existing: Exclude<ExistingKeyPolicy, 'extend'>
+  /** Called for each key that is skipped because it exists. */
+  onExists?: (key: Uint8Array) => void
   onWarning?: (text: string) => void
   /** Called at most once, at the end, if values with a TTL were written while the daemon doubted its clock. */
   onClockDoubt?: (reason: string) => void
@@ -97,7 +106,7 @@ export class ImportRun {
   readonly #inFlight = new Map<number, SentWrite>()
   #sent = 0
   /** What the answers so far say of the key that was answered last. */
-  #outcome: SkipCause | 'written' | 'refused' = 'written'
+  #outcome: Outcome = 'written'
   /** The key that is answered up to one of its writes, but not the last. */
   #openKey: SentWrite | undefined
   /** Large keys that may lack parts because this run has failed. */
@@ -169,7 +178,7 @@ export class ImportRun {
     if (writesWholeKeys(version)) return this.#client.restoreKeys(restores)
     const runs = `hearsayd still runs version ${version}`
     const remedy = 'restart hearsayd to run the installed version'
-    if (this.#options.existing === 'keep') {
+    if (this.#options.existing !== 'replace') {
       const message = `${runs}, which would replace what clients write meanwhile: ${remedy}`
       throw new HearsayError('BAD_REQUEST', message)
     }
@@ -189,8 +198,9 @@ export class ImportRun {
     ) {
       const sent = this.#takeSentWrite(number)
       if (isError) this.#fail({ ...sent, error: answer.error })
-      if (sent.isFirst || this.#outcome === 'written') {
-        this.#outcome = isError ? 'refused' : (answer.skipped ?? 'written')
+      const outcome = isError ? 'refused' : (answer.skipped ?? 'written')
+      if (sent.isFirst || overrides(outcome, this.#outcome)) {
+        this.#outcome = outcome
         if (isError && !(sent.isFirst && sent.isLast)) this.#cutShort.add(quoteKey(sent.key))
       }
       this.#openKey = !sent.isLast && this.#outcome === 'written' ? sent : undefined
@@ -211,6 +221,7 @@ export class ImportRun {
     if (outcome === 'refused') return
     if (outcome === 'written') return this.#countImportedKey(line)
     this.skipped[outcome]++
+    if (outcome === 'exists') this.#options.onExists?.(key)
     if (outcome === 'unfinished') this.#unfinished.push(quoteKey(key))
     if (outcome !== 'superseded') return
     this.#options.onWarning?.(

@@ -2,6 +2,8 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { Command, Option } from 'commander'
 
+import { labelOf } from '../../api/data-types.ts'
+import { isMergeable } from '../../api/key-restore.ts'
 import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
 import { processEnvironment } from '../../config/config.ts'
 import { resolveMapName } from '../../config/find-daemon.ts'
@@ -20,12 +22,14 @@ import { formatCount } from '../../text/quantities.ts'
 import { withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import type { RestoreDryRunReport } from '../restore/dry-run.ts'
+import type { Revived } from '../restore/revive.ts'
 
 interface Options extends GlobalOptions, EncodingOptions, WholeMapOptions {
   withIdentity?: boolean
   dryRun?: boolean
   revive?: string | true
   overwrite?: boolean
+  merge?: boolean
   from?: string
 }
 
@@ -44,7 +48,16 @@ export function restoreCommand(): Command {
         'write deleted values again, all of them or those under a prefix',
       ).conflicts(['withIdentity', 'dryRun']),
     )
-    .option('--overwrite', 'with --revive: also replace keys that exist')
+    .addOption(
+      new Option(
+        '--merge',
+        'with --revive: also add the elements that a hash, set or sorted set lacks',
+      ).conflicts('overwrite'),
+    )
+    .option(
+      '--overwrite',
+      'with --revive: replace keys that exist, which deletes what was written to them since',
+    )
     .option('--from <map>', 'with --revive and --map: take the values of this map of the backup')
     .action(async (dir: string, _options: unknown, self: Command) =>
       restore(dir, self.optsWithGlobals<Options>()),
@@ -64,7 +77,11 @@ new fleet and use --revive.
 
 REVIVE: after values were deleted by mistake. They are written again as new
 values, for the whole fleet, with their expiry and concurrent values. Keys that
-exist are skipped, unless you add --overwrite. Expired values are skipped.
+exist are skipped, and so are expired values. If clients have written since, add
+--merge: a hash, set or sorted set gets the elements that it lacks, and keeps
+its own. Counters and lists cannot be merged: those that lack content of the
+backup are named. --overwrite sets every key of the backup back to its old
+value: all that was written to those keys since is deleted.
 Of a key with several types, only the one that "get" shows is written.
 --revive needs a running daemon, which --data can name. It waits for a daemon
 that is syncing, and refuses one that is cut off and older than the backup: a
@@ -81,11 +98,14 @@ read-only disk.`,
     'hearsay restore /backup/2026-01-02 --dry-run',
     'hearsay restore /backup/2026-01-02 --data /var/lib/hearsay',
     'hearsay restore /backup/2026-01-02 --revive users/',
+    'hearsay restore /backup/2026-01-02 --revive --merge',
   ])
 }
 
 async function restore(dir: string, options: Options): Promise<void> {
-  const flag = (['overwrite', 'from', 'timeout', 'force'] as const).find((name) => name in options)
+  const flag = (['overwrite', 'merge', 'from', 'timeout', 'force'] as const).find(
+    (name) => name in options,
+  )
   if (flag !== undefined && options.revive === undefined) {
     throw new HearsayError('BAD_ARGUMENT', `--${flag} goes with --revive`)
   }
@@ -101,7 +121,8 @@ async function rewriteKeysFromBackup(
   // Loaded only here and below: no other command opens a store.
   const { restoreKeysFromBackup } = await import('../restore/revive.ts')
   const prefix = parseKey(keyPrefix === true ? '' : keyPrefix, encodingOf(options), '--revive')
-  const overwrite = options.overwrite === true
+  const existing =
+    options.overwrite === true ? 'replace' : options.merge === true ? 'merge' : 'keep'
   const target = resolveMapName(processEnvironment(), options)
   if (options.from !== undefined && target === undefined)
     throw new HearsayError('BAD_ARGUMENT', '--from goes with --map, which names the map to write')
@@ -110,12 +131,8 @@ async function rewriteKeysFromBackup(
     dir,
     options,
     (client, map) =>
-      restoreKeysFromBackup(client, map, { ...options, prefix, overwrite, isOtherMap }),
-    (done, label) =>
-      printToStderr(
-        `${label}${formatCount(done.keys, 'key')} written again; ${formatCount(done.present, 'key')} skipped because ${done.present === 1 ? 'it exists' : 'they exist'}; ` +
-          `${formatCount(done.expired, 'expired value')} skipped`,
-      ),
+      restoreKeysFromBackup(client, map, { ...options, prefix, existing, isOtherMap }),
+    (done, label) => printRevived(done, label, existing === 'merge'),
   )
 }
 
@@ -225,22 +242,49 @@ function dataDirectory({ data }: Options): string {
 /** How many keys are listed. */
 const KEYS_SHOWN = 20
 
+function formatKeyLines(keys: readonly string[]): string[] {
+  const more = keys.length - KEYS_SHOWN
+  return [
+    ...keys.slice(0, KEYS_SHOWN).map((key) => `  ${key}`),
+    ...(more > 0 ? [`  and ${formatCount(more, 'more', 'more')}; --json lists all`] : []),
+  ]
+}
+
+function printRevived(done: Revived, label: string, isMerge: boolean): void {
+  const { keys, present, expired, incomplete = [] } = done
+  printToStderr(
+    `${label}${formatCount(keys, 'key')} written again; ${formatCount(present, 'key')} skipped because ${present === 1 ? 'it exists' : 'they exist'}; ` +
+      `${formatCount(expired, 'expired value')} skipped`,
+  )
+  if (incomplete.length === 0) return
+  const lines = incomplete.map(
+    ({ key, kind, value, size = 0 }) =>
+      `${key} (in the backup: ${labelOf(kind)}, ${value ?? formatCount(size, 'element')})`,
+  )
+  const mayMerge = !isMerge && incomplete.some(({ kind }) => isMergeable(kind))
+  printToStderr(
+    `warning: ${label}${formatCount(lines.length, 'key')} that clients have created anew ${lines.length === 1 ? 'lacks' : 'lack'} content of the backup:`,
+  )
+  for (const line of formatKeyLines(lines)) printToStderr(line)
+  printToStderr(
+    `${mayMerge ? '--merge completes hashes, sets and sorted sets. ' : ''}Add counts and lists by hand, once: "hearsay help backup"`,
+  )
+}
+
 function formatDryRunReport(report: RestoreDryRunReport): string {
   const { items, held, replaced, deleted, unknown, newer } = report
-  const more = deleted.length - KEYS_SHOWN
   // `deleted` names a collection once, however many of its entries are gone.
   const gone = items - held - replaced - unknown
   return [
     `of ${formatCount(items, 'value')} in the backup`,
-    `  ${formatCount(held, 'value')} ${held === 1 ? 'is' : 'are'} in the map now`,
-    `  ${formatCount(replaced, 'value')} ${replaced === 1 ? 'was' : 'were'} replaced since: the newer value stays`,
-    `  ${formatCount(gone, 'value')} ${gone === 1 ? 'was' : 'were'} deleted since: the fleet would delete ${gone === 1 ? 'it' : 'them'} again`,
+    `  ${formatCount(held, 'value')} ${held === 1 ? 'is' : 'are'} in the map, not written since`,
+    `  ${formatCount(replaced, 'value')} ${replaced === 1 ? 'was' : 'were'} replaced or revived since: the newer value stays`,
+    `  ${formatCount(gone, 'value')} ${gone === 1 ? 'was' : 'were'} deleted since, or expired: the fleet would delete ${gone === 1 ? 'it' : 'them'} again`,
     `  ${formatCount(unknown, 'value')} ${unknown === 1 ? 'is' : 'are'} new to this daemon: the fleet would get ${unknown === 1 ? 'it' : 'them'}`,
     `and ${formatCount(newer, 'value')} of the map ${newer === 1 ? 'is' : 'are'} not in the backup: ${newer === 1 ? 'it stays' : 'they stay'}`,
     ...(deleted.length === 0
       ? []
-      : ['', 'deleted since (--revive writes them again; --overwrite if a part is left):']),
-    ...deleted.slice(0, KEYS_SHOWN).map((key) => `  ${key}`),
-    ...(more > 0 ? [`  and ${formatCount(more, 'more', 'more')}; --json lists all`] : []),
+      : ['', 'deleted since (--revive writes them again; if a key exists, see --merge):']),
+    ...formatKeyLines([...new Set(deleted)]),
   ].join('\n')
 }

@@ -16,6 +16,8 @@ import { HearsayError } from '../../errors.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import type { StoreRecord } from '../../store/store.ts'
 import { formatKey } from '../options/bytes.ts'
+import { KeyComparison } from './key-comparison.ts'
+import { loadItems, snapshotRecords } from './load-items.ts'
 import { withBackup } from './with-backup.ts'
 
 /** What would happen to the values of a backup if it was restored into the fleet. */
@@ -23,7 +25,7 @@ export interface RestoreDryRunReport {
   items: number
   held: number
   replaced: number
-  /** Keys, as text. */
+  /** Keys, as text. Not those that have expired in the backup, nor those that have its content again. */
   deleted: string[]
   /** The daemon that was asked has never seen these. */
   unknown: number
@@ -38,15 +40,41 @@ export function dryRunRestore(
   return withBackup(map, async (backup) => {
     const { cluster } = await client.id()
     requireSameFleet(backup, cluster.id)
-    return compareWithBackup(client, backup)
+    const { counts: report, removed, keysNow } = await compareWithBackup(client, backup)
+    const keys = new Set(removed.map(userKeyOf))
+    const old = await loadItems(backup.records(), (item) => keys.has(userKeyOf(item.key)))
+    const comparison = await KeyComparison.load(client, old, keys)
+    const listed = new Set<string>()
+    for (const name of removed) {
+      const key = userKeyOf(name)
+      const loss = comparison.lossOf(key)
+      const isRestarted = loss === 'count' && !comparison.isSameIncarnation(key)
+      // The elements of a revived list have new internal keys.
+      if (keysNow.has(name) ? !isRestarted : loss === 'none') report.replaced++
+      else if (loss !== 'expired' && (key === name || !listed.has(key))) {
+        // Once for all the fields of a hash or the members of a set.
+        listed.add(key)
+        report.deleted.push(formatKey(fromBinaryString(key), 'text'))
+      }
+    }
+    return report
   })
+}
+
+interface DotComparison {
+  /** Without `replaced` and `deleted`. */
+  counts: RestoreDryRunReport
+  /** The internal key of each value that the fleet has removed. */
+  removed: string[]
+  /** The internal keys of the map. */
+  keysNow: Set<string>
 }
 
 /** Compares a backup of the daemon's own fleet with a new snapshot. */
 export async function compareWithBackup(
   client: ControlClient,
   backup: Backup,
-): Promise<RestoreDryRunReport> {
+): Promise<DotComparison> {
   const ours = new StoreItemReader(backup.records())
   const theirs = new StoreItemReader(snapshotRecords(client))
   const found: RestoreDryRunReport = {
@@ -72,21 +100,7 @@ export async function compareWithBackup(
     if (order <= 0) mine = await ours.next()
     if (order >= 0) other = await theirs.next()
   }
-  const reported = new Set<string>()
-  for (const name of removed) {
-    const key = userKeyOf(name)
-    if (keysNow.has(name)) found.replaced++
-    else if (key === name || !reported.has(key)) {
-      // Once for all the fields of a hash or the members of a set.
-      reported.add(key)
-      found.deleted.push(formatKey(fromBinaryString(key), 'text'))
-    }
-  }
-  return found
-}
-
-async function* snapshotRecords(client: ControlClient): AsyncGenerator<StoreRecord[]> {
-  for await (const part of await client.snapshot()) if ('records' in part) yield part.records
+  return { counts: found, removed, keysNow }
 }
 
 /** The items of a store in the order of their dots, and its context, which comes before all of them. */

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
-import { RESTORE_ID_LENGTH } from '../../api/key-restore.ts'
+import { isMergeable, RESTORE_ID_LENGTH } from '../../api/key-restore.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { restorableSiblings } from '../../control/format/export-lines.ts'
 import { paginateElements, toOneWritePerSibling } from '../../control/format/collection-json.ts'
@@ -13,10 +13,8 @@ import { readVisibleValues } from '../../core/data-types/read/visible-values.ts'
 import { DATABASES_PREFIX } from '../../core/data-types/keys/databases.ts'
 import { storedKeysFrom } from '../../core/data-types/keys/user-keys.ts'
 import type { Item } from '../../core/map/item.ts'
-import { decodeRecordContent } from '../../core/map/records/record-layout.ts'
-import { Replica } from '../../core/map/replica.ts'
+import type { Replica } from '../../core/map/replica.ts'
 import { CollectionReader, EntryReader } from '../../daemon/data/entry-reader.ts'
-import { deriveClusterIdentity } from '../../daemon/engine/cluster.ts'
 import { HearsayError } from '../../errors.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import { formatKey } from '../options/bytes.ts'
@@ -29,6 +27,9 @@ import { formatCount } from '../../text/quantities.ts'
 import { createInitialSyncWaiter } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import { compareWithBackup } from './dry-run.ts'
+import { KeyComparison } from './key-comparison.ts'
+import type { IncompleteKey } from './key-comparison.ts'
+import { loadItems } from './load-items.ts'
 import { withBackup } from './with-backup.ts'
 
 export interface Revived {
@@ -37,11 +38,13 @@ export interface Revived {
   present: number
   /** Values that were skipped because they have expired. */
   expired: number
+  /** Keys that clients have created anew, and that lack content of the backup. Absent if there is none. */
+  incomplete?: IncompleteKey[]
 }
 
 interface ReviveOptions extends WholeMapOptions {
   prefix: Uint8Array
-  overwrite: boolean
+  existing: 'keep' | 'replace' | 'merge'
   /** The values go into another map than the one that they come from. */
   isOtherMap: boolean
 }
@@ -49,7 +52,7 @@ interface ReviveOptions extends WholeMapOptions {
 export function restoreKeysFromBackup(
   client: ControlClient,
   map: BackedUpMap,
-  { prefix, overwrite, isOtherMap, ...options }: ReviveOptions,
+  { prefix, existing, isOtherMap, ...options }: ReviveOptions,
 ): Promise<Revived> {
   const awaitWholeMap = createInitialSyncWaiter(options)
   return withBackup(map, async (backup) => {
@@ -57,31 +60,69 @@ export function restoreKeysFromBackup(
     const replica = await loadBackupKeys(backup, toBinaryString(prefix))
     await awaitWholeMap(client)
     if (options.force !== true && !isOtherMap) await throwIfDaemonBehindBackup(client, backup)
+    const skipped = new Set<string>()
     const run = new ImportRun(client, map.directory, {
       lines: false,
-      existing: overwrite ? 'replace' : 'keep',
+      existing,
+      onExists: (key) => skipped.add(toBinaryString(key)),
       onWarning: (text) => printToStderr(`warning: ${text}`),
       onClockDoubt: warnIfClockSuspect,
     })
     const removeHandler = onInterrupt(() => printToStderr(`interrupted; ${run.progressMessage}`))
     const progress = new Progress('reviving', undefined)
+    const left = { expired: 0 }
+    let keys: number
     try {
-      const left = { expired: 0 }
       const all = toImportedKeys(replica, toBinaryString(prefix), backup.manifest.checksum, left)
-      const keys = await run.run(all, (written) => progress.update(written, written))
-      return { keys, present: run.skipped.exists, expired: left.expired + run.skipped.expired }
+      keys = await run.run(all, (written) => progress.update(written, written))
     } finally {
       progress.stop()
       removeHandler()
     }
+    const incomplete = await findIncompleteKeys(client, replica, skipped, existing === 'merge')
+    return {
+      keys,
+      present: run.skipped.exists,
+      expired: left.expired + run.skipped.expired,
+      ...(incomplete.length > 0 && { incomplete }),
+    }
   })
+}
+
+/** The keys are written by now, so a failure of this check is only a warning. */
+async function findIncompleteKeys(
+  client: ControlClient,
+  backup: Replica,
+  skipped: ReadonlySet<string>,
+  isMerge: boolean,
+): Promise<IncompleteKey[]> {
+  const isMerged = (key: string): boolean => {
+    const [shown] = isMerge ? readVisibleValues(backup, key, Date.now()) : []
+    return shown !== undefined && isMergeable(shown.kind)
+  }
+  const keys = [...keysWithPrefix(backup, '')].filter((key) => skipped.has(key) || isMerged(key))
+  try {
+    const comparison = await KeyComparison.load(client, backup, keys)
+    return keys.flatMap((key) => {
+      const loss = comparison.lossOf(key)
+      // What a merged key lacks now, a client has removed after the merge.
+      const isLost = loss === 'count' || loss === 'type' || (loss === 'elements' && !isMerged(key))
+      return isLost && !comparison.isSameIncarnation(key) ? [comparison.describe(key)] : []
+    })
+  } catch (error) {
+    if (!(error instanceof HearsayError)) throw error
+    printToStderr(
+      `warning: cannot tell which keys still lack content of the backup: ${error.message}`,
+    )
+    return []
+  }
 }
 
 /** A daemon that is cut off may have missed writes that the backup has. Their keys are absent here, and were not deleted. */
 async function throwIfDaemonBehindBackup(client: ControlClient, backup: Backup): Promise<void> {
   if ((await client.ready()).completeness.state === 'complete') return
   if ((await client.id()).cluster.id !== backup.manifest.cluster) return
-  const { unknown } = await compareWithBackup(client, backup)
+  const { unknown } = (await compareWithBackup(client, backup)).counts
   if (unknown === 0) return
   throw new HearsayError(
     'NOT_HERE_YET',
@@ -90,21 +131,12 @@ async function throwIfDaemonBehindBackup(client: ControlClient, backup: Backup):
 }
 
 /** Loads the keys under a prefix into a replica. The whole backup is read and checked before the first value is written. */
-async function loadBackupKeys(backup: Backup, prefix: string): Promise<Replica> {
-  const items: Item[] = []
-  for await (const records of backup.records()) {
-    for (const record of records) {
-      const content = decodeRecordContent(record)
-      if (typeof content === 'string' || !('item' in content)) continue
-      const { item } = content
-      if (!userKeyOf(item.key).startsWith(prefix)) continue
-      if (!KNOWN_KINDS.has(item.kind)) throw unknownTypeError(item)
-      items.push(item)
-    }
-  }
-  const replica = new Replica(deriveClusterIdentity(undefined).hash)
-  replica.load(items)
-  return replica
+function loadBackupKeys(backup: Backup, prefix: string): Promise<Replica> {
+  return loadItems(backup.records(), (item) => {
+    if (!userKeyOf(item.key).startsWith(prefix)) return false
+    if (!KNOWN_KINDS.has(item.kind)) throw unknownTypeError(item)
+    return true
+  })
 }
 
 function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {

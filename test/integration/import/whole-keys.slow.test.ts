@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import type { KeyRestore, Operation } from '../../../src/api/daemon.ts'
+import type { RestoreDryRunReport } from '../../../src/cli/restore/dry-run.ts'
+import type { Revived } from '../../../src/cli/restore/revive.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
 import { RESTORE_PARTS_MAX } from '../../../src/control/format/limits.ts'
 import { HearsayError } from '../../../src/errors.ts'
@@ -92,6 +94,10 @@ describeEachMap('import and revive beside clients', (served) => {
       keys: 1,
       present: 3,
       expired: 0,
+      incomplete: [
+        { key: 'k', kind: 'hash', size: 1 },
+        { key: 'visits', kind: 'counter', value: '100' },
+      ],
     })
     assert.deepEqual(map(), { k: '', name: 'new', other: 'old', visits: '5' })
     assert.deepEqual([field('a'), field('b')], [undefined, ['new']])
@@ -137,6 +143,90 @@ describeEachMap('import and revive beside clients', (served) => {
     assert.deepEqual([shown()?.size, shown()?.expiresAt], [LARGE - 1, expiresAt])
     assert.deepEqual([first, second, last].map(field), [['new'], undefined, ['new']])
     assert.match((await hearsay(REVIVE)).err, /0 keys written again; 1 key skipped/)
+  })
+})
+
+describeEachMap('revive after clients have created the keys anew', (served) => {
+  const { hearsay, map, shown, field, lose, before, type, replace } = useTools(served)
+  const MERGE = `${REVIVE} --merge`
+  const json = async (line: string) =>
+    JSON.parse((await hearsay(`${line} --json`)).out) as Partial<Revived & RestoreDryRunReport>
+  const named = async (line: string) => (await json(line)).incomplete?.map((one) => one.key)
+  const deleted = async () => (await json('restore ~/backup --dry-run')).deleted?.sort()
+  const incr = (name: string, by = 1n): Operation => ({ op: 'incr', key: utf8(name), by })
+  const rpush = (value: string): Operation => ({ op: 'rpush', key: utf8('l'), value: utf8(value) })
+  const sadd = (member: string): Operation => ({ op: 'sadd', key: utf8('s'), member: utf8(member) })
+  const zadd = (member: string, score: number): Operation => {
+    return { op: 'zadd', key: utf8('z'), member: utf8(member), score }
+  }
+
+  it('merges what collections lack, and keeps their elements and TTL', async () => {
+    const expiresAt = Date.now() + HOUR
+    const old = [hset('a'), hset('b'), sadd('a'), zadd('a', 1), zadd('b', 2)]
+    await lose([...old, { op: 'expire', key, expiresAt: expiresAt + HOUR }])
+    const writes = [hset('b', 'new'), hset('c', 'new'), sadd('b'), zadd('b', 7)]
+    before(
+      () => true,
+      () => served.map.write([...writes, { op: 'expire', key, expiresAt }]),
+    )
+    assert.deepEqual(await json(MERGE), { keys: 3, present: 0, expired: 0 })
+    assert.deepEqual(['a', 'b', 'c'].map(field), [['old'], ['new'], ['new']])
+    assert.deepEqual([shown()?.expiresAt, shown('s')?.size], [expiresAt, 2])
+    const exported = await type('export')
+    assert.match(exported, /"member":"a","score":1\b.*"member":"b","score":7\b/)
+    assert.deepEqual(await json(MERGE), { keys: 0, present: 3, expired: 0 })
+    assert.equal(await type('export'), exported)
+  })
+
+  it('finishes an interrupted merge of a large hash', async () => {
+    const fields = numbers(LARGE)
+    await lose(fields.map((name) => hset(name)))
+    await served.map.write([hset(fields.at(-1)!, 'new'), hset('own', 'new')])
+    before(isLaterPart, fail)
+    assert.equal((await hearsay(MERGE)).code, 1)
+    assert.deepEqual(await json(MERGE), { keys: 1, present: 0, expired: 0 })
+    assert.deepEqual([shown()?.size, field(fields.at(-1)!)], [LARGE + 1, ['new']])
+    assert.deepEqual(await json(MERGE), { keys: 0, present: 1, expired: 0 })
+    for (const name of [fields[0]!, fields.at(-2)!]) {
+      await served.map.write([{ op: 'hdel', key, field: utf8(name) }])
+      assert.deepEqual(await json(MERGE), { keys: 1, present: 0, expired: 0 })
+    }
+  })
+
+  it('names what it cannot merge, and leaves it as it is', async () => {
+    const hincr: Operation = { op: 'hincr', key, field: utf8('n') }
+    const put = (name: string): Operation => ({ op: 'put', key: utf8(name), value: utf8('9') })
+    await lose([incr('ctr'), put('n'), rpush('a'), sadd('a'), zadd('a', 1), hincr, hincr])
+    await served.map.write([incr('ctr'), incr('n'), rpush('new'), put('s'), zadd('b', 1), hincr])
+    assert.deepEqual(await deleted(), ['ctr', 'k', 'l', 'n', 's', 'z'])
+    const { code, err } = await hearsay(REVIVE)
+    assert.match(err, /6 keys that clients[^]*ctr \(in the backup: counter, 1\)[^]*--merge/)
+    assert.equal(code, 0)
+    assert.deepEqual(await named(MERGE), ['ctr', 'k', 'l', 'n', 's'])
+    assert.deepEqual([map()['ctr'], map()['s'], shown('l')?.size], ['1', '9', 1])
+  })
+
+  it('names no key that was never deleted, or that it has revived', async () => {
+    await served.map.writeBlock([incr('ctr', 100n), rpush('a'), rpush('b'), hset('a'), hset('b')])
+    await type(`--map ${served.map.name} backup ~/backup --json`)
+    await served.map.write([incr('ctr'), { op: 'hdel', key, field: utf8('a') }])
+    assert.deepEqual([await named(REVIVE), await deleted()], [undefined, ['k']])
+    for (const one of served.map.scan({ limit: Infinity })) await served.map.delete(one.key)
+    assert.equal((await json(REVIVE)).keys, 3)
+    await served.map.write([incr('ctr'), rpush('c'), hset('a', 'new')])
+    assert.deepEqual([await named(REVIVE), await deleted()], [undefined, []])
+  })
+
+  it('lists no expired key in a dry run', async () => {
+    await lose([hset('a'), { op: 'expire', key, expiresAt: Date.now() + HOUR }, sadd('a')])
+    const now = Date.now.bind(Date)
+    replace(Date, 'now', () => now() + 2 * HOUR)
+    assert.deepEqual(await deleted(), ['s'])
+  })
+
+  it('refuses --merge with --overwrite, and without --revive', async () => {
+    assert.match((await hearsay(`${MERGE} --overwrite`)).err, /cannot be used with/)
+    assert.match((await hearsay('restore ~/backup --merge')).err, /--merge goes with --revive/)
   })
 })
 
@@ -290,9 +380,11 @@ describeOneMap('import and revive with a daemon of 0.5.0', (served) => {
 
   it('revives only with --overwrite', async () => {
     await lose([hset('a')])
-    const { code, err } = await hearsay(REVIVE)
-    assert.match(err, /version 0\.5\.0, which would replace what clients write meanwhile/)
-    assert.deepEqual([code, map()], [1, {}])
+    for (const line of [REVIVE, `${REVIVE} --merge`]) {
+      const { code, err } = await hearsay(line)
+      assert.match(err, /version 0\.5\.0, which would replace what clients write meanwhile/)
+      assert.deepEqual([code, map()], [1, {}])
+    }
     assert.match((await hearsay(`${REVIVE} --overwrite`)).err, /1 key written again/)
   })
 })

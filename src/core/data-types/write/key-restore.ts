@@ -10,7 +10,7 @@
  */
 import { COLLECTIONS } from '../../../api/data-types.ts'
 import type { KindMutation } from '../../../api/data-types.ts'
-import { RESTORE_ID_LENGTH } from '../../../api/key-restore.ts'
+import { isMergeable, RESTORE_ID_LENGTH } from '../../../api/key-restore.ts'
 import type { KeyRestore, RestoredPart, SkipCause } from '../../../api/key-restore.ts'
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { INCARNATION_BYTES } from '../../map/item.ts'
@@ -38,23 +38,31 @@ export function makeRestoreCommand(request: KeyRestore): Command<true | SkipCaus
   const key = toBinaryString(request.key)
   const { existing, parts, id = NO_ID, offset = 0, more = false } = request
   const progress: WriteProgress = {}
+  const isMerge = existing === 'merge' && isMergeable(request.kind)
+  const keeps = existing === 'keep' || existing === 'merge'
   let hasBegun = offset > 0
+  let hasAdded = false
   /** The removal of the old value has begun, so it is completed even if the new one expires. */
   let isClearing = false
   return (txn) => {
     txn.checkWritable()
     const marker = readMarker(txn, key)
-    const mayContinue = hasBegun || existing === 'keep'
+    const mayContinue = hasBegun || keeps
     const done = mayContinue && marker?.id === id ? marker.done : 0
     const isExpired = hasExpired(request, txn.wall)
+    let isNew = done === 0
     if (done === 0 || done < offset) {
       if (isExpired && !isClearing) return 'expired'
       if (hasBegun) return 'superseded'
-      const mayExist = existing === 'keep' && progress.written === undefined
-      if (mayExist && visibleKeyType(txn, key, txn.wall) !== undefined)
-        return marker === undefined ? 'exists' : 'unfinished'
+      const mayExist = keeps && progress.written === undefined
+      const type = mayExist ? visibleKeyType(txn, key, txn.wall) : undefined
+      if (type !== undefined) {
+        if (marker !== undefined) return 'unfinished'
+        if (!isMerge || type !== request.kind) return 'exists'
+        isNew = false
+      }
     }
-    isClearing = done === 0 && existing !== 'extend'
+    isClearing = isNew && existing !== 'extend'
     // A put replaces the key by itself, and may take several commits for that.
     const isOnePut = request.kind === 'register' && parts.length === 1 && !more && !hasBegun
     if (isOnePut) {
@@ -67,13 +75,14 @@ export function makeRestoreCommand(request: KeyRestore): Command<true | SkipCaus
     isClearing = false
     if (done === 0 && isExpired) return 'expired'
     const from = done - offset
-    const written = writeParts(txn, key, request, { from, isNew: done === 0 })
+    const { next: written, added } = writeParts(txn, key, request, { from, isNew })
     hasBegun = true
+    hasAdded ||= added > 0
     const isFinished = written >= parts.length
     if (isFinished && !more) removeRestoreMarkers(txn, key)
     else if (written > from) markUnfinished(txn, key, { id, done: offset + written })
     if (!isFinished) throw new Yield()
-    return true
+    return isMerge && !hasAdded ? 'exists' : true
   }
 }
 
@@ -85,25 +94,25 @@ function hasExpired({ kind, parts, expiresAt, more }: KeyRestore, wall: number):
 
 /**
  * Writes parts from the index `from` on until the commit is full, and at least one. Returns the
- * index of the next. `isNew`: this is the first step, so no client has written to the key since.
+ * index of the next, and how many it has added. `isNew`: the key can have no element of a client.
  */
 function writeParts(
   txn: WriteTransaction,
   key: string,
   request: KeyRestore,
   { from, isNew }: { from: number; isNew: boolean },
-): number {
+): { next: number; added: number } {
   const { kind, parts, expiresAt } = request
   if (kind === 'counter') {
     putCounter(txn, key, parts[0]!.value!, expiresAt)
-    return 1
+    return { next: 1, added: 1 }
   }
   let needsTtl = isNew && visibleKeyType(txn, key, txn.wall) === undefined
   let isClientsElement = false
-  for (let at = from; ; at++) {
-    const part = parts[at]
-    if (part === undefined) return at
-    if (at > from && part.beside !== true && txn.step.isFull(part.value?.length)) return at
+  let [next, kept] = [from, 0]
+  for (; next < parts.length; next++) {
+    const part = parts[next]!
+    if (next > from && part.beside !== true && txn.step.isFull(part.value?.length)) break
     if (kind === 'register') {
       putSibling(txn, key, part, true)
       continue
@@ -113,13 +122,17 @@ function writeParts(
       const subkey = encodeSubkey(key, tag, toBinaryString(part[name]!))
       isClientsElement = readMergedValue(txn, key, subkey, txn.wall) !== undefined
     }
-    if (isClientsElement) continue
+    if (isClientsElement) {
+      kept++
+      continue
+    }
     const write = { ...part, op: add, key: request.key, anySiblings: true }
     applyTypedWrite(txn, key, write as KindMutation, {})
     // As soon as the key exists: later elements inherit the TTL.
     if (needsTtl && expiresAt !== undefined) setExpiry(txn, key, expiresAt, {})
     needsTtl = false
   }
+  return { next, added: next - from - kept }
 }
 
 function putSibling(

@@ -23,13 +23,13 @@ describeEachMap('hearsay restore --dry-run', (served) => {
     assert.equal(
       await compare(['gone', 'same', 'changed', null, 'unseen'], [null, 'same', null, 'changed']),
       `of 4 values in the backup
-  1 value is in the map now
-  1 value was replaced since: the newer value stays
-  1 value was deleted since: the fleet would delete it again
+  1 value is in the map, not written since
+  1 value was replaced or revived since: the newer value stays
+  1 value was deleted since, or expired: the fleet would delete it again
   1 value is new to this daemon: the fleet would get it
 and 1 value of the map is not in the backup: it stays
 
-deleted since (--revive writes them again; --overwrite if a part is left):
+deleted since (--revive writes them again; if a key exists, see --merge):
   gone
 `,
     )
@@ -39,9 +39,9 @@ deleted since (--revive writes them again; --overwrite if a part is left):
     assert.equal(
       await compare(['a', 'b'], ['a', 'b', 'c', 'd', 'e']),
       `of 2 values in the backup
-  2 values are in the map now
-  0 values were replaced since: the newer value stays
-  0 values were deleted since: the fleet would delete them again
+  2 values are in the map, not written since
+  0 values were replaced or revived since: the newer value stays
+  0 values were deleted since, or expired: the fleet would delete them again
   0 values are new to this daemon: the fleet would get them
 and 3 values of the map are not in the backup: they stay
 `,
