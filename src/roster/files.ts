@@ -14,8 +14,8 @@ import path from 'node:path'
 import { privateKeyFromRaw, publicKeyFromRaw } from '@libp2p/crypto/keys'
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import * as z from 'zod'
-import { parseLeafKey } from '../config/key-file.ts'
-import type { LeafKey } from '../config/key-file.ts'
+import { formatNetworkKey, parseLeafKey, readKeyFile } from '../config/key-file.ts'
+import type { LeafKey, NetworkKey } from '../config/key-file.ts'
 import { LEAF_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
 import { isPrivate, filePermissionAdvice, currentUserAndGroups } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
@@ -114,6 +114,12 @@ export class RosterFiles {
 
   writeNetworkKey(text: string): Promise<void> {
     return writeSecretKeyFile(this.networkKey, text)
+  }
+
+  /** Keeps a key file that exists. Throws BAD_KEY_FILE if that one cannot be used. */
+  async createNetworkKey(key: NetworkKey): Promise<void> {
+    if (existsSync(this.networkKey)) readKeyFile(this.networkKey)
+    else await this.writeNetworkKey(formatNetworkKey(key))
   }
 
   /** Whether `admin.key` belongs to this roster, and not to an earlier one. A private key ends with its public key. */

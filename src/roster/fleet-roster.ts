@@ -1,5 +1,4 @@
 /** The roster as part of a running daemon: what `hearsay fleet` does. Until `fleet init` or `--join` it does nothing. */
-import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
@@ -504,10 +503,7 @@ export class FleetRoster implements RosterAdmin {
       wasRemoved: undefined,
       secrets: new Map<string, string>(),
     }
-    if (this.#lacksNetworkKey) {
-      if (existsSync(files.networkKey)) readKeyFile(files.networkKey)
-      else await files.writeNetworkKey(formatNetworkKey(newNetworkKey()))
-    }
+    if (this.#lacksNetworkKey) await files.createNetworkKey(newNetworkKey())
     if (kept === undefined) await files.writeAdminKey(key)
     await files.write(state)
     await this.#maintainer.replaceRoster(state)

@@ -4,7 +4,7 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { DaemonConfig } from '../config/config.ts'
-import { formatNetworkKey, newNetworkKey, toHex, readKeyFile } from '../config/key-file.ts'
+import { newNetworkKey, toHex, readKeyFile } from '../config/key-file.ts'
 import type { LeafKey, NetworkKey } from '../config/key-file.ts'
 import { replaceKeyFile } from '../config/key-rotation.ts'
 import { readTicketFile } from '../config/roster-settings.ts'
@@ -120,15 +120,14 @@ async function beginFleet(
     const message = `init: with the key file ${networkKey} this daemon may have a fleet already. Start it without --init, and run "hearsay fleet init", which lists the members`
     throw new HearsayError('BAD_CONFIG', message)
   }
-  const keptKey = existsSync(files.networkKey) ? readKeyFile(files.networkKey) : undefined
+  const key = existsSync(files.networkKey) ? readKeyFile(files.networkKey) : newNetworkKey()
   const keptAdminKey = await files.findAdminKey()
-  const key = keptKey ?? newNetworkKey()
   await assertStoreFits(key.clusterId, false)
   const adminKey = keptAdminKey ?? (await generateKeyPair('Ed25519'))
   const self = toNamedPeer(peerIdOf(data), name)
   const roster = await signNewRoster(adminKey, self, undefined, () => [])
   const state = { roster, adopts: true, joinedWith: [], secrets: new Map<string, string>() }
-  if (keptKey === undefined) await files.writeNetworkKey(formatNetworkKey(key))
+  await files.createNetworkKey(key)
   if (keptAdminKey === undefined) await files.writeAdminKey(adminKey)
   await files.write(state)
   log.info(
