@@ -10,8 +10,8 @@
  * - A command without output on the page must succeed.
  * - `hearsayd` continues to run while the next commands are typed.
  *
- * The machines of a page are directories here: 10.77.0.2 is 127.0.0.2, `scp` copies to another directory, and port 4001 is
- * a free one. `PEER` is the peer id of the last machine that was started.
+ * The machines of a page are directories here: 10.77.0.2 is 127.0.0.2, `scp` copies to another directory, and ports 4001 and
+ * 4002 are free ones. `PEER` is the peer id of the last machine that was started, and `TICKET` the last ticket that was printed.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -107,16 +107,21 @@ function escaped(text: string): string {
 export class Terminals {
   readonly dir = mkdtempSync(path.join(tmpdir(), 'hs-'))
   readonly #shells = new Map<string, Shell>()
-  readonly #port: number
+  /** By the port on the page. */
+  readonly #ports: Record<string, number>
+  readonly #env: NodeJS.ProcessEnv
+  #ticket = 'TICKET'
   #newest = '1'
   readonly #starting: Promise<void>[] = []
 
-  private constructor(port: number) {
-    this.#port = port
+  private constructor(ports: Record<string, number>, env: NodeJS.ProcessEnv) {
+    this.#ports = ports
+    this.#env = env
   }
 
-  static async open(): Promise<Terminals> {
-    return new Terminals(await freePort())
+  /** @param env further variables of every shell */
+  static async open(env: NodeJS.ProcessEnv = {}): Promise<Terminals> {
+    return new Terminals({ 4001: await freePort(), 4002: await freePort() }, env)
   }
 
   async run(block: Block): Promise<void> {
@@ -166,6 +171,7 @@ export class Terminals {
     // Several daemons that are started one after the other start at the same time.
     await Promise.all(this.#starting.splice(0))
     const { code, out } = await shell.run(text)
+    this.#ticket = /(?<=--join )hearsay\d-\S+/.exec(out)?.[0] ?? this.#ticket
     const what = `machine${machine}$ ${command}\n${out}(exit code ${code})`
     if (shown.length === 0) assert.equal(code, 0, what)
     else assert.match(withoutVariables(out), patternOf(shown), what)
@@ -174,7 +180,7 @@ export class Terminals {
   #on(machine: string): Shell {
     let shell = this.#shells.get(machine)
     if (shell === undefined) {
-      shell = new Shell(this.dir, machine)
+      shell = new Shell(this.dir, machine, this.#env)
       this.#shells.set(machine, shell)
     }
     return shell
@@ -185,7 +191,8 @@ export class Terminals {
     const text = command
       .replaceAll('10.77.0.', '127.0.0.')
       .replaceAll(/\b0\.0\.0\.0\b/g, `127.0.0.${machine}`)
-      .replaceAll(/(?<=:|\/tcp\/)4001\b/g, `${this.#port}`)
+      .replaceAll(/(?<=:|\/tcp\/)400[12]\b/g, (port) => `${this.#ports[port]}`)
+      .replaceAll(/\bTICKET\b/g, this.#ticket)
     if (!/\bPEER\b/.test(text)) return text
     const { out } = await this.#on(this.#newest).run('hearsay id --json')
     return text.replaceAll(/\bPEER\b/g, (JSON.parse(out) as { peerId: string }).peerId)
@@ -203,7 +210,7 @@ class Shell {
   #out = ''
   #daemons = 0
 
-  constructor(parent: string, machine: string) {
+  constructor(parent: string, machine: string, env: NodeJS.ProcessEnv) {
     this.#dir = path.join(parent, machine)
     mkdirSync(this.#dir, { recursive: true })
     // What the README types in a clone.
@@ -215,7 +222,8 @@ class Shell {
       // Its own process group, so that it ends together with the daemons that it has started.
       detached: true,
       env: {
-        PATH: [path.join(PROJECT_ROOT, 'bin'), process.env['PATH']].join(':'),
+        ...env,
+        PATH: [path.join(PROJECT_ROOT, 'bin'), env['PATH'] ?? process.env['PATH']].join(':'),
         HOME: this.#dir,
         HEARSAY_DATA: path.join(this.#dir, 'data'),
         HEARSAY_NAME: `machine${machine}`,

@@ -6,11 +6,14 @@ import path from 'node:path'
 import { blocksOf, Terminals, textOf } from '../../harness/terminals.ts'
 import { PROJECT_ROOT, skipBecause } from '../../harness/daemons.ts'
 import { routesOf } from '../../harness/description.ts'
+import { Postgres, postgresBin } from '../../harness/postgres.ts'
 
 /** The languages of the blocks that are run. */
 const RUN = ['console', 'ts', 'python']
 /** Their commands need machines of their own, which `test/e2e/membership/roster.test.ts` and `npm run campaign -- remote` have. */
 const RUN_ELSEWHERE = ['docs/operating/roster.md', 'docs/guides/remote.md']
+/** Their reader has a PostgreSQL that `psql` reaches without arguments. */
+const WITH_POSTGRES = ['docs/guides/tutorial.md']
 /** These pages use the fleet that another page has started, so they run after it, in this order. */
 const CONTINUED_BY: Record<string, string[]> = {
   'docs/operating/setup.md': ['membership', 'security', 'backup', 'monitoring'].map(
@@ -34,10 +37,25 @@ describe('documentation:', function () {
   this.timeout(180_000)
 
   let terminals: Terminals | undefined
-  afterEach(() => {
+  let postgres: Postgres | undefined
+  afterEach(async () => {
     terminals?.close()
     terminals = undefined
+    await postgres?.close()
+    postgres = undefined
   })
+
+  /** Returns the variables that lead to it. */
+  async function startPostgres(test: Mocha.Context): Promise<NodeJS.ProcessEnv> {
+    if (postgresBin() === undefined) skipBecause(test, 'needs PostgreSQL')
+    postgres = await Postgres.create()
+    return {
+      PATH: `${process.env['PATH']}:${postgresBin()}`,
+      PGHOST: '127.0.0.1',
+      PGPORT: `${postgres.port}`,
+      PGUSER: 'postgres',
+    }
+  }
 
   for (const page of PAGES) {
     it(`the commands and programs in ${page} behave as documented`, async function () {
@@ -45,7 +63,9 @@ describe('documentation:', function () {
       for (const program of ['curl', 'python3']) {
         if (spawnSync(program, ['--version']).status !== 0) skipBecause(this, `needs ${program}`)
       }
-      terminals = await Terminals.open()
+      terminals = await Terminals.open(
+        WITH_POSTGRES.includes(page) ? await startPostgres(this) : {},
+      )
       for (const block of [page, ...(CONTINUED_BY[page] ?? [])].flatMap(blocksOf)) {
         if (block.language === 'console') await terminals.run(block)
         if (block.language === 'ts') await terminals.runProgram(block)
