@@ -5,6 +5,7 @@ import { daemonCommand } from '../../cli/hearsayd/daemon-flags.ts'
 import { program } from '../../cli/program.ts'
 import { TOPICS, topicText } from '../../cli/topics/index.ts'
 import { PACKAGE_ROOT, VERSION } from '../../version.ts'
+import { extraHelpText, parametersOf, subcommandsOf } from '../help-parts.ts'
 
 /**
  * The pages by their paths, such as `man1/hearsay.1`.
@@ -52,14 +53,6 @@ function renderCommandSections(command: Command): string[] {
   ]
 }
 
-/** At any depth, without the hidden ones. */
-function subcommandsOf(command: Command): Command[] {
-  const visible = command.createHelp().visibleCommands(command)
-  return command.commands
-    .filter((one) => visible.includes(one))
-    .flatMap((one) => [one, ...subcommandsOf(one)])
-}
-
 function renderSubsection(command: Command): string[] {
   return [
     `.SS ${escapeRoff(command.createHelp().commandUsage(command))}`,
@@ -70,21 +63,11 @@ function renderSubsection(command: Command): string[] {
 }
 
 function renderParameters(command: Command): string[] {
-  const help = command.createHelp()
-  const isRoot = command.parent === null
-  const options = help.visibleOptions(command).filter(({ long }) => isRoot || long !== '--help')
-  return [
-    ...help.visibleArguments(command).map((one) => [one.name(), help.argumentDescription(one)]),
-    ...options.map((one) => [help.optionTerm(one), help.optionDescription(one)]),
-  ].flatMap(([term = '', about = '']) => ['.TP', `\\fB${escapeRoff(term)}\\fR`, escapeRoff(about)])
-}
-
-/** What `addHelpText` has added. Commander gives it only to the output of the help. */
-function extraHelpText(command: Command): string {
-  let text = ''
-  command.configureOutput({ writeOut: (part) => (text += part) })
-  command.configureHelp({ ...command.configureHelp(), formatHelp: () => '' }).outputHelp()
-  return text
+  return parametersOf(command).flatMap(({ term, about }) => [
+    '.TP',
+    `\\fB${escapeRoff(term)}\\fR`,
+    escapeRoff(about),
+  ])
 }
 
 function renderVerbatim(text: string): string[] {
