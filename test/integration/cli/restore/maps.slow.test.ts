@@ -73,7 +73,7 @@ describe('backup and restore of several maps:', () => {
     let logged = ''
     const log = pino({ level: 'warn' }, { write: (line) => void (logged += line) })
     const hub = await fleet.start('new', { networkKey: networkKey(), first: true }, { log })
-    assert.match(logged, /restored maps are kept, but not served .*: orders, stock/)
+    assert.match(logged, /maps are kept, but not served .*: orders, stock/)
     assert.match(await ok('new', 'fleet init'), /2 named maps: .*orders \(3(.0)? MiB\)/)
     for (const map of ['default', 'orders', 'stock']) {
       assert.equal(textOf(hub.map(map), 'k'), map)
