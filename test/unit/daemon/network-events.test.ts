@@ -100,6 +100,6 @@ describe("the daemon's network event handlers", () => {
     duplicateIdentity('/memory/twin', false)
     assert.deepEqual(told, [])
     duplicateIdentity('/memory/twin', true)
-    assert.match(told.join(), /another process at \/memory\/twin .* peer id me, from a copy/)
+    assert.match(told.join(), /another process at \/memory\/twin .* peer id me: .* a copy/)
   })
 })
