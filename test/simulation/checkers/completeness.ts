@@ -95,7 +95,10 @@ export class CompletenessChecker implements Observer {
 
   #isFounderAlone(founder: SimNode): boolean {
     const { roster } = this.#fleet
-    return !roster.isNamed && roster.lists.of(founder).size === 1
+    if (roster.isNamed) return false
+    // A removal lists a member also where it was unknown.
+    const known = this.#fleet.peers.filter(({ id }) => roster.lists.of(founder).get(id))
+    return known.every((one) => one === founder || roster.removed.has(one))
   }
 
   #checkFirstSync(node: SimNode, since: number): void {
