@@ -3,6 +3,7 @@ import type { Completeness, MapProblem, Status } from '../../api/daemon.ts'
 import { MAP_RULES } from '../../api/map-health.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
+import { shellQuote } from '../output/shell-words.ts'
 import { describeLeafNodeProblem } from '../../text/leaves.ts'
 import {
   formatCount,
@@ -113,13 +114,21 @@ export function createLeafProblemChecks({ leaves: all }: Status): Check[] {
   return (all?.problems ?? []).map(({ kind, count: many, names }) => {
     const { what, advice } = describeLeafNodeProblem(kind)
     const who = `${formatCount(many, 'leaf', 'leaves')}, ${formatNameList(names, many)}`
-    const text = `${who}: ${sanitizeForTerminal(what)}. ${advice} "hearsay leaves --problems" says more.`
+    // A command that revokes a leaf must not pick one of several.
+    const cure = many === 1 ? fillInName(advice, names[0]) : advice
+    const text = `${who}: ${sanitizeForTerminal(what)}. ${cure} "hearsay leaves --problems" says more.`
     return createCheckWithConstantResult(
       `leaves ${sanitizeForTerminal(kind)}`,
       text,
       kind === 'silent',
     )
   })
+}
+
+/** Makes the commands of an advice ready to be typed. */
+function fillInName(advice: string, name: string | undefined): string {
+  if (name === undefined) return advice
+  return advice.replaceAll(/\bNAME\b/g, () => shellQuote(sanitizeForTerminal(name)))
 }
 
 function formatNameList(names: readonly string[], total: number): string {
@@ -187,7 +196,7 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
 function mapProblemToCheck({ kind, count: many, names, reason }: MapProblem): Check {
   const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [sanitizeForTerminal(kind), ASK]
   const why = reason === undefined ? '' : ` (${sanitizeForTerminal(reason)})`
-  const text = `${what}: ${formatCount(many, 'map')}, ${formatNameList(names, many)}${why}. ${advice}`
+  const text = `${what}: ${formatCount(many, 'map')}, ${formatNameList(names, many)}${why}. ${fillInName(advice, names[0])}`
   return createCheckWithConstantResult(
     `maps ${kind}`,
     text,
