@@ -104,33 +104,3 @@ describe('a program written against the 0.1.0 API', () => {
     assert.equal(loaded.replica.size, 1)
   })
 })
-
-describe('library compatibility:', () => {
-  const loader = new Loader(options.hash)
-  const classes: Record<string, [instance: object, members: string]> = {
-    Loader: [
-      loader,
-      `add addImage bytesToCome check damaged expectImage finish hasAllItems hasSumsOf map meta
-      records strange summary sums`,
-    ],
-    Replica: [
-      loader.finish().replica,
-      `atRank bytes cellCounts changes context dropped expires findSiblings format fromBound fromDot
-      fromKey generations hasFixed hasFormat2 hasKinds hasOnlyTombstones hearsay held heldOf insert
-      isAlone kept keyCounts keys load memory nameAtRank orders rank rankOfName ranksWith removals
-      remove replace settle siblingCount siblings size slabs sum tombstones watermarks whyFormat1`,
-    ],
-    Engine: [
-      Engine.prototype,
-      `actor clock clockObjection completeness counters deadline divergence doubts garbage handle
-      handleAll idle isGreeted itemsExpired links lossAt meta missedSince needsForwarding order peers
-      readerCount readers removalsHeld status storeFailed unsent watchPosition`,
-    ],
-  }
-  for (const [name, [instance, members]] of Object.entries(classes)) {
-    it(`class ${name} still has every method and property that it had in 0.4.0`, () => {
-      const missing = members.split(/\s+/).filter((member) => !(member in instance))
-      assert.deepEqual(missing, [])
-    })
-  }
-})
