@@ -407,7 +407,7 @@ export interface Daemon extends DaemonMap {
     unopened(): string[]
     /** The name of the own map of a leaf. */
     own(): string | undefined
-    /** These maps, with their sizes. */
+    /** These maps, with their sizes and problems. */
     list(): HeldMap[]
     /** What is wrong with them, by kind, the most serious first. */
     problems(): MapProblem[]

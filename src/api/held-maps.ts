@@ -1,7 +1,8 @@
 /** The maps that a daemon holds, as programs see them. */
 import * as z from 'zod'
-import { count, flag, text } from './fields.ts'
+import { count, flag, text, texts } from './fields.ts'
 import { Completeness } from './status.ts'
+import { MAP_PROBLEMS } from './problems.ts'
 import { Role } from './map-status.ts'
 
 export const HeldMap = z.strictObject({
@@ -11,6 +12,11 @@ export const HeldMap = z.strictObject({
   bytes: count.describe('Size of the map in memory.'),
   bytesMax: count.describe('Writes may make the map larger up to this size.'),
   completeness: Completeness,
+  problems: texts
+    .describe(
+      `Of ${MAP_PROBLEMS.join(', ')}. Later releases may add more. Absent without any, and up to 0.5.0.`,
+    )
+    .exactOptional(),
 })
 export type HeldMap = z.infer<typeof HeldMap>
 

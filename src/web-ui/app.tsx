@@ -2,9 +2,11 @@
 import { useEffect } from 'preact/hooks'
 import type { Access } from '../api/web-ui.ts'
 import type { Member, Status } from '../api/daemon.ts'
+import { DEFAULT_MAP } from '../api/maps.ts'
 import { formatTimeSpan } from '../text/quantities.ts'
 import { FleetView } from './fleet/fleet.tsx'
 import { LeavesView } from './fleet/leaves.tsx'
+import { MapsView } from './fleet/maps.tsx'
 import { formatRoute, useNow, useRoute, usePolling } from './hooks.ts'
 import type { Route, Polled } from './hooks.ts'
 import { MapView } from './map/map.tsx'
@@ -14,9 +16,11 @@ import { Sign } from './signs.tsx'
 
 const EVERY_MS = 1_000
 const ACCESS_EVERY_MS = 10_000
+const NAMES_EVERY_MS = 30_000
 
 const askStatus = (): Promise<Status> => fetchJson('/v1/status')
 const askAccess = (): Promise<Access> => fetchJson('/access')
+const askMapNames = (): Promise<string[]> => fetchJson('/maps')
 const askMembers = async (): Promise<Member[]> =>
   (await fetchJson<{ members: Member[] }>('/v1/members')).members
 
@@ -26,6 +30,8 @@ export function App() {
   // Polled, because the next run of the command may have other flags.
   const access = usePolling(askAccess, ACCESS_EVERY_MS)
   const map = status.value?.map
+  const { value: names = [], again: refreshNames } = usePolling(askMapNames, NAMES_EVERY_MS)
+  useEffect(refreshNames, [map?.name, status.value?.maps?.held])
   const readOnly = access.value?.readOnly === true || map?.role === 'reader'
   const [place, go] = useRoute()
   const name = status.value?.name
@@ -47,11 +53,18 @@ export function App() {
               Leaves
             </Tab>
           )}
+          {names.some((one) => one !== DEFAULT_MAP) && (
+            <Tab place={{ view: 'maps', prefix: '' }} current={place}>
+              Maps
+            </Tab>
+          )}
           <Tab place={{ view: 'map', prefix: '' }} current={place}>
             Map
           </Tab>
         </nav>
-        {(map !== undefined || CHOSEN_MAP !== null) && <MapChoice current={map} />}
+        {(map !== undefined || CHOSEN_MAP !== null) && (
+          <MapChoice current={map} names={names} refreshNames={refreshNames} />
+        )}
         {readOnly && <span class="tag">read-only</span>}
       </header>
       <Outage status={status} />
@@ -60,6 +73,8 @@ export function App() {
           <MapView place={place} go={go} status={status.value} members={members.value ?? []} />
         ) : place.view === 'leaves' ? (
           <LeavesView />
+        ) : place.view === 'maps' ? (
+          <MapsView />
         ) : (
           status.value !== undefined &&
           members.value !== undefined && (

@@ -52,20 +52,26 @@ export function usePolling<T>(
 
 /** What the address says: `#map/PREFIX/KEY`, where the parts are percent-encoded bytes. */
 export interface Route {
-  view: 'fleet' | 'leaves' | 'map'
+  view: 'fleet' | 'leaves' | 'maps' | 'map'
   prefix: string
   key?: string
 }
 
 export function parseRoute(hash: string): Route {
   const [view, prefix = '', key] = hash.replace(/^#/, '').split('/')
-  if (view !== 'map') return { view: view === 'leaves' ? view : 'fleet', prefix: '' }
+  if (view !== 'map')
+    return { view: view === 'leaves' || view === 'maps' ? view : 'fleet', prefix: '' }
   return { view, prefix, ...(key === undefined ? {} : { key }) }
 }
 
 export function formatRoute({ view, prefix, key }: Route): string {
   if (view !== 'map') return `#${view}`
   return `#map/${prefix}${key === undefined ? '' : `/${key}`}`
+}
+
+/** The address of a view of a map, by default of its keys. The page is loaded again, so that nothing of the earlier map stays. */
+export function addressInMap(map: string, view: Route['view'] = 'map'): string {
+  return `/?map=${encodeURIComponent(map)}${formatRoute({ view, prefix: '' })}`
 }
 
 export function useRoute(): [Route, (place: Route) => void] {

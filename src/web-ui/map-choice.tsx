@@ -2,20 +2,19 @@
 import { useEffect } from 'preact/hooks'
 import type { MapStatus } from '../api/daemon.ts'
 import { DEFAULT_MAP } from '../api/maps.ts'
-import { usePolling } from './hooks.ts'
-import { fetchJson, CHOSEN_MAP } from './server.ts'
+import { addressInMap, parseRoute } from './hooks.ts'
+import { CHOSEN_MAP } from './server.ts'
 
-const EVERY_MS = 30_000
+const addressIn = (map: string): string => addressInMap(map, parseRoute(location.hash).view)
 
-const askNames = (): Promise<string[]> => fetchJson('/maps')
+interface Choice {
+  /** Absent if the chosen map does not answer. */
+  current: MapStatus | undefined
+  names: string[]
+  refreshNames: () => void
+}
 
-/** The page is loaded again, so that nothing of the earlier map stays. */
-const addressIn = (map: string): string =>
-  `/?map=${encodeURIComponent(map)}${location.hash.split('/', 1)[0]}`
-
-/** `current` is absent if the chosen map does not answer. */
-export function MapChoice({ current }: { current: MapStatus | undefined }) {
-  const { value: names = [], again } = usePolling(askNames, EVERY_MS)
+export function MapChoice({ current, names, refreshNames }: Choice) {
   const [first] = names
   const isNotHeld = current !== undefined && current.role === undefined
   useEffect(() => {
@@ -31,7 +30,7 @@ export function MapChoice({ current }: { current: MapStatus | undefined }) {
         list="maps"
         aria-label="Choose another map"
         placeholder="choose another map"
-        onFocus={again}
+        onFocus={refreshNames}
         onChange={({ currentTarget: { value } }) => {
           if (names.includes(value)) location.assign(addressIn(value))
         }}

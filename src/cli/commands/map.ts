@@ -1,10 +1,10 @@
 /** `hearsay map`: the named maps of a fleet. */
 import { Command } from 'commander'
 
-import type { HeldMap } from '../../api/held-maps.ts'
 import { formatSize } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
-import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
+import { formatMapRow } from '../../text/maps.ts'
+import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseSizeFlag } from '../options/numbers.ts'
@@ -82,21 +82,12 @@ async function list(options: GlobalOptions): Promise<void> {
     return printToStderr('this leaf holds no map; "hearsay fleet grant" gives it one')
   const [head = '', ...rows] = formatTable([
     ['NAME', 'ROLE', 'KEYS', 'USED', 'SIZE', 'STATE'],
-    ...maps.map((map) => [
-      map.name,
-      map.role,
-      formatNumber(map.keys),
-      formatByteSize(map.bytes),
-      formatByteSize(map.bytesMax),
-      formatCompleteness(map),
-    ]),
+    ...maps.map((map) => {
+      const { role, keys, used, size, state } = formatMapRow(map, Date.now())
+      return [map.name, role, keys, used, size, state]
+    }),
   ])
   for (const line of [styleFor(process.stdout)('dim', head), ...rows]) await printLine(line)
-}
-
-function formatCompleteness({ completeness }: HeldMap): string {
-  if (completeness.state !== 'complete-as-of') return completeness.state
-  return `complete as of ${formatTimeSpan(Date.now() - completeness.asOf)} ago`
 }
 
 async function create(name: string, options: GlobalOptions & { size?: string }): Promise<void> {

@@ -46,6 +46,7 @@ const PROXIED = new Set([
   'GET /v1/status',
   'GET /v1/members',
   'GET /v1/leaves',
+  'GET /v1/maps',
   'GET /v1/last-hour',
   'GET /v1/converged/fleet',
 ])

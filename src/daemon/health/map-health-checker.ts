@@ -1,6 +1,6 @@
 /** Applies the health model to all maps of a daemon. Its summary does not grow with their number. */
 import { existsSync } from 'node:fs'
-import type { MapProblem, MapsStatus } from '../../api/daemon.ts'
+import type { HeldMap, MapProblem, MapsStatus } from '../../api/daemon.ts'
 import { lagBehindMembers, MAP_RULES } from '../../api/map-health.ts'
 import { MAP_PROBLEMS } from '../../api/problems.ts'
 import type { MapHealth } from '../../api/map-health.ts'
@@ -68,8 +68,16 @@ export class MapHealthChecker {
   }
 
   problems(): MapProblem[] {
-    this.#checkAllMaps(Math.min(EVERY_MS, REUSE_MS_PER_MAP * this.#latest.held))
+    this.#refresh()
     return this.#latest.problems
+  }
+
+  listMaps(): HeldMap[] {
+    this.#refresh()
+    return this.#maps.servedMaps().map((map) => {
+      const problems = [...(this.#findings.get(map.name)?.problems.keys() ?? [])]
+      return Object.assign(map.summary(), problems.length > 0 && { problems })
+    })
   }
 
   /**
@@ -82,6 +90,10 @@ export class MapHealthChecker {
     if (all.some(({ problems }) => problems.has('store-failing') || problems.has('unopened')))
       return 'store-failing'
     return all.some(({ isFarBehind }) => isFarBehind) ? 'behind' : undefined
+  }
+
+  #refresh(): void {
+    this.#checkAllMaps(Math.min(EVERY_MS, REUSE_MS_PER_MAP * this.#latest.held))
   }
 
   #checkAllMaps(cacheMaxAgeMs: number): void {

@@ -4,7 +4,7 @@ import type { Leaf, LeafList } from '../../api/daemon.ts'
 import { formatLeafRow, formatLeafProblem, describeLeafNodeProblem } from '../../text/leaves.ts'
 import { formatNumber } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
-import { usePolling } from '../hooks.ts'
+import { addressInMap, usePolling } from '../hooks.ts'
 import { fetchJson } from '../server.ts'
 import { Sign } from '../signs.tsx'
 
@@ -36,7 +36,7 @@ export function LeavesView() {
   if (list === undefined) return failure === undefined ? null : <p>{failure.message}</p>
   const troubled = list.leaves.filter(({ problems }) => problems.length > 0).length
   return (
-    <section class="panel leaves">
+    <section class="panel listing leaves">
       <h3>
         Leaves{' '}
         <span class="count">
@@ -95,7 +95,13 @@ function Row({ leaf }: { leaf: Leaf }) {
       </th>
       {COLUMNS.map(([key, title]) => (
         <td key={key} data-title={title}>
-          {cells[key]}
+          {key === 'map' && leaf.ownMap !== undefined ? (
+            <a href={addressInMap(leaf.name)} title={`The keys of the map ${leaf.name}`}>
+              {cells[key]}
+            </a>
+          ) : (
+            cells[key]
+          )}
         </td>
       ))}
       <td class="problems">

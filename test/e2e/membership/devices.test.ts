@@ -94,6 +94,78 @@ describe('leaf devices:', function () {
     await until('the right clock', () => problems().length === 0)
   })
 
+  it('the web UI lists the maps, problems first, and leads from a map or a leaf to its keys', async function () {
+    if (!existsSync(CHROMIUM)) skipBecause(this, `there is no ${CHROMIUM}`)
+    const hub = await fleet.found()
+    const web = await startWeb({ socketPath: socketPath() }, 0)
+    const browser = await chromium.launch({ executablePath: CHROMIUM })
+    try {
+      const page = await browser.newPage()
+      page.setDefaultTimeout(2 * WAIT_MS)
+      const link = (name: string) => page.getByRole('link', { name, exact: true })
+      const rows = page.locator('.maps tbody tr')
+      await page.goto(web.link)
+      await page.locator('.verdict').waitFor()
+      assert.deepEqual(await page.locator('nav a').allInnerTexts(), ['Fleet', 'Map'])
+
+      const pump = await fleet.join(PUMP)
+      await pump.map('own').put(bytes('pressure'), bytes('7'))
+      await sees(hub, 'pump', 'pressure', '7')
+      await fleet.admin.createMap({ name: 'small', bytesMax: 1024 * 1024 })
+      await assert.rejects(
+        async () => {
+          for (let at = 0; ; at++)
+            await hub.map('small').put(bytes(`k${at}`), new Uint8Array(60_000))
+        },
+        { code: 'MEMORY_FULL' },
+      )
+      await link('Maps').click()
+      await rows
+        .first()
+        .filter({ hasText: /small.*full/ })
+        .waitFor()
+      const listed = (await typingAt(socketPath())('map list')).out.split('\n')
+      const words = (line = '') => line.trim().split(/\s+/)
+      assert.deepEqual(
+        words(await rows.filter({ hasText: 'pump' }).innerText()),
+        words(listed.find((line) => line.startsWith('pump'))),
+      )
+      await link('full').click()
+      await page
+        .locator('.findings')
+        .getByText(/a larger size/)
+        .waitFor()
+      await link('Maps').click()
+      await link('small').click()
+      await page.getByText('k0', { exact: true }).waitFor()
+      await link('Leaves').click()
+      await page.getByTitle('The keys of the map pump').click()
+      await page.getByText('pressure').waitFor()
+
+      const [plain] = hub.maps.list()
+      const maps = Array.from({ length: 1_999 }, (_, n) => ({ ...plain!, name: `shop-${n}` }))
+      maps[1_000]!.completeness = { state: 'syncing' }
+      maps[1_500]!.problems = ['stuck']
+      maps[1_600]!.problems = ['overloaded']
+      const json = { maps, unopened: ['broken'] }
+      await page.route('**/v1/maps', (route) => route.fulfill({ json }))
+      await page.setViewportSize({ width: 360, height: 700 })
+      await link('Maps').click()
+      await page.getByText('2,000 · 2 with problems').waitFor()
+      const names = (await rows.locator('th').allInnerTexts()).map((name) => name.trim())
+      assert.deepEqual(names.slice(0, 4), ['broken', 'shop-1500', 'shop-1000', 'shop-0'])
+      assert.equal(names.length, 200)
+      assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360)
+      await page.getByRole('button', { name: 'Show more' }).click()
+      await until('the next rows', async () => (await rows.count()) === 400)
+      await page.getByLabel('Filter the maps').fill('shop-199')
+      await until('the filter', async () => (await rows.count()) === 10)
+    } finally {
+      await browser.close()
+      await web.close()
+    }
+  })
+
   it('a leaf node fails over to a healthy upstream node when the disk of its current upstream node is full', async function () {
     const disk = smallDisk(processes())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)

@@ -1,0 +1,17 @@
+/** A held map as text: for `map list` and the web UI. */
+import type { HeldMap } from '../api/held-maps.ts'
+import { formatByteSize, formatNumber, formatTimeSpan } from './quantities.ts'
+
+/** The cells of a map's row, after its name. */
+export function formatMapRow({ role, keys, bytes, bytesMax, completeness }: HeldMap, now: number) {
+  return {
+    role,
+    keys: formatNumber(keys),
+    used: formatByteSize(bytes),
+    size: formatByteSize(bytesMax),
+    state:
+      completeness.state === 'complete-as-of'
+        ? `complete as of ${formatTimeSpan(now - completeness.asOf)} ago`
+        : completeness.state,
+  }
+}
