@@ -162,7 +162,11 @@ export interface RosterAdmin {
   readonly wasRemoved: boolean
   /** Undefined without a roster. */
   view(): RosterView | undefined
+  /** Throws NO_ROSTER, with the step that gives this daemon one. */
+  requireView(): RosterView
   summary(): RosterSummary | undefined
+  /** On a daemon without a roster: a connected peer that has one. */
+  peerWithRoster(): NamedPeer | undefined
   /**
    * Uses an admin key that is in the data directory. `newKey`: replaces it, and an existing roster. Throws ROSTER_EXISTS,
    * NO_ADMIN_KEY.

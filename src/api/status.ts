@@ -421,6 +421,9 @@ export const Status = z.strictObject({
     'Only with `bootstrapExpect`, while the daemon is syncing.',
   ).exactOptional(),
   roster: RosterSummary.describe('Absent without a roster.').exactOptional(),
+  peerWithRoster: NamedPeer.describe(
+    'Present if this daemon has not joined the roster that a connected peer has. Absent up to 0.5.0.',
+  ).exactOptional(),
   map: MapStatus.describe('Absent in a fleet without leaves and named maps.').exactOptional(),
   maps: MapsStatus.describe(
     'Absent then too, and if the path, the socket or the token of the request names one map.',

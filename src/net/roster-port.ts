@@ -1,7 +1,10 @@
 /** What the transport needs of the roster (`roster/network.ts`). Until it is in force, nothing changes on the wire. */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
+import type { IdentifyPush } from '@libp2p/identify'
 import type { ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interface'
 import type { PeerId } from './transport.ts'
+
+export type RosterNode = Libp2p<{ identifyPush: IdentifyPush }>
 
 export interface RosterPort {
   readonly hasRoster: boolean
@@ -16,7 +19,7 @@ export interface RosterPort {
   /** Answers daemons that have a ticket instead of a secret. */
   createJoinEncrypter(components: NoiseComponents): ConnectionEncrypter
   /** Called before the node starts. */
-  attach(node: Libp2p): Promise<void>
+  attach(node: RosterNode): Promise<void>
 }
 
 /** What the links between leaves and members need of the roster, at both ends (`roster/leaf-roster-sync.ts`). */

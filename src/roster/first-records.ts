@@ -3,8 +3,9 @@ import type { PrivateKey } from '@libp2p/interface'
 import { NAME } from '../api/maps.ts'
 import type { Member } from '../api/membership.ts'
 import type { NamedPeer, RosterMap } from '../api/roster.ts'
-import { HearsayError } from '../errors.ts'
+import { HearsayError, NO_ROSTER_ADVICE } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
+import { describeJoinStep } from '../text/roster.ts'
 import type { RosterNetwork } from './network.ts'
 import { Roster } from './roster.ts'
 import { withPeerIdSuffix } from './tickets.ts'
@@ -17,12 +18,23 @@ export async function assertNoPeerHasRoster(
 ): Promise<void> {
   const peer = await network.findPeerWithRoster()
   if (peer === undefined) return
-  const name = members.all().find((member) => member.peer === peer)?.name ?? peer
+  const { name } = withMemberName(peer, members)
   throw new HearsayError(
     'ROSTER_EXISTS',
-    `the fleet has a roster already: ${name} holds it. Run "hearsay fleet invite ${ownName}" where the admin key is, ` +
-      'and start this daemon once with --join and that ticket. If the admin key is lost: "hearsay fleet init --new-key"',
+    `the fleet has a roster already: ${name} holds it. ${describeJoinStep(ownName)}. ` +
+      'If the admin key is lost: "hearsay fleet init --new-key"',
   )
+}
+
+/** `holder`: a connected peer that has a roster. */
+export function noRosterError(holder: NamedPeer | undefined, ownName: string): HearsayError {
+  if (holder === undefined) return new HearsayError('NO_ROSTER', NO_ROSTER_ADVICE)
+  const message = `this daemon has not joined the roster yet, which ${holder.name} holds. ${describeJoinStep(ownName)}`
+  return new HearsayError('NO_ROSTER', message)
+}
+
+export function withMemberName(peer: PeerId, members: { all(): readonly Member[] }): NamedPeer {
+  return { peer, name: members.all().find((member) => member.peer === peer)?.name || peer }
 }
 
 /**

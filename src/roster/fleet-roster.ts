@@ -10,11 +10,9 @@ import {
   newNetworkKey,
   readKeyFile,
 } from '../config/key-file.ts'
-import { HearsayError, NO_ROSTER_ADVICE, REMOVED_FROM_FLEET } from '../errors.ts'
+import { HearsayError, REMOVED_FROM_FLEET } from '../errors.ts'
 import type { Member } from '../api/membership.ts'
-import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Grants } from '../net/map-network.ts'
-import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
 import type {
   Granted,
@@ -25,13 +23,11 @@ import type {
   Removed,
   RosterAdmin,
   RosterLeaf,
-  RosterMap,
   RosterSummary,
   RosterView,
 } from '../api/roster.ts'
 import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../api/requests.ts'
 import { upgradeFormatForRoster } from '../store/data-dir.ts'
-import type { DataDirectory } from '../store/data-dir.ts'
 import {
   dialableAddresses,
   isLoopbackOnly,
@@ -42,9 +38,12 @@ import type { RosterState } from './files.ts'
 import {
   addRestoredMaps,
   assertNoPeerHasRoster,
+  noRosterError,
   signNewRoster,
   toNamedPeer,
+  withMemberName,
 } from './first-records.ts'
+import type { RosterFleet, RosterHost } from './host.ts'
 import type { Welcome } from './join-protocol.ts'
 import { RosterMaintainer } from './roster-maintainer.ts'
 import {
@@ -79,35 +78,6 @@ import {
 import type { RemovalConfirmations, MembersView, WantedMap } from './views.ts'
 
 const CONFIRM_POLL_MS = 50
-
-export interface RosterHost {
-  data: DataDirectory
-  /** The arguments of `hearsayd`, if that runs the daemon. */
-  commandLine?: readonly string[]
-  log: Log
-}
-
-/** The parts of the daemon that exist only after the roster. */
-export interface RosterFleet {
-  transport: Pick<FleetTransport, 'addresses' | 'disconnectDisallowedPeers'>
-  members: { all(): Member[] }
-  /**
-   * Commits a complete store for a map, before its record is signed (N1 map-creation). It does
-   * nothing for a map that has data.
-   */
-  createMap?(name: string): Promise<void>
-  /** The maps that were restored from a backup, and that the roster does not know. */
-  restoredMaps?(): Promise<RosterMap[]>
-  /** Resolves when the daemon holds the maps that the roster gives it now. */
-  applied?(): Promise<void>
-  /**
-   * Throws NEEDS_UPGRADE unless every member can serve leaves and named maps
-   * (L3 leaf-prerequisites).
-   */
-  assertMapsOffered?(): void
-  /** The leaves that were connected since the start. */
-  leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>>
-}
 
 export class FleetRoster implements RosterAdmin {
   readonly network: RosterNetwork
@@ -278,6 +248,19 @@ export class FleetRoster implements RosterAdmin {
     const roster = this.#maintainer.state?.roster
     const others = this.network.peersWithOtherRoster()
     return roster && summariseRoster(roster, this.#membersView(roster), others)
+  }
+
+  peerWithRoster(): NamedPeer | undefined {
+    const peer = this.network.peerAdvertisingRoster()
+    // The transport listens a moment before `start`.
+    if (peer === undefined || this.#maintainer.state || !this.#fleet) return undefined
+    return withMemberName(peer, this.#fleet.members)
+  }
+
+  requireView(): RosterView {
+    const view = this.view()
+    if (view === undefined) throw noRosterError(this.peerWithRoster(), this.#config.name)
+    return view
   }
 
   init({ newKey = false } = {}): Promise<Initialised> {
@@ -560,10 +543,11 @@ export class FleetRoster implements RosterAdmin {
 
   #requireRosterState(): RosterState {
     const { state } = this.#maintainer
-    if (state !== undefined && !this.#lacksNetworkKey) return state
+    if (state === undefined) throw noRosterError(this.peerWithRoster(), this.#config.name)
+    if (!this.#lacksNetworkKey) return state
     const mustRestart =
       'the daemon must be restarted first: "hearsay fleet init" prints the command again'
-    throw new HearsayError('NO_ROSTER', state === undefined ? NO_ROSTER_ADVICE : mustRestart)
+    throw new HearsayError('NO_ROSTER', mustRestart)
   }
 
   #cachedPeerRemovalConfirmations(roster: Roster): RemovalConfirmations {

@@ -3,9 +3,9 @@
  * no stream can open earlier (F4). Later changes travel on streams of their own. An idle fleet sends nothing.
  */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
-import type { Connection, ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interface'
+import type { Connection, ConnectionEncrypter, MessageStream } from '@libp2p/interface'
 import type { Log } from '../log.ts'
-import type { RosterPort } from '../net/roster-port.ts'
+import type { RosterNode, RosterPort } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
 import { exchangeRoster } from './exchange.ts'
@@ -42,10 +42,12 @@ export class RosterNetwork implements RosterPort {
   readonly #sentRevision = new Map<PeerId, number>()
   /** The label of the admin key of each connected member that has a roster. */
   readonly #adminOf = new Map<PeerId, string>()
+  /** The connected peers that list the roster protocol in identify. */
+  readonly #advertising = new Set<PeerId>()
   readonly #sending = new Set<PeerId>()
   /** The roster to which the revisions in `#sentRevision` belong. */
   #sentRoster: Roster | undefined
-  #node: Libp2p | undefined
+  #node: RosterNode | undefined
   #isRegistered = false
   #timer: NodeJS.Timeout | undefined
 
@@ -114,7 +116,12 @@ export class RosterNetwork implements RosterPort {
     return new Set([...this.#adminOf].filter(([, admin]) => admin !== own).map(([peer]) => peer))
   }
 
-  /** For a daemon without a roster: a connected peer that has one, which it shows by accepting the protocol. */
+  /** A connected peer that has a roster, as far as identify has told. It sends nothing, so a status may ask. */
+  peerAdvertisingRoster(): PeerId | undefined {
+    return this.#advertising.values().next().value
+  }
+
+  /** For a daemon without a roster: a connected peer that accepts the protocol. Up to 0.5.0, identify is not pushed after `fleet init`. */
   async findPeerWithRoster(): Promise<PeerId | undefined> {
     const probes = (this.#node?.getConnections() ?? []).map(async (connection) => {
       const signal = AbortSignal.timeout(PROBE_MS)
@@ -125,11 +132,16 @@ export class RosterNetwork implements RosterPort {
     return Promise.any(probes).catch(() => undefined)
   }
 
-  async attach(node: Libp2p): Promise<void> {
+  async attach(node: RosterNode): Promise<void> {
     this.#node = node
     // The handshake carries no receipts, and the roster may have changed since.
     node.addEventListener('connection:open', () => this.broadcastUpdates())
+    node.addEventListener('peer:identify', ({ detail: { peerId, protocols, connection } }) => {
+      if (protocols.includes(ROSTER_PROTOCOL) && connection.status === 'open')
+        this.#advertising.add(peerId.toString())
+    })
     node.addEventListener('peer:disconnect', ({ detail }) => {
+      this.#advertising.delete(detail.toString())
       this.#sentRevision.delete(detail.toString())
       this.#adminOf.delete(detail.toString())
     })
@@ -140,11 +152,14 @@ export class RosterNetwork implements RosterPort {
   async registerProtocol(): Promise<void> {
     if (this.#node === undefined || this.#isRegistered || !this.hasRoster) return
     this.#isRegistered = true
-    await this.#node.handle(
+    const node = this.#node
+    await node.handle(
       ROSTER_PROTOCOL,
       (stream, { remotePeer }) => this.#exchangeRosterOn(stream, remotePeer.toString()),
       { maxInboundStreams: 2 },
     )
+    // Peers ask for the protocols only when they connect.
+    if (node.status === 'started') await node.services.identifyPush.push()
   }
 
   /** Sends each connected member and leaf what it has not been sent yet. A failed attempt is repeated at the next call. */

@@ -32,6 +32,11 @@ export function describeMemberState({ joined, unconfirmed }: RosterMember): stri
   return unconfirmed === 0 ? 'member' : `has not confirmed ${formatCount(unconfirmed, 'removal')}`
 }
 
+/** The step by which a member joins the roster that its fleet has. */
+export function describeJoinStep(ownName: string): string {
+  return `Run "hearsay fleet invite ${ownName}" where the admin key is, and start this daemon once with --join and that ticket`
+}
+
 /** One text for each kind that has entries. */
 export function formatRosterSections(
   { invited, removed, pending, counts }: RosterSummary,

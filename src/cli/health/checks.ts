@@ -8,7 +8,7 @@ import type { Check } from './check.ts'
 import type { Status } from '../../api/daemon.ts'
 import { arrivals, expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
-import { rosterCheck } from './roster-check.ts'
+import { notJoinedCheck, rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
 import { clock, heap, loop, adaptChecksToSystemd } from './machine-checks.ts'
 import { completeness, difference, doubts, gossip, lost, removals, silence } from './peer-checks.ts'
@@ -68,6 +68,7 @@ export function selectHealthChecks(status: Status): readonly Check[] {
     ...(status.leaves ? [leaves, ...createLeafProblemChecks(status)] : []),
     ...createMapChecks(status),
     ...(roster ? [rosterCheck] : []),
+    ...(status.peerWithRoster ? [notJoinedCheck] : []),
     ...(http ? [httpCheck(http)] : []),
     ...certificateChecks(status),
   ]

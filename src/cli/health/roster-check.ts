@@ -1,11 +1,21 @@
-/** The check of the roster: was this daemon removed, and can a removed machine still connect somewhere? Only for a status that has a roster. */
-import { formatPeerNames, formatRosterSections } from '../../text/roster.ts'
+/** The check of the roster: was this daemon removed, and can a removed machine still connect somewhere? Only in a fleet that has a roster. */
+import { describeJoinStep, formatPeerNames, formatRosterSections } from '../../text/roster.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { REMOVED_FROM_FLEET } from '../../errors.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 
 /** As long as a member may be away before it is a problem. */
 const UNCONFIRMED_LONG_MS = 3 * 60_000
+
+/** In place of `rosterCheck`, for a status that has `peerWithRoster`. A fleet works while its members join one by one. */
+export const notJoinedCheck: Check = {
+  name: 'roster',
+  problem: () => undefined,
+  note: ({ name, peerWithRoster }) =>
+    `This daemon has not joined the roster yet, which ${sanitizeForTerminal(peerWithRoster!.name)} holds. ${describeJoinStep(name)}.`,
+  fine: () => 'not joined yet',
+}
 
 export const rosterCheck: Check = {
   name: 'roster',

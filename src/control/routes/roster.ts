@@ -14,11 +14,10 @@ const BODY_BYTES_MAX = 4096
 
 const MapName = MapRequest.pick({ name: true })
 
-const noRosterError = (): HearsayError => new HearsayError('NO_ROSTER', NO_ROSTER_ADVICE)
-
 export function rosterRoutes(app: App, { daemon }: ControlContext): void {
   const admin = (): RosterAdmin => {
-    if (daemon.membership.roster === undefined) throw noRosterError()
+    if (daemon.membership.roster === undefined)
+      throw new HearsayError('NO_ROSTER', NO_ROSTER_ADVICE)
     return daemon.membership.roster
   }
 
@@ -30,10 +29,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
         response: jsonOrErrorResponse('the roster', componentRef('Roster')),
       },
     },
-    () => {
-      const view = admin().view()
-      return view === undefined ? Promise.reject(noRosterError()) : Promise.resolve(view)
-    },
+    () => Promise.resolve(admin().requireView()),
   )
 
   app.post(

@@ -20,7 +20,7 @@ const ALLOWED = {
   ],
   ofDaemon: [
     'version', 'name', 'peerId', 'startedAt', 'upMs', 'dataDir', 'socket', 'addresses', 'bootstrap',
-    'cluster', 'siblingsMax', 'eventLoop', 'formation', 'leaf', 'certificates',
+    'cluster', 'siblingsMax', 'eventLoop', 'formation', 'leaf', 'certificates', 'peerWithRoster',
   ],
   leaves: ['listed', 'connected', 'connectedMax', 'olderMembers'],
   link: ['peer', 'name', 'address', 'direction', 'connectedAt', 'linkedMs', 'gossip', 'repairing'],

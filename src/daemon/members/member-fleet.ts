@@ -197,8 +197,15 @@ export class MemberFleet implements Fleet {
     const members = this.membership.summariseMembers(this.#default.driver.map.hasKinds)
     const formation = this.#fleetFormationProgress()
     const roster = this.membership.roster?.summary()
+    const peerWithRoster = this.membership.roster?.peerWithRoster()
     const leaves = this.hasMaps() && { leaves: this.#leafNodesStatus(map) }
-    return { members, ...(formation && { formation }), ...(roster && { roster }), ...leaves }
+    return {
+      members,
+      ...(formation && { formation }),
+      ...(roster && { roster }),
+      ...(peerWithRoster && { peerWithRoster }),
+      ...leaves,
+    }
   }
 
   /** `default` reports the problems of all leaves, a named map those of the leaves that hold it. */

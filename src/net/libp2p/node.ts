@@ -1,7 +1,7 @@
 /** The libp2p node: every setting that differs from the defaults of libp2p, with the reason. */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
-import { identify } from '@libp2p/identify'
-import type { Identify } from '@libp2p/identify'
+import { identify, identifyPush } from '@libp2p/identify'
+import type { Identify, IdentifyPush } from '@libp2p/identify'
 import { ping } from '@libp2p/ping'
 import type { Ping } from '@libp2p/ping'
 import { tcp } from '@libp2p/tcp'
@@ -22,6 +22,7 @@ import type { RawTransport } from './raw-transport.ts'
 
 export type Node = Libp2p<{
   identify: Identify
+  identifyPush: IdentifyPush
   ping: Ping
   pubsub: GossipService
   rawTransport: RawTransport
@@ -141,6 +142,8 @@ export async function createNode(options: {
     peerStore: { maxAddressAge: Infinity, maxPeerAge: Infinity },
     services: {
       identify: identify({ runOnConnectionOpen: false }),
+      // Only a new roster is pushed. Addresses travel by peer exchange.
+      identifyPush: identifyPush({ runOnSelfUpdate: false, debounce: 0 }),
       ping: ping(),
       pubsub: gossipService(options.topic, tuning),
       rawTransport,

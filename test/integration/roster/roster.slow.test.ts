@@ -14,6 +14,7 @@ import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
 import { Home } from '../../harness/cli.ts'
 import { bytes, freePort } from '../../harness/daemons.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
+import { typingAt } from '../../harness/typing.ts'
 import { until } from '../../harness/waits.ts'
 
 const BEHIND_NAT = {
@@ -315,6 +316,45 @@ describe('a cluster with a signed member list', function () {
       assert.equal(rosterOf(untouched).view(), undefined)
       assert.notEqual(untouched.get(bytes('k')), undefined)
     })
+  })
+
+  it('is named by a member that has not joined it, while a peer that has it is connected', async () => {
+    const networkKey = keyFile()
+    const a = await start('a', { networkKey })
+    const old = { networkKey, bootstrap: [await addressOf(a)] }
+    let b = await start('b', old)
+    await until('the link', () => isLinked(a, b) && isLinked(b, a))
+    await a.put(bytes('k'), bytes('1'))
+    await arrives(b, 'k')
+    const type = typingAt(defaultConfig(daemons.path('b')).socket.path)
+    const holder = async () => (await b.status()).peerWithRoster?.name
+    assert.equal('peerWithRoster' in (await b.status()), false)
+    assert.doesNotMatch((await type('doctor')).out, /roster/)
+
+    await rosterOf(a).init()
+    await until('b to learn it on the open link', async () => (await holder()) === 'a')
+    const advice = /not joined the roster yet, which a holds\. Run "hearsay fleet invite b".*--join/
+    for (const line of ['fleet status', 'fleet invite c']) {
+      const { code, err } = await type(line)
+      assert.equal(code, 1)
+      assert.match(err, advice)
+    }
+    const doctor = await type('doctor')
+    assert.equal(doctor.code, 0, doctor.out)
+    assert.match(doctor.out, /note +roster +This daemon has not joined/)
+    assert.match(doctor.out, advice)
+
+    await b.stop()
+    b = await start('b', old)
+    await until('b to learn it on a new link', async () => (await holder()) === 'a')
+    await a.stop()
+    await until('b to forget it', async () => (await holder()) === undefined)
+
+    await b.stop()
+    const again = await start('a', { networkKey })
+    b = await add(again, 'b', old)
+    await until('the link', () => isLinked(b, again))
+    assert.equal(await holder(), undefined)
   })
 
   it('is not created a second time by mistake, and fails both doctors while there are two', async () => {

@@ -1,0 +1,36 @@
+/** What the roster needs of the daemon in which it runs. */
+import type { Member } from '../api/membership.ts'
+import type { RosterLeaf, RosterMap } from '../api/roster.ts'
+import type { Log } from '../log.ts'
+import type { FleetTransport } from '../net/fleet-transport.ts'
+import type { PeerId } from '../net/transport.ts'
+import type { DataDirectory } from '../store/data-dir.ts'
+
+export interface RosterHost {
+  data: DataDirectory
+  /** The arguments of `hearsayd`, if that runs the daemon. */
+  commandLine?: readonly string[]
+  log: Log
+}
+
+/** The parts of the daemon that exist only after the roster. */
+export interface RosterFleet {
+  transport: Pick<FleetTransport, 'addresses' | 'disconnectDisallowedPeers'>
+  members: { all(): Member[] }
+  /**
+   * Commits a complete store for a map, before its record is signed (N1 map-creation). It does
+   * nothing for a map that has data.
+   */
+  createMap?(name: string): Promise<void>
+  /** The maps that were restored from a backup, and that the roster does not know. */
+  restoredMaps?(): Promise<RosterMap[]>
+  /** Resolves when the daemon holds the maps that the roster gives it now. */
+  applied?(): Promise<void>
+  /**
+   * Throws NEEDS_UPGRADE unless every member can serve leaves and named maps
+   * (L3 leaf-prerequisites).
+   */
+  assertMapsOffered?(): void
+  /** The leaves that were connected since the start. */
+  leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>>
+}
