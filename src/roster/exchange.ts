@@ -4,6 +4,7 @@
  *
  * Records go only to members and leaves, but are taken from anybody. So a new member proves itself to a member that was away, and
  * gets its answer in the next round. If neither lists the other, each first shows the record that lists itself (F9).
+ * A member also shows that to a removed daemon that does not know it, which would not believe a stranger.
  *
  * Receipts go to leaves too, which find the members by them. They are taken only from members.
  */
@@ -35,6 +36,8 @@ export interface Exchanged {
   admin: string
   /** What the peer says of this daemon. */
   standing: MembershipState
+  /** Whether a member says that this daemon was removed. A removed daemon gets no records, so it has only that word. */
+  wasRemoved: boolean
   /** The peer was offered everything up to this revision, if it is a member or a leaf. */
   revision: number
 }
@@ -72,7 +75,7 @@ export async function exchangeRoster(
         withReceipts && last.you !== 'leaf' ? since : Infinity,
         signaturesPeerHas,
       )
-    } else if (round === 1 && you === 'unlisted' && last?.you === 'unlisted') delta.proof = proof
+    } else if (round === 1 && last?.you === 'unlisted') delta.proof = proof
     const { revision, label: admin } = roster
     const { both: digests, buckets } = roster.digests()
     const summary = {
@@ -84,7 +87,12 @@ export async function exchangeRoster(
     const theirs = decodeMessage(await channel.receive())
     const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
     const isWhole = withReceipts || (sameRecords && sameReceipts)
-    const result = { admin: theirs.admin, standing: theirs.you, revision: isWhole ? revision : 0 }
+    const result = {
+      admin: theirs.admin,
+      standing: theirs.you,
+      wasRemoved: theirs.you === 'removed' && (await isMember(roster, peer, theirs)),
+      revision: isWhole ? revision : 0,
+    }
     // While a fleet moves to a new admin key, each side admits by its own roster.
     if (theirs.admin !== admin) return result
     if (sameRecords && (sameReceipts || !withReceipts)) return result
@@ -102,6 +110,12 @@ export async function exchangeRoster(
     last = theirs
   }
   throw protocolViolationError('too many roster messages')
+}
+
+async function isMember(roster: Roster, peer: PeerId, { admin, proof }: Message): Promise<boolean> {
+  const listed = roster.membershipOf(peer)
+  const mayProve = listed === 'unlisted' && proof !== undefined && admin === roster.label
+  return (mayProve ? await roster.verifyMembershipRecord(peer, proof) : listed) === 'member'
 }
 
 const isEmpty = ({ records, receipts }: RosterDelta): boolean =>

@@ -76,12 +76,13 @@ export class LeafRosterSync implements LeafRosterPort {
     const channel = new StreamChannel(stream, signal)
     const { revisionForLeaves } = roster
     const proof = roster.membershipRecordOf(this.#host.self)
-    const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
+    const exchanged = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
+    const { standing, revision, wasRemoved } = exchanged
+    if (wasRemoved) this.#host.removed(peer)
     if (!accepts()) {
       await channel.waitForPeerClose()
       return false
     }
-    if (standing === 'removed' && this.isMember(peer)) this.#host.removed(peer)
     if (standing === 'removed' || standing === 'unlisted') {
       throw new Error(`its roster says ${standing}`)
     }

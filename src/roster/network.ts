@@ -101,9 +101,8 @@ export class RosterNetwork implements RosterPort {
     const channel = new StreamChannel(stream, signal)
     const proof = roster.membershipRecordOf(this.#host.self)
     const exchanged = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
-    const { standing } = exchanged
-    // A removed daemon gets no records, so it has only the word of the peer.
-    if (standing === 'removed' && this.admits(peer)) this.#host.onRemoved(peer)
+    const { standing, wasRemoved } = exchanged
+    if (wasRemoved) this.#host.onRemoved(peer)
     if (!this.admits(peer)) await channel.waitForPeerClose()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
     else this.#recordExchange(roster, peer, exchanged)

@@ -152,13 +152,14 @@ export class Roster {
     return this.#proofs.get(peer)
   }
 
-  /** Checks that the admin key has listed the peer, without taking the record (F9). Throws PROTOCOL_VIOLATION. */
-  async verifyMembershipRecord(peer: PeerId, signed: Signed): Promise<void> {
+  /** Checks that the admin key has listed the peer, and says as what, without taking the record (F9). Throws PROTOCOL_VIOLATION. */
+  async verifyMembershipRecord(peer: PeerId, signed: Signed): Promise<'member' | 'leaf'> {
     await verify(this.admin, 'record', signed)
     const { statement } = parseRecord(signed)
     if (!isMembershipStatement(statement) || statement.peer !== peer) {
       throw protocolViolationError('a proof of another peer')
     }
+    return statement.type
   }
 
   /** Takes a receipt that a member has signed for itself. Throws PROTOCOL_VIOLATION. */

@@ -192,6 +192,23 @@ describe('the signed membership roster', function () {
     assert.deepEqual([a.admits(b), b.admits(a)], [true, true])
   })
 
+  it('believes an unknown peer that it was removed only if that peer proves to be a member', async () => {
+    const first = await Machine.found()
+    const x = await first.add('x')
+    await first.remove(x)
+    const later = await first.add('later')
+    for (const proof of [later.proof, undefined]) {
+      const [ofX, ofLater] = [new MemoryChannel(), new MemoryChannel()]
+      ofX.other = ofLater
+      ofLater.other = ofX
+      const [{ standing, wasRemoved }] = await Promise.all([
+        exchangeRoster(x.roster, later.peer, ofX, 0, x.proof),
+        exchangeRoster(later.roster, x.peer, ofLater, 0, proof),
+      ])
+      assert.deepEqual([standing, wasRemoved], ['removed', proof !== undefined])
+    }
+  })
+
   it('does not admit a peer that shows the membership record of another peer, or that was removed (F9)', async () => {
     const first = await Machine.found()
     const second = await first.add('second')
