@@ -102,7 +102,8 @@ describe('keep-alive', function () {
   afterEach(() => world.end())
 
   it('closes a connection whose other end has silently disappeared', async () => {
-    const b = await world.peer('b')
+    // Both ends use the longer of their times, once the first acknowledgement has passed.
+    const b = await world.peer('b', { tuning })
     const a = await world.peer('a', { tuning })
     const proxy = await Proxy.start(b.address)
     try {
