@@ -34,6 +34,7 @@ const ELSEWHERE: Record<string, string> = {
   'websocket.tlsCaFile': 'test/integration/net/websocket.test.ts',
   networkKey: 'test/e2e/membership/membership.test.ts',
   join: 'test/e2e/membership/roster.test.ts',
+  init: 'test/e2e/membership/roster.test.ts',
   joinFile: 'test/e2e/membership/roster.test.ts',
   joinWait: 'test/integration/roster/device-life.slow.test.ts',
   adopt: 'test/e2e/membership/membership.test.ts',
