@@ -1,12 +1,12 @@
 /** `hearsay`: the command line for the daemon on the same machine. */
 import '../util/with-resolvers.ts'
-import { once } from 'node:events'
 
+import { flushOutput } from './output/flush.ts'
 import { exitOnBrokenPipe } from './output/output.ts'
 import { run } from './run.ts'
 
 exitOnBrokenPipe()
 const code = await run(process.argv.slice(2))
-if (process.stdout.writableNeedDrain) await once(process.stdout, 'drain')
+await flushOutput()
 // Does not wait for the end of the input, because nothing reads it any more.
 process.exit(code)
