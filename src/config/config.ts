@@ -9,8 +9,8 @@
 import { homedir, hostname } from 'node:os'
 import path from 'node:path'
 
-import { EXPIRY_HOLD_MS, ORDER_WAIT_MS } from '../core/settings.ts'
-import type { CoreSettings } from '../core/settings.ts'
+import { EXPIRY_HOLD_MS, ORDER_WAIT_MS } from '../core/contract/settings.ts'
+import type { CoreSettings } from '../core/contract/settings.ts'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
 

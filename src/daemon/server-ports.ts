@@ -7,7 +7,7 @@ import type { DaemonConfig } from '../config/config.ts'
 import type { Log } from '../log.ts'
 import type { ExportedLines } from './data/resync.ts'
 import type { HostedMaps } from './maps/hosted-maps.ts'
-import type { PubsubPort } from './network-events.ts'
+import type { PubsubPort } from './engine/network-events.ts'
 
 export interface Server {
   /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */

@@ -4,10 +4,13 @@
  * them had seen, and hold nothing that one of them had removed.
  */
 import assert from 'node:assert/strict'
-import type { ConvergenceResult, FleetConvergenceResult } from '../../src/core/query-results.ts'
+import type {
+  ConvergenceResult,
+  FleetConvergenceResult,
+} from '../../src/core/contract/query-results.ts'
 import * as intervals from '../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../src/core/dots/intervals.ts'
-import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
+import type { CoreEffect, CoreEvent } from '../../src/core/contract/events.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import { dotToLookupKey } from '../../src/core/map/item.ts'
 import { Loader } from '../../src/core/map/records/loader.ts'

@@ -6,7 +6,7 @@
  *
  * At every start: the replica is the one that was in memory when the batch that is the last on disk had been applied.
  */
-import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
+import type { CoreEffect, CoreEvent } from '../../src/core/contract/events.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import type { Item } from '../../src/core/map/item.ts'
 import { Agreement } from './checks/agreement.ts'

@@ -1,9 +1,9 @@
 /** What a simulated fleet is like: its settings, its faults, and who watches it. */
-import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
-import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
+import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
+import type { CoreEffect, CoreEvent } from '../../src/core/contract/events.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import type { Format } from '../../src/core/map/item.ts'
-import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
+import type { CoreSettings, EngineOptions } from '../../src/core/contract/settings.ts'
 import type { GossipFaults } from './sim-gossip.ts'
 import type { LinkFaults, Span } from './sim-network.ts'
 import type { SimNode } from './sim-node.ts'

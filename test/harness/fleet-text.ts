@@ -1,6 +1,6 @@
 /** Events, dots and replicas of simulated fleets as text, for people and to compare them. */
 import { toBinaryString, toHex } from '../../src/core/dots/bytes.ts'
-import type { CoreEvent } from '../../src/core/events.ts'
+import type { CoreEvent } from '../../src/core/contract/events.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { decodeLinkMessage } from '../../src/core/wire/link.ts'
 import type { SimNode } from './sim-node.ts'

@@ -4,18 +4,18 @@
  * of a daemon (`sim-shell.ts`) that fail as they are told. Everything random comes from streams of one seed. So the same
  * seed gives the same events, and `hash` proves it.
  */
-import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../src/core/contract/repair-sizes.ts'
+import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import type { Command } from '../../src/core/data-types/write/transaction.ts'
 import { toBinaryString } from '../../src/core/dots/bytes.ts'
-import type { CoreEvent } from '../../src/core/events.ts'
+import type { CoreEvent } from '../../src/core/contract/events.ts'
 import { isChangeLogRecord } from '../../src/core/map/change-log/change-log.ts'
 import { SECOND_HAND_RECORD } from '../../src/core/map/records/record-layout.ts'
 import { encodeBirth } from '../../src/core/map/records/records.ts'
 import { TentativeRemovalLog } from '../../src/core/map/tentative-removal-log.ts'
-import type { Now } from '../../src/core/now.ts'
-import type { CoreSettings } from '../../src/core/settings.ts'
+import type { Now } from '../../src/core/base/now.ts'
+import type { CoreSettings } from '../../src/core/contract/settings.ts'
 import { CALM, SETTINGS } from './fleet-options.ts'
 import type { Faults, FleetOptions, Observer } from './fleet-options.ts'
 import { quickHash as hash } from './quick-hash.ts'

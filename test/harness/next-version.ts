@@ -28,17 +28,17 @@ interface Patch {
 
 const PATCHES: Patch[] = [
   {
-    file: 'core/self/format.js',
+    file: 'core/links/format-switch.js',
     find: 'versionMax: this.#maxOfferedFormat,',
     put: 'versionMax: 3,',
   },
   {
-    file: 'core/peer-links.js',
+    file: 'core/links/peer-links.js',
     find: 'this.peers.set(peerId, peer);',
     put: `this.peers.set(peerId, peer); ${send('peerId', 'control')}`,
   },
   {
-    file: 'core/peer-links.js',
+    file: 'core/links/peer-links.js',
     find: 'this.#host.completeness.onPeerSeen();',
     put: `this.#host.completeness.onPeerSeen(); ${send('peer.id', 'control')} ${send('peer.id', 'bulk')}`,
   },
@@ -73,7 +73,7 @@ const PATCHES: Patch[] = [
 
 /** The current version of the protocol is not spoken any more. */
 const NOT_TODAYS: Patch = {
-  file: 'core/self/format.js',
+  file: 'core/links/format-switch.js',
   find: 'versionMin: this.#isShared ? this.#activeFormat : 1,',
   put: 'versionMin: 3,',
 }

@@ -1,11 +1,11 @@
 /** A simulated fleet whose clients speak Redis: commands go through the daemon's own command table. */
-import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
+import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
 import { hasFixedTtl } from '../../src/core/data-types/index.ts'
 import { RefusedWrite } from '../../src/core/data-types/write/refusals.ts'
 import type { WriteTransaction } from '../../src/core/data-types/write/transaction.ts'
 import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
-import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
+import type { CoreSettings, EngineOptions } from '../../src/core/contract/settings.ts'
 import { Arguments } from '../../src/redis/commands/arguments.ts'
 import { COMMANDS } from '../../src/redis/commands/table.ts'
 import { toRecoverableFailure } from '../../src/redis/connection/failures.ts'

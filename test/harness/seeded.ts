@@ -2,7 +2,7 @@
  * Random numbers for simulations. One seed gives any number of named streams that do not depend on each other. What is
  * drawn from one never changes another. So if a step is removed from a history, the rest stays the same.
  */
-import type { Random } from '../../src/core/settings.ts'
+import type { Random } from '../../src/core/contract/settings.ts'
 
 const WARM_UP_ROUNDS = 12
 

@@ -17,7 +17,7 @@
 import { Seeded } from './seeded.ts'
 import { isLeaf } from './sim-network.ts'
 import type { SimNetwork, Span, Station } from './sim-network.ts'
-import type { CoreEvent } from '../../src/core/events.ts'
+import type { CoreEvent } from '../../src/core/contract/events.ts'
 
 export interface GossipFaults {
   gossipDelay: Span
@@ -158,7 +158,7 @@ export class SimGossip<Node extends Station> {
     if (!first) this.#host.copied?.(node)
     if (!first && !forced) return
     if (first) seen.set(payload.id, this.#host.time)
-    // As in `src/daemon/network-events.ts`: what comes from a peer that was not greeted does not count, and is known anyway.
+    // As in `src/daemon/engine/network-events.ts`: what comes from a peer that was not greeted does not count, and is known anyway.
     const verdict = node.hears(from.id) ? this.#host.take(node, payload, from) : 'ignore'
     if (!first) return
     this.deliveries++

@@ -8,7 +8,7 @@
  * with the flow control of a real link. A *deaf* direction loses messages while the link still seems fine, until the pings notice it. Lost links are
  * dialled again. Everything random about a direction comes from its own stream.
  */
-import type { CoreEvent } from '../../src/core/events.ts'
+import type { CoreEvent } from '../../src/core/contract/events.ts'
 import { CONTROL_RESERVE_BYTES } from '../../src/net/link/send-queue.ts'
 import { SEND_QUEUE_BYTES_MAX } from '../../src/net/transport.ts'
 import type { Lane } from '../../src/net/transport.ts'

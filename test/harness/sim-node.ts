@@ -1,9 +1,9 @@
 /** A simulated machine: its disk, its clocks, and the engine while it runs. */
 import type { MapRole } from '../../src/api/maps.ts'
-import type { Engine } from '../../src/core/engine.ts'
-import type { CoreEvent } from '../../src/core/events.ts'
+import type { Engine } from '../../src/core/engine/engine.ts'
+import type { CoreEvent } from '../../src/core/contract/events.ts'
 import type { Format } from '../../src/core/map/item.ts'
-import type { Now } from '../../src/core/now.ts'
+import type { Now } from '../../src/core/base/now.ts'
 import type { Corruption } from './faulty-peer.ts'
 import { quickHash } from './quick-hash.ts'
 import { SimDisk } from './sim-disk.ts'

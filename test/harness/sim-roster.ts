@@ -1,8 +1,8 @@
 /** The roles and member lists of a simulated fleet, and the engine options that a daemon derives from them. */
-import type { CoreEvent } from '../../src/core/events.ts'
+import type { CoreEvent } from '../../src/core/contract/events.ts'
 import type { MapWriter, MemberList } from '../../src/core/members/member-list.ts'
-import type { Now } from '../../src/core/now.ts'
-import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
+import type { Now } from '../../src/core/base/now.ts'
+import type { CoreSettings, EngineOptions } from '../../src/core/contract/settings.ts'
 import {
   leafNodeEngineOptions,
   memberEngineOptions,

@@ -5,18 +5,18 @@
  * It decodes a payload on arrival, and neither delivers nor forwards a malformed one. After a failed commit, the store is
  * opened again, and a new engine begins with new links. A commit takes some time.
  */
-import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
+import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
 import { toBinaryString } from '../../src/core/dots/bytes.ts'
-import { Engine } from '../../src/core/engine.ts'
-import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
+import { Engine } from '../../src/core/engine/engine.ts'
+import type { CoreEffect, CoreEvent } from '../../src/core/contract/events.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import { Loader } from '../../src/core/map/records/loader.ts'
 import type { ReplicaMeta } from '../../src/core/map/records/record-layout.ts'
 import { encodeReplica } from '../../src/core/map/records/records.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
-import type { Now } from '../../src/core/now.ts'
-import type { EngineOptions } from '../../src/core/settings.ts'
+import type { Now } from '../../src/core/base/now.ts'
+import type { EngineOptions } from '../../src/core/contract/settings.ts'
 import { CheckFailure } from './checks/check-failure.ts'
 import { recordWrites } from './checks/recorder.ts'
 import { EventHash } from './event-hash.ts'

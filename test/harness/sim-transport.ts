@@ -3,7 +3,7 @@
  * checks it. Time comes from the caller. The address of peer `x` is `/memory/x`.
  */
 import { HearsayError } from '../../src/errors.ts'
-import type { CoreEvent } from '../../src/core/events.ts'
+import type { CoreEvent } from '../../src/core/contract/events.ts'
 import {
   GOSSIP_BYTES_MAX,
   MESSAGE_BYTES_MAX,

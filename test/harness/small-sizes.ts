@@ -1,6 +1,6 @@
 /** Sizes so small that a message of a repair is full after an item or two, and that pulls are narrowed to buckets. */
-import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../src/core/contract/repair-sizes.ts'
+import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
 import type { Seeded } from './seeded.ts'
 
 const SMALL: Record<

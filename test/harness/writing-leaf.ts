@@ -1,5 +1,5 @@
 /** A small named map with two members, in which a test speaks for the writing leaf. */
-import type { CoreEffect } from '../../src/core/events.ts'
+import type { CoreEffect } from '../../src/core/contract/events.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import { encodeLinkMessage } from '../../src/core/wire/link.ts'
 import type { LinkBodies, LinkType } from '../../src/core/wire/link.ts'

@@ -2,11 +2,11 @@
  * The liveness phase of a run. All faults end. Then, in bounded time and bytes, the fleet must
  * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
  */
-import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../src/core/contract/repair-sizes.ts'
 import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
 import { DIVERGED_MS } from '../../src/core/readers/divergence.ts'
 import type { Completeness } from '../../src/core/self/completeness.ts'
-import { holdBackTimeoutMs } from '../../src/core/settings.ts'
+import { holdBackTimeoutMs } from '../../src/core/contract/settings.ts'
 import { check } from '../harness/checks/check-failure.ts'
 import { differenceBeside } from '../harness/checks/poison.ts'
 import { RepairCostWatch } from '../harness/checks/repair-cost.ts'

@@ -3,9 +3,9 @@
  * step can be removed without changing the others: if a step needs more than its own fields, that comes from a random
  * stream with its number.
  */
-import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
-import type { CoreSettings } from '../../src/core/settings.ts'
+import { SIZES } from '../../src/core/contract/repair-sizes.ts'
+import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
+import type { CoreSettings } from '../../src/core/contract/settings.ts'
 import type { Corruption } from '../harness/faulty-peer.ts'
 import { CALM, SETTINGS } from '../harness/fleet-options.ts'
 import type { Faults } from '../harness/fleet.ts'

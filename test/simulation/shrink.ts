@@ -2,7 +2,7 @@
  * Makes a failing scenario as small as possible. It removes steps, and switches off permanent faults, as long as the same
  * property fails. So the reader sees only what is necessary.
  */
-import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../src/core/contract/repair-sizes.ts'
 import { CALM, SETTINGS } from '../harness/fleet.ts'
 import { runScenario } from './batch.ts'
 import type { Scenario, Step, World } from './scenario.ts'

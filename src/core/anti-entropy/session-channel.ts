@@ -6,10 +6,10 @@
  */
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
-import type { Now } from '../now.ts'
+import type { Now } from '../base/now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { emptyRepairResult } from './repair-result.ts'
-import type { RepairResult } from './repair-result.ts'
+import { emptyRepairResult } from '../contract/repair-result.ts'
+import type { RepairResult } from '../contract/repair-result.ts'
 import type { SessionHost } from './session-host.ts'
 
 export class SessionChannel {

@@ -1,17 +1,44 @@
 /** The interface through which an anti-entropy session reaches the rest of the engine. */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import type { Hash } from '../map/item.ts'
+import type { Hash, Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
-import type { PeerReportChecks } from '../trust/peer-report-guard.ts'
+import type { DotRange } from '../dots/codec.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import type { CommitWork } from '../work.ts'
+import type { CommitWork } from '../commits/work.ts'
 import type { DigestComparison, Digest, LocalDigestFields } from './digest.ts'
-import type { RepairResult } from './repair-result.ts'
-import type { RepairSizes } from './sizes.ts'
-import type { StagingMemory } from '../order/staging.ts'
+import type { RepairResult } from '../contract/repair-result.ts'
+import type { RepairSizes } from '../contract/repair-sizes.ts'
+import type { StagingMemory } from './staging.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
+
+/** The checks that an anti-entropy session applies to its peer's reports. */
+export interface PeerReportChecks {
+  judgeUnprovenRemovals(
+    items: readonly Item[],
+    isFirstHand: (item: Item) => boolean,
+  ): 'hold' | 'heard' | 'confirmed'
+  /**
+   * Checks a range of dots that the peer reports as removed. Returns the range, or undefined if it
+   * ends implausibly far beyond `localMaxCounter` and must be ignored for now (R15 far-range).
+   */
+  filterImplausibleRange(range: DotRange, localMaxCounter: number): DotRange | undefined
+  /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
+  reportDotConflict(kept: Item, lost: Item): void
+  /**
+   * Raises the mass-deletion limit by `mutationCount` keys. Call it for dots that arrive without an
+   * item: each may be a real delete, whose removal the peer will report later.
+   */
+  adjustMassDeletionLimit(mutationCount: number): void
+  /**
+   * The keys to query this peer about, to confirm quarantined removals that other peers reported. A
+   * peer is queried about each removal only once (R13 removal-guard).
+   */
+  takeKeysNeedingConfirmation(): Iterable<string>
+  /** The number of items whose removal is quarantined, from all peers. */
+  quarantinedItemCount(): number
+}
 
 /** The phases to run after a digest comparison. They depend on earlier sessions with this peer. */
 export interface SessionPlan {

@@ -37,7 +37,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { Now } from '../now.ts'
+import type { Now } from '../base/now.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
 import { SessionChannel } from './session-channel.ts'
 import { compareDigests, decodeDigest, encodeDigest, makeDigest } from './digest.ts'

@@ -11,10 +11,10 @@ import type { FleetConvergenceCheckHost } from './fleet-convergence-check.ts'
 import { SharedFleetChecks } from './shared-fleet-checks.ts'
 import type { SharedFleetChecksHost } from './shared-fleet-checks.ts'
 import { StalenessChecker } from './staleness-checker.ts'
-import type { DispatchOutcome } from '../life-cycle.ts'
+import type { DispatchOutcome } from '../context/life-cycle.ts'
 import type { Peer } from '../peers/peer.ts'
-import { CatchUpChecks } from '../peers/catch-up-checks.ts'
-import type { CatchUpChecksHost } from '../peers/catch-up-checks.ts'
+import { CatchUpChecks } from './catch-up-checks.ts'
+import type { CatchUpChecksHost } from './catch-up-checks.ts'
 import type { LinkMessage } from '../wire/link.ts'
 
 type ConvergenceProtocolsHost = Omit<

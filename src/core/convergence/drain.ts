@@ -17,7 +17,7 @@
  * - A stays up until B has drained, and forwards B's changes. A may be B's only path to a running
  *   daemon.
  */
-import type { DrainResult, SyncStatus } from '../query-results.ts'
+import type { DrainResult, SyncStatus } from '../contract/query-results.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
 import { decodeSyncStatus } from './peer-convergence-check.ts'

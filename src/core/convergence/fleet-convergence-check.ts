@@ -19,15 +19,15 @@
  * The number of concurrent checks is limited, and so is the number of daemons that a report lists.
  * Each level of the tree gets a fraction of its parent's timeout.
  */
-import type { FleetConvergenceResult, Laggard, SyncState } from '../query-results.ts'
+import type { FleetConvergenceResult, Laggard, SyncState } from '../contract/query-results.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
-import { evictOldest } from '../evict-oldest.ts'
+import { evictOldest } from '../base/evict-oldest.ts'
 import { TIMEOUT_MS_MAX } from './peer-convergence-check.ts'
 import type { ConvergenceHost } from './peer-convergence-check.ts'
 import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from './echo.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
-import { syncBarrier } from '../work.ts'
+import { syncBarrier } from '../commits/work.ts'
 
 const LISTED_MEMBERS_MAX = 1024
 const LAGGARDS_MAX = 128

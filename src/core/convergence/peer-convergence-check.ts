@@ -20,15 +20,20 @@
  * Every check has a timeout. The number of concurrent checks is limited, both for those that this
  * daemon starts and for those that each peer requests.
  */
-import type { ConvergenceResult, PeerConvergence, SyncStatus, SyncState } from '../query-results.ts'
-import type { CoreEffect } from '../events.ts'
+import type {
+  ConvergenceResult,
+  PeerConvergence,
+  SyncStatus,
+  SyncState,
+} from '../contract/query-results.ts'
+import type { CoreEffect } from '../contract/events.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { CatchUpChecks } from '../peers/catch-up-checks.ts'
+import type { CatchUpChecks } from './catch-up-checks.ts'
 import type { Replica } from '../map/replica.ts'
-import type { Now } from '../now.ts'
+import type { Now } from '../base/now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { syncBarrier } from '../work.ts'
-import type { CommitWork } from '../work.ts'
+import { syncBarrier } from '../commits/work.ts'
+import type { CommitWork } from '../commits/work.ts'
 
 /**
  * The maximum number of concurrent convergence checks. A check is cheap, because concurrent checks

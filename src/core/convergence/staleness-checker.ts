@@ -9,11 +9,11 @@
  * An age of 0 means that this replica has every change that the peer had at the time of the
  * request.
  */
-import type { PeerFreshness } from '../query-results.ts'
-import type { CoreEffect } from '../events.ts'
+import type { PeerFreshness } from '../contract/query-results.ts'
+import type { CoreEffect } from '../contract/events.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { CatchUpChecks } from '../peers/catch-up-checks.ts'
-import type { Now } from '../now.ts'
+import type { CatchUpChecks } from './catch-up-checks.ts'
+import type { Now } from '../base/now.ts'
 
 /**
  * The maximum number of clients that may wait for this replica to catch up. Further clients get the

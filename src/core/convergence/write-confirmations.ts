@@ -20,18 +20,18 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
-import { evictOldest } from '../evict-oldest.ts'
-import type { AwaitedWrite } from '../query-results.ts'
-import type { CoreEffect } from '../events.ts'
+import { evictOldest } from '../base/evict-oldest.ts'
+import type { AwaitedWrite } from '../contract/query-results.ts'
+import type { CoreEffect } from '../contract/events.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { CatchUpChecks } from '../peers/catch-up-checks.ts'
+import type { CatchUpChecks } from './catch-up-checks.ts'
 import type { Replica } from '../map/replica.ts'
-import type { Now } from '../now.ts'
+import type { Now } from '../base/now.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { syncBarrier } from '../work.ts'
-import type { CommitWork } from '../work.ts'
+import { syncBarrier } from '../commits/work.ts'
+import type { CommitWork } from '../commits/work.ts'
 
 /** The maximum number of clients that may wait for a write. Further requests fail at once. */
 export const WAITS_MAX = 4096

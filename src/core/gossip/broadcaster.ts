@@ -3,13 +3,13 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { CoreEffect } from '../events.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../work.ts'
+import type { CoreEffect } from '../contract/events.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
 import type { Dot } from '../map/item.ts'
 import type { HoldBackQueue } from '../order/hold-back.ts'
-import type { Now } from '../now.ts'
-import type { CoreSettings } from '../settings.ts'
-import type { CommitWork } from '../work.ts'
+import type { Now } from '../base/now.ts'
+import type { CoreSettings } from '../contract/settings.ts'
+import type { CommitWork } from '../commits/work.ts'
 import type { Delta } from '../map/delta.ts'
 import { GossipOutbox } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'

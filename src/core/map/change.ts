@@ -11,7 +11,7 @@ import type { ActorId } from '../dots/bytes.ts'
 import { intervalsOfActor } from '../dots/context.ts'
 import { MutableDotSet } from '../dots/mutable-sets.ts'
 import * as intervals from '../dots/intervals.ts'
-import { invariant } from '../invariant.ts'
+import { invariant } from '../base/invariant.ts'
 import {
   SubkeyChanges,
   findKeysRewrittenWithSameValue,
@@ -25,7 +25,7 @@ import type { Replica } from './replica.ts'
 import { addOrMoveToEnd, sortInWriteOrder } from './write-order.ts'
 import type { KeyMutation } from './write-order.ts'
 import { TentativeRemovalLogUpdate } from './tentative-removal-log.ts'
-import { PendingWatermarks } from '../order/pending-watermarks.ts'
+import { PendingWatermarks } from './watermarks/pending-watermarks.ts'
 import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
 
 export class Change {

@@ -5,7 +5,7 @@
  */
 import type { Change } from './change.ts'
 import type { Dot, Item } from './item.ts'
-import type { WriteSpan } from '../order/watermarks.ts'
+import type { WriteSpan } from './watermarks/watermarks.ts'
 
 /** Maximum number of dots that one mutation supersedes. A larger delete is split. */
 export const SUPERSEDES_MAX = 256

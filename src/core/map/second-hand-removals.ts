@@ -14,7 +14,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { evictOldest } from '../evict-oldest.ts'
+import { evictOldest } from '../base/evict-oldest.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'

@@ -1,7 +1,7 @@
 /**
  * The log of tentative removals: purges of expired items that may have to be undone
  * (E19 tentative-removal). A purge is tentative if no peer had confirmed that the local clock is
- * right. `peers/tentative-removal-checker.ts` later compares clocks, and finalizes or undoes the purge.
+ * right. `links/tentative-removal-checker.ts` later compares clocks, and finalizes or undoes the purge.
  *
  * Each log entry is a store record, written in the same batch as its purges.
  *

@@ -20,9 +20,9 @@
  * access list) allows to write the map (N3 holder-list). Such a list is not persisted, because it
  * is rebuilt from the roster at startup.
  */
-import { evictOldest } from '../evict-oldest.ts'
+import { evictOldest } from '../base/evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
-import type { Now } from '../now.ts'
+import type { Now } from '../base/now.ts'
 import {
   emptyMemberFields,
   decodeRecord,

@@ -48,7 +48,7 @@ export interface MemberFields {
    * leaves: daemons that have access to only some maps (L3 leaf-prerequisites).
    */
   holdsMaps: boolean
-  /** The highest data format that the member is ready to switch to (`self/format.ts`). */
+  /** The highest data format that the member is ready to switch to (`links/format-switch.ts`). */
   format: number
   /** Fingerprints of the shared secrets that the member accepts in a connection handshake. */
   secrets: readonly string[]

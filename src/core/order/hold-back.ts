@@ -18,19 +18,19 @@
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Dot } from '../dots/dot.ts'
-import type { CoreEffect } from '../events.ts'
+import type { CoreEffect } from '../contract/events.ts'
 import type { Change } from '../map/change.ts'
 import { applyDelta, applyDeltas } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import type { Replica } from '../map/replica.ts'
-import type { Now } from '../now.ts'
-import { holdBackTimeoutMs } from '../settings.ts'
-import type { CoreSettings } from '../settings.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../work.ts'
-import type { CommitWork } from '../work.ts'
-import type { StagingMemory } from './staging.ts'
-import { isActorInOrder } from './watermarks.ts'
-import type { WriteSpan } from './watermarks.ts'
+import type { Now } from '../base/now.ts'
+import { holdBackTimeoutMs } from '../contract/settings.ts'
+import type { CoreSettings } from '../contract/settings.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
+import type { CommitWork } from '../commits/work.ts'
+import type { StagingMemory } from '../anti-entropy/staging.ts'
+import { isActorInOrder } from '../map/watermarks/watermarks.ts'
+import type { WriteSpan } from '../map/watermarks/watermarks.ts'
 
 /**
  * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is

@@ -11,7 +11,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { evictOldest } from '../evict-oldest.ts'
+import { evictOldest } from '../base/evict-oldest.ts'
 import type { CausalContext } from '../dots/context.ts'
 import { PERSISTENT_DIFFERENCE_MS } from './peer.ts'
 import type { Peer } from './peer.ts'

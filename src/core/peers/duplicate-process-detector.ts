@@ -10,7 +10,7 @@
  * reject the same one, or both would exit. So the rule ignores the order of connections, and
  * `net/admission/duplicate-identity.ts` applies it too.
  */
-import { evictOldest } from '../evict-oldest.ts'
+import { evictOldest } from '../base/evict-oldest.ts'
 import { toBinaryString } from '../dots/bytes.ts'
 
 /**

@@ -8,7 +8,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { backoffMs } from '../backoff.ts'
+import { backoffMs } from '../base/backoff.ts'
 import type { Digest } from '../anti-entropy/digest.ts'
 import type { Replica } from '../map/replica.ts'
 

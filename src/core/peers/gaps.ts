@@ -4,7 +4,7 @@
  * with exponential backoff. If every linked peer has the same gap, the dot is lost rather than
  * late: only its writer's disk had it.
  */
-import { backoffMs } from '../backoff.ts'
+import { backoffMs } from '../base/backoff.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { intervalsOfActor } from '../dots/context.ts'
 import type { CausalContext, DotsByActor } from '../dots/context.ts'

@@ -3,11 +3,11 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { backoffMs } from '../backoff.ts'
-import type { CatchUpOutcome } from '../query-results.ts'
+import { backoffMs } from '../base/backoff.ts'
+import type { CatchUpOutcome } from '../contract/query-results.ts'
 import type { Responder } from '../anti-entropy/responder.ts'
 import type { DigestComparison, Digest } from '../anti-entropy/digest.ts'
-import type { RepairResult } from '../anti-entropy/repair-result.ts'
+import type { RepairResult } from '../contract/repair-result.ts'
 import type { SessionPlan } from '../anti-entropy/session-host.ts'
 import type { RepairSession } from '../anti-entropy/session.ts'
 import { toBinaryString } from '../dots/bytes.ts'
@@ -15,10 +15,16 @@ import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import type { Now } from '../now.ts'
+import type { Now } from '../base/now.ts'
 import type * as messages from '../wire/messages.ts'
 import type { GapReport } from './gaps.ts'
 import { OutOfMemorySyncPause } from './full-replica-pause.ts'
+
+/** The delay before a rejected peer is dialled again. */
+export const REFUSED_RETRY_MS = 60_000
+
+/** A peer that sends no hello within this time is disconnected. */
+export const HELLO_TIMEOUT_MS = 15_000
 
 /** A pending request to verify that this replica has all changes of a peer. */
 export interface CatchUpCheck {
@@ -189,7 +195,7 @@ export class Peer {
    */
   gapReport: GapReport | undefined
   /**
-   * The peer's latest report on its write-order watermarks (`order/watermarks.ts`).
+   * The peer's latest report on its write-order watermarks (`map/watermarks/watermarks.ts`).
    * - `askedAt`: when the session that asked for the report began, in monotonic time.
    * - `isVerified`: whether the peer knows the watermarks of all its actors.
    */

@@ -19,7 +19,7 @@ import { findExpiryRecordsRemovedTooEarly } from '../expiry/gc/write-commands.ts
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
-import type { CommitWork } from '../work.ts'
+import type { CommitWork } from '../commits/work.ts'
 
 export class DeferredRemovals {
   readonly #retained: Set<Item>

@@ -19,8 +19,8 @@ import { intervalsOfActor } from '../dots/context.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
-import type { CoreEffect } from '../events.ts'
-import type { Now } from '../now.ts'
+import type { CoreEffect } from '../contract/events.ts'
+import type { Now } from '../base/now.ts'
 
 /**
  * A read-only leaf suspects divergence once it has differed from its upstream for this long, which

@@ -5,16 +5,16 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import type { ReaderSyncState } from '../query-results.ts'
+import type { ReaderSyncState } from '../contract/query-results.ts'
 import {
   PEER_TIMEOUT_FRACTION,
   CHECKS_MAX,
   decodeSyncStatus,
   TIMEOUT_MS_MAX,
 } from '../convergence/peer-convergence-check.ts'
-import type { CoreEffect } from '../events.ts'
-import type { Now } from '../now.ts'
-import type { ReaderState } from '../status.ts'
+import type { CoreEffect } from '../contract/events.ts'
+import type { Now } from '../base/now.ts'
+import type { ReaderState } from '../contract/query-results.ts'
 import type { LinkBodies } from '../wire/link.ts'
 
 interface ReaderConvergeHost {

@@ -11,16 +11,16 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import type { ResyncResult } from '../query-results.ts'
-import type { CoreEffect } from '../events.ts'
+import type { ResyncResult } from '../contract/query-results.ts'
+import type { CoreEffect } from '../contract/events.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
-import type { Now } from '../now.ts'
+import type { Now } from '../base/now.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { CatchUpChecks } from '../peers/catch-up-checks.ts'
+import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
 import type { CompletenessTracker } from '../self/completeness.ts'
-import type { CommitWork } from '../work.ts'
+import type { CommitWork } from '../commits/work.ts'
 import type { DivergenceDetector } from './divergence.ts'
 
 export interface ResyncHost {

@@ -25,7 +25,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { Now } from '../now.ts'
+import type { Now } from '../base/now.ts'
 
 /**
  * How long a daemon without peers waits after a start or a clock jump before it trusts its clock.

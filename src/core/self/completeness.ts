@@ -23,8 +23,8 @@ import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import type { Now } from '../now.ts'
-import type { EngineOptions } from '../settings.ts'
+import type { Now } from '../base/now.ts'
+import type { EngineOptions } from '../contract/settings.ts'
 
 /**
  * How far a read can be trusted. While `syncing`, a missing key may still arrive, so absent does

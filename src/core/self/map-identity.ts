@@ -25,8 +25,8 @@
  * Daemons of version 0.1.0 neither send nor store an identity, and are accepted.
  */
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
-import type { Now } from '../now.ts'
-import type { Random } from '../settings.ts'
+import type { Now } from '../base/now.ts'
+import type { Random } from '../contract/settings.ts'
 
 export const IDENTITY_BYTES = 16
 const TIME_BYTES = 6

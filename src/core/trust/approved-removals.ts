@@ -5,7 +5,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { QuarantinedKey } from './removal-guard.ts'
-import type { CommitWork } from '../work.ts'
+import type { CommitWork } from '../commits/work.ts'
 
 /** Maximum number of keys whose approved removals go into one commit. */
 const KEYS_PER_COMMIT = 256

@@ -16,7 +16,7 @@
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
 import type { DotRange } from '../dots/codec.ts'
-import { evictOldest } from '../evict-oldest.ts'
+import { evictOldest } from '../base/evict-oldest.ts'
 
 /**
  * A peer's range of removed dots is suspect if it ends more than this far above the highest counter

@@ -5,16 +5,17 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { PeerReportChecks } from '../anti-entropy/session-host.ts'
 import { toHex } from '../dots/bytes.ts'
-import type { CoreEffect } from '../events.ts'
+import type { CoreEffect } from '../contract/events.ts'
 import { DotRangeGuard } from './dot-range-guard.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { RemovalGuard } from './removal-guard.ts'
 import type { ReportedRemoval, QuarantinedKey } from './removal-guard.ts'
 import type { Replica } from '../map/replica.ts'
-import type { Now } from '../now.ts'
-import type { CoreSettings } from '../settings.ts'
+import type { Now } from '../base/now.ts'
+import type { CoreSettings } from '../contract/settings.ts'
 import type { DotRange } from '../dots/codec.ts'
 
 /** Rate-limits the log, so that a lasting problem is not reported at every comparison. */
@@ -36,33 +37,6 @@ export interface UnconfirmedReportCounts {
   removals: number
   /** The number of actors with an implausibly high dot range that is not accepted yet. */
   actors: number
-}
-
-/** The checks that an anti-entropy session applies to its peer's reports. */
-export interface PeerReportChecks {
-  judgeUnprovenRemovals(
-    items: readonly Item[],
-    isFirstHand: (item: Item) => boolean,
-  ): 'hold' | 'heard' | 'confirmed'
-  /**
-   * Checks a range of dots that the peer reports as removed. Returns the range, or undefined if it
-   * ends implausibly far beyond `localMaxCounter` and must be ignored for now (R15 far-range).
-   */
-  filterImplausibleRange(range: DotRange, localMaxCounter: number): DotRange | undefined
-  /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
-  reportDotConflict(kept: Item, lost: Item): void
-  /**
-   * Raises the mass-deletion limit by `mutationCount` keys. Call it for dots that arrive without an
-   * item: each may be a real delete, whose removal the peer will report later.
-   */
-  adjustMassDeletionLimit(mutationCount: number): void
-  /**
-   * The keys to query this peer about, to confirm quarantined removals that other peers reported. A
-   * peer is queried about each removal only once (R13 removal-guard).
-   */
-  takeKeysNeedingConfirmation(): Iterable<string>
-  /** The number of items whose removal is quarantined, from all peers. */
-  quarantinedItemCount(): number
 }
 
 export class PeerReportGuard {

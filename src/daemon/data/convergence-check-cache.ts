@@ -3,10 +3,10 @@
  * fleet-wide convergence check (`core/convergence/fleet-convergence-check.ts`) holds for the moment
  * when it began. Reads share checks, and only one check runs at a time.
  */
-import type { FleetConvergenceResult } from '../../core/query-results.ts'
-import type { Now } from '../../core/now.ts'
+import type { FleetConvergenceResult } from '../../core/contract/query-results.ts'
+import type { Now } from '../../core/base/now.ts'
 import { settlesWithin } from '../../util/settles-within.ts'
-import { readSystemClocks } from '../now.ts'
+import { readSystemClocks } from '../base/now.ts'
 
 /** The reasons for a failed check that the next check will probably not meet. */
 const TRANSIENT_REASONS: ReadonlySet<string> = new Set(['link-lost', 'linked-meanwhile'])

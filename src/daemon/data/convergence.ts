@@ -1,11 +1,21 @@
 /** The answers of the core about convergence, with the known peers that are not connected added for operators. */
-import type { ConvergenceResult, FleetConvergenceResult } from '../../core/query-results.ts'
+import type {
+  ConvergenceResult,
+  FleetConvergenceResult,
+} from '../../core/contract/query-results.ts'
 import type { Converged, ConvergedFleet, ConvergedLeaves, NamedPeer } from '../../api/daemon.ts'
 import type { KnownPeer } from '../../api/membership.ts'
-import type { LeafSyncState } from '../leaves/messages.ts'
 
 /** An answer lists at most this many of the peers that it does not cover. */
 const UNLINKED_NAMED_MAX = 100
+
+/** What another member reports of a leaf that is linked to it. */
+export interface LeafSyncState {
+  peer: string
+  standing: string
+  lacking?: number
+  missingMs?: number
+}
 
 /** Another daemon that may write the map. */
 export interface RemoteWriter extends Pick<KnownPeer, 'peer' | 'linked'> {

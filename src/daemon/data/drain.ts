@@ -1,7 +1,7 @@
 /** Waits until other daemons have the data of a stopping one (`core/convergence/drain.ts`), and logs the result. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drained } from '../../api/daemon.ts'
-import type { DrainResult } from '../../core/query-results.ts'
+import type { DrainResult } from '../../core/contract/query-results.ts'
 import type { Log } from '../../log.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 

@@ -26,7 +26,7 @@ import type {
 import { COLLECTIONS, isCollection, formatScore } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
 import { fromBinaryString, toBinaryString, toHex } from '../../core/dots/bytes.ts'
-import { unexpiredSiblings } from '../../core/expiry/item-expiry.ts'
+import { unexpiredSiblings } from '../../core/data-types/incarnations/item-expiry.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type {

@@ -4,8 +4,8 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { fromBinaryString } from '../../core/dots/bytes.ts'
-import type { CoreStatus } from '../../core/status.ts'
-import type { EngineView } from '../../core/view.ts'
+import type { CoreStatus } from '../../core/engine/status.ts'
+import type { EngineView } from '../../core/engine/view.ts'
 import { userKeyOf } from '../../core/data-types/index.ts'
 import type { Doubts } from '../../api/daemon.ts'
 import type { HeldRemovals } from '../../api/daemon.ts'

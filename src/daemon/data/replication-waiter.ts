@@ -1,5 +1,5 @@
 /** What clients wait for on other daemons: write acknowledgements, their own writes, fresh data, convergence. */
-import type { FleetConvergenceResult, AwaitedWrite } from '../../core/query-results.ts'
+import type { FleetConvergenceResult, AwaitedWrite } from '../../core/contract/query-results.ts'
 import { toBinaryString } from '../../core/dots/bytes.ts'
 import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
 import type {
@@ -25,9 +25,9 @@ import {
 import type { RemoteWriter } from './convergence.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { convergenceCheckAgeMs, ConvergenceCheckCache } from './convergence-check-cache.ts'
-import type { LeafSyncState } from '../leaves/messages.ts'
-import { isMemberUnreachable } from '../members/member-states.ts'
-import { readSystemClocks } from '../now.ts'
+import type { LeafSyncState } from './convergence.ts'
+import { isMemberUnreachable } from '../../api/membership.ts'
+import { readSystemClocks } from '../base/now.ts'
 import { WriteDependencyWaiter } from './write-dependency-waiter.ts'
 import { DOTS_MAX, parseToken } from './token.ts'
 

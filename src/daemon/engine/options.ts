@@ -1,9 +1,9 @@
 /** The engine options of a daemon. The simulator takes its options from here too, so it runs what ships. */
 import type { MapRole } from '../../api/maps.ts'
 import type { DaemonConfig } from '../../config/config.ts'
-import { SIZES } from '../../core/anti-entropy/sizes.ts'
-import { overrideOptionsForNamedMap } from '../../core/settings.ts'
-import type { CoreSettings, EngineOptions, Random } from '../../core/settings.ts'
+import { SIZES } from '../../core/contract/repair-sizes.ts'
+import { overrideOptionsForNamedMap } from '../../core/contract/settings.ts'
+import type { CoreSettings, EngineOptions, Random } from '../../core/contract/settings.ts'
 import { VERSION } from '../../version.ts'
 import type { Cluster } from './cluster.ts'
 

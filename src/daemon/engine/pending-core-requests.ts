@@ -1,6 +1,6 @@
 /** Pending requests: each command and query has an id, with which the core answers it. */
-import type { CoreResponse, CoreRequest } from '../../core/core-requests.ts'
-import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
+import type { CoreResponse, CoreRequest } from '../../core/contract/core-requests.ts'
+import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/contract/events.ts'
 import { RefusedWrite, Yield } from '../../core/data-types/index.ts'
 import type { Command, MutationDots, WriteRequest } from '../../core/data-types/index.ts'
 import type { HearsayError } from '../../errors.ts'

@@ -2,9 +2,9 @@
  * The history of the last hour: a sample every ten seconds, and since when the fleet has been
  * settled or not. It is kept in memory, and begins with the daemon.
  */
-import type { Now } from '../../core/now.ts'
+import type { Now } from '../../core/base/now.ts'
 import type { HourSample, LastHour, Member, Status } from '../../api/daemon.ts'
-import { isMemberUnreachable } from '../members/member-states.ts'
+import { isMemberUnreachable } from '../../api/membership.ts'
 
 const SAMPLE_EVERY_MS = 10_000
 const SAMPLES_MAX = 360

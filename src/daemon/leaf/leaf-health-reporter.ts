@@ -4,9 +4,9 @@ import { freeBytesNeeded } from '../../api/map-health.ts'
 import { REPORTED_MAP_PROBLEMS } from '../../api/problems.ts'
 import { formatByteSize } from '../../text/quantities.ts'
 import { VERSION } from '../../version.ts'
-import { runEverySecond } from '../every-second.ts'
+import { runEverySecond } from '../base/every-second.ts'
 import { truncateText, encode } from '../leaves/messages.ts'
-import { readSystemClocks } from '../now.ts'
+import { readSystemClocks } from '../base/now.ts'
 
 const DISK_EVERY_MS = 10_000
 /** A step of the wall clock, such as that of NTP after booting. */

@@ -8,7 +8,8 @@ import type { PeerId } from '../../net/transport.ts'
 import { settlesWithin } from '../../util/settles-within.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { MemberLinks } from './member-links.ts'
-import type { LeafSyncState, MemberMessage } from './messages.ts'
+import type { LeafSyncState } from '../data/convergence.ts'
+import type { MemberMessage } from './messages.ts'
 
 /** Of a request's time, for each of the two steps of a responder. The rest is for the network. */
 const STEP_SHARE = 0.45

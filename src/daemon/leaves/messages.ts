@@ -34,13 +34,12 @@ export const LeafRecord = z.object({
 })
 export type LeafRecord = z.infer<typeof LeafRecord>
 
-export const LeafSyncState = z.object({
+const LeafSyncState = z.object({
   peer: text,
   standing: text,
   lacking: count.exactOptional(),
   missingMs: count.exactOptional(),
 })
-export type LeafSyncState = z.infer<typeof LeafSyncState>
 
 export const MemberMessage = z.discriminatedUnion('type', [
   z.object({ type: z.literal('records'), records: z.array(LeafRecord) }),

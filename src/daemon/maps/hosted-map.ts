@@ -31,7 +31,7 @@ import type { DaemonConfig } from '../../config/config.ts'
 import { storedKeysFrom } from '../../core/data-types/index.ts'
 import { toBinaryString, toHex } from '../../core/dots/bytes.ts'
 import type { Item } from '../../core/map/item.ts'
-import type { EngineOptions } from '../../core/settings.ts'
+import type { EngineOptions } from '../../core/contract/settings.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
@@ -63,12 +63,12 @@ import {
   buildStatus,
   storeState,
 } from '../health/status.ts'
-import type { LeafSyncState } from '../leaves/messages.ts'
+import type { LeafSyncState } from '../data/convergence.ts'
 import type { MapMembership } from '../members/map-membership.ts'
 import type { MemoryBudget } from '../memory/memory-budget.ts'
-import { createTransportHandlers } from '../network-events.ts'
-import type { PubsubPort } from '../network-events.ts'
-import { readSystemClocks } from '../now.ts'
+import { createTransportHandlers } from '../engine/network-events.ts'
+import type { PubsubPort } from '../engine/network-events.ts'
+import { readSystemClocks } from '../base/now.ts'
 import { toBinaryArgument } from '../data/operation-types.ts'
 
 /** What all maps of a daemon share. */

@@ -2,7 +2,7 @@
 import { readKeyFile } from '../../config/key-file.ts'
 import type { NetworkKey } from '../../config/key-file.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
-import type { PeerState } from '../../core/status.ts'
+import type { PeerState } from '../../core/engine/status.ts'
 import { HearsayError } from '../../errors.ts'
 import type {
   AllowView,

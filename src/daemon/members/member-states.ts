@@ -5,8 +5,9 @@
  * neighbours. While one of them runs, another may be out of sight behind it. That one is missing only if there is a sign:
  * a neighbour has lost it, or it was dialled and did not answer.
  */
+import { isMemberUnreachable } from '../../api/membership.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
-import type { Now } from '../../core/now.ts'
+import type { Now } from '../../core/base/now.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { BookEntry } from '../../net/address/address-book.ts'
 import { addressWithoutPeerId, hostOf, isLoopback } from '../../net/address/addresses.ts'
@@ -94,10 +95,6 @@ export function nameAndReleaseOf(
 ): PeerNameAndRelease {
   const { name = '', release } = entry?.record ?? {}
   return { ...(name === '' ? {} : { name }), ...(release === undefined ? {} : { release }) }
-}
-
-export function isMemberUnreachable({ state }: Member): boolean {
-  return state === 'away' || state === 'refused' || state === 'unreached'
 }
 
 /** Entries of each list in a status. */

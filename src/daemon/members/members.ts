@@ -19,7 +19,7 @@ import {
   summariseMembers,
 } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
-import { readSystemClocks } from '../now.ts'
+import { readSystemClocks } from '../base/now.ts'
 
 /** How often the last-seen times are written, so that they are in the file if the process crashes. */
 const SAVE_EVERY_MS = 3600 * 1000

@@ -14,7 +14,7 @@
 import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
 import type { FreeMemory } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
-import { runEverySecond } from '../every-second.ts'
+import { runEverySecond } from '../base/every-second.ts'
 import { processMemory } from './process-memory.ts'
 import type { ProcessMemory } from './process-memory.ts'
 

@@ -9,7 +9,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Connection, Stream } from '@libp2p/interface'
-import { duplicateIdentityRejection } from '../../core/peers/handshake.ts'
+import { duplicateIdentityRejection } from '../../core/links/handshake.ts'
 import { encodeLinkMessage } from '../../core/wire/link.ts'
 import { addressWithoutPeerId } from '../address/addresses.ts'
 import { ping } from '../failure-detection/keep-alive.ts'

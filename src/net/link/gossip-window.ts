@@ -8,7 +8,7 @@
  * If they wait for long, the link is *behind*. Deltas are then dropped, and anti-entropy sends the current state instead. Pub/Sub
  * messages cannot be fetched, so they go on waiting, within a limit.
  */
-import { DecayingByteSum } from '../../core/recent-bytes.ts'
+import { DecayingByteSum } from '../../core/base/recent-bytes.ts'
 
 /** The smallest window: two seconds at 64 kbit/s. */
 const WINDOW_BYTES_MIN = 16 * 1024

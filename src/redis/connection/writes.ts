@@ -10,7 +10,7 @@ import {
   UNFINISHED,
 } from '../../core/data-types/index.ts'
 import type { Command, WriteRequest, WriteTransaction } from '../../core/data-types/index.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../../core/work.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../core/commits/work.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { HearsayError } from '../../errors.ts'

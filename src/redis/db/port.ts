@@ -1,5 +1,5 @@
 /** What the Redis server needs of the map. */
-import type { CoreResponse, CoreRequest } from '../../core/core-requests.ts'
+import type { CoreResponse, CoreRequest } from '../../core/contract/core-requests.ts'
 import type { Command, MutationDots, WriteRequest } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
 

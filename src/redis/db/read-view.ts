@@ -10,7 +10,7 @@ import {
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import { isOrderedPartTag } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
-import { keyIncarnationsWithElements } from '../../core/expiry/item-expiry.ts'
+import { keyIncarnationsWithElements } from '../../core/data-types/incarnations/item-expiry.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { MemoryFootprint, RequestMemoryBudget } from '../../core/map/request-memory.ts'

@@ -16,9 +16,9 @@ function namesIn(text: string, pattern: RegExp): string[] {
 }
 
 const MEMBERS: Record<string, [file: string, members: string]> = {
-  Engine: ['engine', 'constructor deadline handle handleAll links replica unsent'],
+  Engine: ['engine/engine', 'constructor deadline handle handleAll links replica unsent'],
   EngineView: [
-    'view',
+    'engine/view',
     `actor clock clockObjection completeness constructor counters divergence dotsLost doubts
     expiredArrivals garbage idle isGreeted itemsExpired lossAt meta missedSince needsForwarding order
     peers readerCount readers removalsHeld rolledBack status storeFailed watchPosition`,
@@ -37,7 +37,7 @@ const MEMBERS: Record<string, [file: string, members: string]> = {
     meta records strange summary sums`,
   ],
   EngineOptions: [
-    'settings',
+    'contract/settings',
     `expectsFleet first formatMax hasPeers hash isFormatFinal keyless map members metered name nonce
     peerHash peerHashOf peerId peersMax random release restoredAt role searches settings sizes`,
   ],
@@ -60,6 +60,9 @@ describe('the exported core declares what 0.5.0 did, and no more:', () => {
   }
 
   it('events and effects', () => {
-    assert.deepEqual(namesIn(declarationsOf('events'), TAG), EVENTS_AND_EFFECTS.split(/\s+/))
+    assert.deepEqual(
+      namesIn(declarationsOf('contract/events'), TAG),
+      EVENTS_AND_EFFECTS.split(/\s+/),
+    )
   })
 })

@@ -11,7 +11,7 @@ const moduleUrl = (file: string): string =>
 const PROGRAM = `
 import { getHeapSpaceStatistics } from 'node:v8'
 import ${moduleUrl('cli/hearsayd/engine-flags.js')}
-import { runEverySecond } from ${moduleUrl('daemon/every-second.js')}
+import { runEverySecond } from ${moduleUrl('daemon/base/every-second.js')}
 const alive = setInterval(() => {}, 60_000)
 const retained = []
 runEverySecond(() => {

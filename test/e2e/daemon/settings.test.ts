@@ -64,7 +64,7 @@ function isOfCore(setting: string): boolean {
   const sections: Record<string, object | undefined> = { ...SETTINGS }
   if (name in (sections[section] ?? {})) return true
   // The optional ones have no value there.
-  const source = readFileSync(path.join(PROJECT_ROOT, 'src/core/settings.ts'), 'utf8')
+  const source = readFileSync(path.join(PROJECT_ROOT, 'src/core/contract/settings.ts'), 'utf8')
   return new RegExp(`^  ${section}: \\{[^}]*^    ${name}[?]?: number$`, 'm').test(source)
 }
 

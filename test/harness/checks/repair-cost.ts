@@ -11,11 +11,11 @@
  *
  * A replica that begins again meanwhile (its store failed, and unsynced data is gone) lacks changes once more.
  */
-import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import type { CausalContext } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
-import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { RANGE_STEP } from '../faulty-peer.ts'
 import type { FleetChecks } from '../fleet-checks.ts'
 import { SETTINGS } from '../fleet-options.ts'

@@ -2,7 +2,7 @@
  * Dots that were used twice, by a copy of a running process or by one that was set back to an earlier moment (R14). Each
  * content of such a dot is as good as another. But if two of them met, some daemon must have reported it.
  */
-import type { CoreEffect } from '../../../src/core/events.ts'
+import type { CoreEffect } from '../../../src/core/contract/events.ts'
 import { dotToLookupKey, hashPrefix } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { decoded } from './batch-account.ts'

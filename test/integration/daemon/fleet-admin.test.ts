@@ -7,7 +7,7 @@ import { formatNetworkKey, newNetworkKey, readKeyFile } from '../../../src/confi
 import { rotateKeyFile } from '../../../src/config/key-rotation.ts'
 import type { Daemon, DaemonConfig } from '../../../src/index.ts'
 import { emptyMemberFields, makeRecord } from '../../../src/core/members/record.ts'
-import type { PeerState } from '../../../src/core/status.ts'
+import type { PeerState } from '../../../src/core/engine/status.ts'
 import { AllowList } from '../../../src/daemon/members/allow-list.ts'
 import { Members } from '../../../src/daemon/members/members.ts'
 import { FleetAdmin } from '../../../src/daemon/members/fleet-admin.ts'

@@ -27,7 +27,7 @@ import { useStoppedTime } from '../../harness/stopped-time.ts'
 import { soon, turns } from '../../harness/turns.ts'
 import { LeafStatusRecords } from '../../../src/daemon/leaves/leaf-records.ts'
 import { LeafNodeTracker } from '../../../src/daemon/leaves/leaf-node-tracker.ts'
-import { MemberFleet } from '../../../src/daemon/members/member-fleet.ts'
+import { MemberFleet } from '../../../src/daemon/fleet/member-fleet.ts'
 
 const [KEY, VALUE] = [utf8('k'), utf8('v')]
 

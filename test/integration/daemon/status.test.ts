@@ -1,9 +1,9 @@
 /** The fields of a running daemon's status. */
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
-import { emptyRepairResult } from '../../../src/core/anti-entropy/repair-result.ts'
-import type { RepairResult } from '../../../src/core/anti-entropy/repair-result.ts'
-import type { CoreStatus, PeerState } from '../../../src/core/status.ts'
+import { emptyRepairResult } from '../../../src/core/contract/repair-result.ts'
+import type { RepairResult } from '../../../src/core/contract/repair-result.ts'
+import type { CoreStatus, PeerState } from '../../../src/core/engine/status.ts'
 import { deriveClusterIdentity } from '../../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { buildStatus } from '../../../src/daemon/health/status.ts'

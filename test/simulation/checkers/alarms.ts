@@ -1,9 +1,9 @@
 /** No node raises an alarm of loss or damage without a cause. `workloads/commands.ts` judges EXTENSION_LOST. */
-import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import { toHex } from '../../../src/core/dots/bytes.ts'
 import { peerHashOfActor } from '../../../src/core/dots/dot.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
-import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'

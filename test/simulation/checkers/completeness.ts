@@ -8,7 +8,7 @@
  */
 import { CausalContext } from '../../../src/core/dots/context.ts'
 import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
-import type { CoreEvent } from '../../../src/core/events.ts'
+import type { CoreEvent } from '../../../src/core/contract/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'

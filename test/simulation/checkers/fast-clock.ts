@@ -1,7 +1,7 @@
 /** What a single node collects because its clock is fast stays on its peers until it really expires (E19). */
 import { isExpiryRecordSubkey, userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
-import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
-import { keyIncarnationIdOf } from '../../../src/core/expiry/key-incarnation.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
+import { keyIncarnationIdOf } from '../../../src/core/data-types/incarnations/key-incarnation.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { dotToLookupKey } from '../../../src/core/map/item.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'

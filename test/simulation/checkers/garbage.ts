@@ -1,5 +1,5 @@
 /** After recovery, what has expired or was deleted must be freed on every node. */
-import { gcIntervalMs } from '../../../src/core/pacing.ts'
+import { gcIntervalMs } from '../../../src/core/contract/pacing.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { PURGE_INTERVAL_MS } from '../../harness/redis-fleet.ts'
 import type { RedisFleet } from '../../harness/redis-fleet.ts'

@@ -1,5 +1,5 @@
 /** A reader makes no dot (L6), and nothing that it sends makes its member do more than respond (L5). */
-import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'

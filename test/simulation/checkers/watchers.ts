@@ -1,5 +1,5 @@
 /** A watcher of every key on each node. It reads a key when it is told of a change, and so must always know what reads show. */
-import type { CoreEffect } from '../../../src/core/events.ts'
+import type { CoreEffect } from '../../../src/core/contract/events.ts'
 import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { SimNode } from '../../harness/fleet.ts'

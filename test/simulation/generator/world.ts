@@ -1,7 +1,7 @@
 /** Draws a world: its fleet, format, workloads, settings, and which kinds of faults it has. */
-import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
-import { ORDER_WAIT_MS } from '../../../src/core/settings.ts'
-import type { CoreSettings } from '../../../src/core/settings.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
+import { ORDER_WAIT_MS } from '../../../src/core/contract/settings.ts'
+import type { CoreSettings } from '../../../src/core/contract/settings.ts'
 import { CALM, SETTINGS } from '../../harness/fleet-options.ts'
 import type { Faults } from '../../harness/fleet-options.ts'
 import { PURGE_INTERVAL_MS, SKEW_MS } from '../../harness/redis-fleet.ts'

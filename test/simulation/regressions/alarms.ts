@@ -1,5 +1,5 @@
 /** Wrong verdicts and alarms that the simulator found in fleets with member lists. */
-import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import { DAY_MS, put, puts, remove } from '../scenario.ts'
 import type { Action } from '../scenario.ts'
 import { blind, formedScenario, lease, write } from './history.ts'

@@ -2,9 +2,9 @@
  * Histories that the simulator found, as data, reduced to the necessary steps. They stay the same when the drawing of
  * worlds changes. The number is the seed.
  */
-import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
-import type { RepairSizes } from '../../../src/core/anti-entropy/sizes.ts'
-import type { CoreSettings } from '../../../src/core/settings.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
+import type { RepairSizes } from '../../../src/core/contract/repair-sizes.ts'
+import type { CoreSettings } from '../../../src/core/contract/settings.ts'
 import { CALM, SETTINGS } from '../../harness/fleet.ts'
 import type { Faults } from '../../harness/fleet.ts'
 import { CALM_WORLD, DAY_MS, put } from '../scenario.ts'

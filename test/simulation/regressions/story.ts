@@ -22,7 +22,7 @@
  * | `freed N`                          | it holds nothing that has expired                             |
  * | `expect KEY VALUE`                 | when the running nodes agree, they show this                  |
  */
-import type { CoreSettings } from '../../../src/core/settings.ts'
+import type { CoreSettings } from '../../../src/core/contract/settings.ts'
 import { settingsOf } from '../../harness/redis-fleet.ts'
 import type { FleetShape } from '../../harness/redis-fleet.ts'
 import { Timeline } from '../generator/timeline.ts'

@@ -1,5 +1,5 @@
 /** Stories of verdicts, alarms and order, in the notation of `story.ts`. */
-import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import type { Story } from './story.ts'
 
 /** Node 1 misses 30 deletes and 480 kB of puts. */

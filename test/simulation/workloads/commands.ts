@@ -4,7 +4,7 @@
  * A request is a command, or a transaction with `; ` between its commands. `*` stands for a number
  * that the key has not had, perhaps with a fraction as in `*.25`, and `#` for a new list element.
  */
-import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/events.ts'
+import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/contract/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimNode } from '../../harness/fleet.ts'

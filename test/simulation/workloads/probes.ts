@@ -2,10 +2,10 @@
  * Clients that ask for verdicts. `ConvergeCheck` judges `converged`, and `OrderOracle` what a
  * confirmation covers. This file adds the readers' convergence, and that a confirmation is durable.
  */
-import type { ReaderConvergence } from '../../../src/core/query-results.ts'
+import type { ReaderConvergence } from '../../../src/core/contract/query-results.ts'
 import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
-import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { ConvergeCheck } from '../../harness/converge-check.ts'
 import type { Observer } from '../../harness/fleet-options.ts'

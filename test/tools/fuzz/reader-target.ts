@@ -1,6 +1,6 @@
 /** Whatever a reader sends, in whatever state of its session: its member does nothing but answer it, or end its link (L5). */
 import assert from 'node:assert/strict'
-import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import type { Seeded } from '../../harness/seeded.ts'
 import { mutateProtobuf } from './mutate.ts'
 import { everyMessageScene, linkSamples } from './samples.ts'

@@ -11,7 +11,7 @@ import { PullInitiator } from '../../../src/core/anti-entropy/pull/pull-initiato
 import { processRangeResponse } from '../../../src/core/anti-entropy/ranges/range-reconciliation.ts'
 import { decodeRangeSummaries } from '../../../src/core/anti-entropy/ranges/range-codec.ts'
 import { Loader } from '../../../src/core/map/records/loader.ts'
-import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { decodeItem } from '../../../src/core/map/item.ts'
 import { decodeActors, decodeDots, decodeRanges } from '../../../src/core/dots/codec.ts'

@@ -46,7 +46,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K3 tidy',
     what: 'what lacks a reset is left so when the trace of the reset goes',
     world,
-    file: 'data-types/compaction/compaction.js',
+    file: 'data-types/write/compaction.js',
     find: `if (txn.clockInDoubt)`,
     replace: `if (txn.wall > 0)`,
   },

@@ -12,7 +12,7 @@ const PARTS = [
   'test/unit/core/data-types/model',
 ]
 /** A broken rule must be noticed from outside, not by an assertion of the core. */
-const INVARIANT: Edit = { file: 'invariant.js', find: 'if (!holds)', replace: 'if (false)' }
+const INVARIANT: Edit = { file: 'base/invariant.js', find: 'if (!holds)', replace: 'if (false)' }
 
 /** Its directory of the build; `root` is that of the original. */
 export function makeMutant(root: string, mutation: Mutation | undefined): string {

@@ -13,11 +13,11 @@ import type { Mutation } from './rules.ts'
  */
 const LEFT_OUT = new Set([
   'wire/messages.js',
-  'events.js',
-  'settings.js',
-  'anti-entropy/sizes.js',
-  'work.js',
-  'invariant.js',
+  'contract/events.js',
+  'contract/settings.js',
+  'contract/repair-sizes.js',
+  'commits/work.js',
+  'base/invariant.js',
   'self/completeness.js',
   'convergence/peer-convergence-check.js',
   'convergence/write-confirmations.js',
@@ -25,7 +25,7 @@ const LEFT_OUT = new Set([
   'convergence/fleet-convergence-check.js',
   'convergence/staleness-checker.js',
   'dots/packed-version-vector.js',
-  'peers/catch-up-checks.js',
+  'convergence/catch-up-checks.js',
   'convergence/convergence-protocols.js',
 ])
 /** A limit or a wait. A difference of one changes nothing that can be promised. */

@@ -5,21 +5,21 @@ const MUTATIONS: readonly Mutation[] = [
   {
     name: 'L5',
     what: 'a reader is a peer',
-    file: 'peer-links.js',
+    file: 'links/peer-links.js',
     find: `return this.readers.addLink(peerId);`,
     replace: `;`,
   },
   {
     name: 'L6',
     what: 'a reader writes by itself, as a peer does',
-    file: 'engine.js',
+    file: 'engine/engine.js',
     find: `reader?.earlyRemovals.deferPrematureRemovals(change);`,
     replace: `const policy = { isReadOnly: false };`,
   },
   {
     name: 'L7',
     what: 'a reader removes an expiry record before its values',
-    file: 'engine.js',
+    file: 'engine/engine.js',
     find: `reader?.earlyRemovals.deferPrematureRemovals(change);`,
     replace: `;`,
   },
@@ -50,17 +50,17 @@ const MUTATIONS: readonly Mutation[] = [
   {
     name: 'L10 leaf',
     what: 'a member does not tell its leaves that it is stale',
-    file: 'peers/sessions.js',
+    file: 'links/sessions.js',
     find: `isLeafLink ? this.#localReplicaAge() : undefined`,
     replace: `undefined`,
   },
   {
     name: 'L10 member',
     what: 'a writing leaf keeps its member complete',
-    file: 'peers/sessions.js',
+    file: 'links/sessions.js',
     find: `const isRecent = !isLeaf &&`,
     replace: `const isRecent =`,
-    also: [{ file: 'peers/sessions.js', find: `(isLeaf || isSuspected)`, replace: `isSuspected` }],
+    also: [{ file: 'links/sessions.js', find: `(isLeaf || isSuspected)`, replace: `isSuspected` }],
   },
 ]
 

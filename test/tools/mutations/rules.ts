@@ -161,7 +161,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R6',
     what: 'a mutation is broadcast before its batch is on disk',
-    file: 'local-writes.js',
+    file: 'writes/local-writes.js',
     find: `result = this.#runInTransaction(write, change);`,
     replace: `result = this.#runInTransaction(write, change);
                 if (result.deltas !== undefined)
@@ -179,7 +179,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R7',
     what: 'a daemon goes on under the actor of its last run, behind what its store has',
-    file: 'local-writes.js',
+    file: 'writes/local-writes.js',
     find: `        id.set(random.bytes(ACTOR_SALT_BYTES));`,
     replace: `        id.fill(7);`,
   },
@@ -187,7 +187,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R7 head',
     features: ['disk rolled back'],
     what: 'the same, beginning where the store ends',
-    file: 'local-writes.js',
+    file: 'writes/local-writes.js',
     find: `        return { actor, head: 0 };`,
     replace: `        const same = 's'.repeat(8) + actor.slice(8);
         const seen = this.#host.replica.context.get(same);
@@ -232,7 +232,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R12',
     features: ['leases', 'format 1', 'jump of ten years'],
     what: 'expired items are purged also while the clock is in doubt',
-    file: 'map/expiry-purger.js',
+    file: 'expiry/expiry-purger.js',
     find: `        if (host.clockInDoubt())
             return;`,
     replace: ``,
@@ -241,7 +241,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R12 grace',
     features: ['leases', 'format 1'],
     what: 'expired items are purged at once',
-    file: 'map/expiry-purger.js',
+    file: 'expiry/expiry-purger.js',
     find: `return skew + (hasFixedTtl ? Math.min(grace, FIXED_TTL_GRACE_MS) : grace);`,
     replace: `return 0;`,
   },
@@ -395,14 +395,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R18 peers',
     what: 'digests and answers to pulls do not wait for the sync of what they say',
-    file: 'peers/link-sender.js',
+    file: 'context/link-sender.js',
     find: `if (unsynced.hasUnsyncedCommits && !TYPES_WITHOUT_FSYNC.has(type))`,
     replace: `if (false)`,
   },
   {
     name: 'R18 sync',
     what: 'work that changes nothing does not sync the commits before it',
-    file: 'unsynced-commits.js',
+    file: 'commits/unsynced-commits.js',
     find: `if (sync && this.#hasUnsyncedCommits)`,
     replace: `if (false)`,
   },
@@ -431,7 +431,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'repair in vain',
     what: 'a daemon whose store has failed goes on pulling',
-    file: 'peers/sessions.js',
+    file: 'links/sessions.js',
     find: `!this.#host.storeFailed() &&`,
     replace: ``,
   },

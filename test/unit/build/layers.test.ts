@@ -5,44 +5,86 @@ import path from 'node:path'
 
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
 
-/** The folders and files in `src`, from the top. Each may import only from the rows below its own. */
-const LAYERS = [
-  ['build'],
-  ['cli', 'web-ui', 'index.ts'],
-  ['client', 'import', 'daemon.ts'],
-  ['servers.ts'],
-  ['control', 'redis'],
-  ['daemon', 'listeners'],
-  ['roster'],
-  ['config'],
-  ['net'],
-  ['store'],
-  ['core', 'text'],
-  ['api'],
-  ['util'],
+/** For each of these folders, its parts from the top. A part may import only from the rows below its own. */
+const LAYERS: Record<string, string[][]> = {
+  '.': [
+    ['build'],
+    ['cli', 'web-ui', 'index.ts'],
+    ['client', 'import', 'daemon.ts'],
+    ['servers.ts'],
+    ['control', 'redis'],
+    ['daemon', 'listeners'],
+    ['roster'],
+    ['config'],
+    ['net'],
+    ['store'],
+    ['core', 'text'],
+    ['api'],
+    ['util'],
+  ],
+  core: [
+    ['engine'],
+    ['links'],
+    ['readers'],
+    ['expiry', 'gossip'],
+    ['convergence', 'order', 'trust', 'writes'],
+    ['context'],
+    ['peers'],
+    ['anti-entropy', 'self'],
+    ['contract'],
+    ['data-types', 'members'],
+    ['commits'],
+    ['map'],
+    ['dots'],
+    ['wire', 'base'],
+  ],
+  daemon: [
+    ['running-daemon.ts'],
+    ['server-ports.ts', 'metrics'],
+    ['leaf'],
+    ['fleet'],
+    ['leaves'],
+    ['maps'],
+    ['members'],
+    ['health'],
+    ['data'],
+    ['engine'],
+    ['memory'],
+    ['base'],
+  ],
+}
+
+/** The imports that point upward, each with its reason. */
+const EXCEPTIONS = [
+  // A commit updates the replica and the secondary indexes of the data types in one step.
+  { from: 'core/map/', to: 'core/data-types/hooks/' },
 ]
 
 const SOURCES = path.join(PROJECT_ROOT, 'src')
 /** Static and dynamic imports and re-exports, also of types. */
 const RELATIVE_IMPORT = /\b(?:from |import |import\()'(\.[^']+)'/g
 
-const partOf = (file: string): string => file.split(path.sep)[0]!
-
-/** The other files directly in `src` are shared by all, such as `errors.ts`. They are below all rows. */
-function rowOf(part: string): number {
-  const row = LAYERS.findIndex((parts) => parts.includes(part))
-  assert.ok(row >= 0 || part.endsWith('.ts'), `src/${part} is in no layer`)
-  return row >= 0 ? row : LAYERS.length
-}
-
 function importsOf(file: string): string[] {
   const source = readFileSync(path.join(SOURCES, file), 'utf8')
   return Array.from(source.matchAll(RELATIVE_IMPORT), ([, to]) => path.join(file, '..', to!))
 }
 
-function isAllowed(from: string, to: string): boolean {
-  const isHelper = rowOf(to) === LAYERS.length
-  return from === to || isHelper || rowOf(to) > rowOf(from)
+const partOf = (folder: string, file: string): string => path.relative(folder, file).split('/')[0]!
+
+/** The other files directly in `src` are shared by all, such as `errors.ts`. They are below all rows. */
+function rowOf(folder: string, part: string): number {
+  const row = LAYERS[folder]!.findIndex((parts) => parts.includes(part))
+  const isShared = folder === '.' && part.endsWith('.ts')
+  assert.ok(row >= 0 || isShared, `${path.join('src', folder, part)} is in no layer`)
+  return row >= 0 ? row : Infinity
+}
+
+function pointsUpward(folder: string, { from, to }: { from: string; to: string }): boolean {
+  const [source, target] = [partOf(folder, from), partOf(folder, to)]
+  if (source === '..' || target === '..' || source === target) return false
+  if (EXCEPTIONS.some((one) => from.startsWith(one.from) && to.startsWith(one.to))) return false
+  const row = rowOf(folder, target)
+  return row <= rowOf(folder, source) && row !== Infinity
 }
 
 function sourceFiles(): string[] {
@@ -70,12 +112,14 @@ describe('the layers of the source code', () => {
     assert.deepEqual(cyclesOf(new Map(sourceFiles().map((file) => [file, importsOf(file)]))), [])
   })
 
-  it('import only from lower layers', () => {
-    const imports = sourceFiles().flatMap((from) => importsOf(from).map((to) => ({ from, to })))
-    assert.ok(imports.length > 0)
-    assert.deepEqual(
-      imports.filter(({ from, to }) => !isAllowed(partOf(from), partOf(to))),
-      [],
-    )
-  })
+  for (const folder of Object.keys(LAYERS)) {
+    it(`import only from lower layers in ${path.join('src', folder)}`, () => {
+      const imports = sourceFiles().flatMap((from) => importsOf(from).map((to) => ({ from, to })))
+      assert.ok(imports.length > 0)
+      assert.deepEqual(
+        imports.filter((one) => pointsUpward(folder, one)),
+        [],
+      )
+    })
+  }
 })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { EngineOptions } from '../../../src/core/settings.ts'
+import type { EngineOptions } from '../../../src/core/contract/settings.ts'
 import { SimCluster } from '../../harness/fleet.ts'
 import { stateOf } from '../../harness/fleet-text.ts'
 import type { FleetOptions, SimNode } from '../../harness/fleet.ts'

@@ -33,7 +33,7 @@ describe('layering of the core:', () => {
   it("only policy.ts reads the replica's role", () => {
     const ownRole = /(?<!event)\.role\b|\{[^{}\n]*\brole\b[^{}\n]*\} =/g
     assert.deepEqual(
-      matchesIn((file) => file !== 'policy.ts', ownRole),
+      matchesIn((file) => file !== 'contract/policy.ts', ownRole),
       [],
     )
   })

@@ -3,8 +3,8 @@
  * time them out.
  */
 import assert from 'node:assert/strict'
-import type { Engine } from '../../../src/core/engine.ts'
-import type { CoreEffect } from '../../../src/core/events.ts'
+import type { Engine } from '../../../src/core/engine/engine.ts'
+import type { CoreEffect } from '../../../src/core/contract/events.ts'
 import { SimCluster, START_WALL_MS } from '../../harness/fleet.ts'
 
 const STALL_MS = 60_000

@@ -1,6 +1,9 @@
 /** How the response of `converged` reports the daemons that were not queried. */
 import assert from 'node:assert/strict'
-import type { ConvergenceResult, FleetConvergenceResult } from '../../../src/core/query-results.ts'
+import type {
+  ConvergenceResult,
+  FleetConvergenceResult,
+} from '../../../src/core/contract/query-results.ts'
 import {
   toFleetConvergenceReport,
   toPeerConvergenceReport,

@@ -1,7 +1,7 @@
 /** How a driver carries out the effects of its engine, and in which order. */
 import assert from 'node:assert/strict'
 import { liveNetwork } from '../../harness/sim-transport.ts'
-import { REFUSED_RETRY_MS } from '../../../src/core/peers/handshake.ts'
+import { REFUSED_RETRY_MS } from '../../../src/core/peers/peer.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import type { HearsayError } from '../../../src/errors.ts'
 import { until } from '../../harness/control.ts'

@@ -7,7 +7,7 @@ import {
   MAP_ID_RECORD,
   EMPTY_META,
 } from '../../../src/core/map/records/record-layout.ts'
-import type { EngineOptions } from '../../../src/core/settings.ts'
+import type { EngineOptions } from '../../../src/core/contract/settings.ts'
 import { deriveClusterIdentity } from '../../../src/daemon/engine/cluster.ts'
 import type { Cluster } from '../../../src/daemon/engine/cluster.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'

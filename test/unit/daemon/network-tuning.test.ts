@@ -1,7 +1,7 @@
 /** Each setting of the network reaches the transport. What the transport does with it is tested there. */
 import assert from 'node:assert/strict'
 import { defaultConfig } from '../../../src/config/config.ts'
-import { networkTuning } from '../../../src/daemon/network-tuning.ts'
+import { networkTuning } from '../../../src/daemon/members/network-tuning.ts'
 
 /** With the name that the transport has for it. */
 const SETTINGS = [

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { fromBinaryString } from '../../../src/core/dots/bytes.ts'
 import { encodeSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
-import type { EngineView } from '../../../src/core/view.ts'
+import type { EngineView } from '../../../src/core/engine/view.ts'
 import { listQuarantinedRemovals } from '../../../src/daemon/data/removals.ts'
 
 describe('the list of removals that are held back', () => {

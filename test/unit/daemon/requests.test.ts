@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { CoreResponse } from '../../../src/core/core-requests.ts'
-import type { CommandOutcome, CoreEvent } from '../../../src/core/events.ts'
+import type { CoreResponse } from '../../../src/core/contract/core-requests.ts'
+import type { CommandOutcome, CoreEvent } from '../../../src/core/contract/events.ts'
 import { PendingCoreRequests } from '../../../src/daemon/engine/pending-core-requests.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { Yield } from '../../../src/core/data-types/write/commit-work-limit.ts'

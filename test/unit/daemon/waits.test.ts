@@ -1,7 +1,7 @@
 /** Requests that wait for other daemons. A fake core answers the queries. */
 import assert from 'node:assert/strict'
-import type { AwaitedWrite } from '../../../src/core/query-results.ts'
-import type { CoreResponse, CoreRequest } from '../../../src/core/core-requests.ts'
+import type { AwaitedWrite } from '../../../src/core/contract/query-results.ts'
+import type { CoreResponse, CoreRequest } from '../../../src/core/contract/core-requests.ts'
 import { AWAITED_DOTS_MAX } from '../../../src/core/convergence/write-confirmations.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { encodeToken } from '../../../src/daemon/data/token.ts'

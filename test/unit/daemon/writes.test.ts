@@ -1,7 +1,7 @@
 /** What writes of clients do to the map, and what they answer. The store is in memory. */
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
-import type { CoreRequest } from '../../../src/core/core-requests.ts'
+import type { CoreRequest } from '../../../src/core/contract/core-requests.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { encodeToken, parseToken } from '../../../src/daemon/data/token.ts'
 import { toDotView, EntryReader } from '../../../src/daemon/data/entry-reader.ts'
@@ -9,7 +9,7 @@ import { ReplicationWaiter } from '../../../src/daemon/data/replication-waiter.t
 import { writeAll } from '../../../src/daemon/data/writes.ts'
 import type { Operation, Written } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../harness/control.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../../../src/core/work.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../../src/core/commits/work.ts'
 import { Drivers } from '../../harness/driver.ts'
 import { SETTINGS } from '../../harness/fleet.ts'
 import { HOUR_MS, NOW } from '../../harness/status-fixture.ts'

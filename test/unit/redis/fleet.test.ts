@@ -1,6 +1,6 @@
 /** The commands that ask about other daemons: HEARSAY.* and WAIT. */
 import assert from 'node:assert/strict'
-import type { CoreRequest } from '../../../src/core/core-requests.ts'
+import type { CoreRequest } from '../../../src/core/contract/core-requests.ts'
 import { encodeSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { Fleet } from '../../../src/redis/commands/command.ts'
 import { dialogues, WRONG_TYPE } from '../../harness/redis-dialogues.ts'

@@ -1,7 +1,7 @@
 /** WAIT: which requests the peers get about the writes of a client, and how often. */
 import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
-import type { CoreRequest } from '../../../src/core/core-requests.ts'
+import type { CoreRequest } from '../../../src/core/contract/core-requests.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { ReplicaAcks } from '../../../src/redis/connection/replica-acks.ts'
 import { stoppedClock } from '../../harness/redis-memory.ts'

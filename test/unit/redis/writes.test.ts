@@ -1,6 +1,6 @@
 /** Writes that share a commit, need several commits, or are refused. */
 import assert from 'node:assert/strict'
-import { MUTATION_OVERHEAD_BYTES } from '../../../src/core/work.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../../src/core/commits/work.ts'
 import { dialogues } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'

@@ -9,7 +9,7 @@
 import { intervalsOfActor } from '../../dots/context.ts'
 import type { DotsByActor } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
-import { DecayingByteSum } from '../../recent-bytes.ts'
+import { DecayingByteSum } from '../../base/recent-bytes.ts'
 
 /** The smallest window has room for two chunks. */
 const WINDOW_BYTES_MIN = 64 * 1024

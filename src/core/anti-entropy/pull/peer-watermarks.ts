@@ -20,7 +20,7 @@ import type { Range } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
-import { findSupersededDots } from '../../order/superseded-log.ts'
+import { findSupersededDots } from '../../map/watermarks/superseded-log.ts'
 import {
   decodeWatermarks,
   encodeWatermarks,
@@ -28,8 +28,8 @@ import {
   watermarkOrDefault,
   NO_WATERMARKS,
   guessWatermarks,
-} from '../../order/watermarks.ts'
-import type { ActorWatermarks, WatermarksByActor } from '../../order/watermarks.ts'
+} from '../../map/watermarks/watermarks.ts'
+import type { ActorWatermarks, WatermarksByActor } from '../../map/watermarks/watermarks.ts'
 import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
 import type { PeerView } from '../peer-view.ts'
 import type { PullInitiator } from './pull-initiator.ts'

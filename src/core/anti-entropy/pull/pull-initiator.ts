@@ -19,9 +19,9 @@ import { decodeContext, encodeContext } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import type { PullBuckets, PullOpen, PullRequest } from '../../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
-import type { RepairSizes } from '../sizes.ts'
-import { encodeWatermarks, watermarkOrDefault } from '../../order/watermarks.ts'
-import type { WatermarksByActor, WatermarkState } from '../../order/watermarks.ts'
+import type { RepairSizes } from '../../contract/repair-sizes.ts'
+import { encodeWatermarks, watermarkOrDefault } from '../../map/watermarks/watermarks.ts'
+import type { WatermarksByActor, WatermarkState } from '../../map/watermarks/watermarks.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { Change } from '../../map/change.ts'
 
@@ -79,7 +79,7 @@ export class PullInitiator {
   }
 
   /**
-   * The watermarks (`order/watermarks.ts`) that the request listed. An unlisted actor's watermarks
+   * The watermarks (`map/watermarks/watermarks.ts`) that the request listed. An unlisted actor's watermarks
    * equal its highest counter in the context.
    */
   get sentWatermarks(): WatermarksByActor {

@@ -39,8 +39,8 @@ import { encodeKeyState, estimateKeyStateBytes, estimateSingleValueKeyBytes } fr
 import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
 import { packSingleValueKeys } from './single-value-keys.ts'
 import type { SessionRemovalTracker } from './session-removal-tracker.ts'
-import type { RepairSizes } from '../sizes.ts'
-import { ATOMIC, LARGE_CHUNK_FACTOR } from '../sizes.ts'
+import type { RepairSizes } from '../../contract/repair-sizes.ts'
+import { ATOMIC, LARGE_CHUNK_FACTOR } from '../../contract/repair-sizes.ts'
 
 /** Upper bound of the encoded size of one logged removal. */
 const LOGGED_REMOVAL_BYTES = 18

@@ -13,7 +13,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { Now } from '../../now.ts'
+import type { Now } from '../../base/now.ts'
 import type { Responder } from '../responder.ts'
 import type { TokenBucket } from './token-bucket.ts'
 

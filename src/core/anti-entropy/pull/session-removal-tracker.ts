@@ -15,8 +15,8 @@ import type { ActorId } from '../../dots/bytes.ts'
 import { MutableDotSet } from '../../dots/mutable-sets.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Dot } from '../../map/item.ts'
-import { encodeWatermarks } from '../../order/watermarks.ts'
-import type { WriteOrderWatermarks } from '../../order/watermarks.ts'
+import { encodeWatermarks } from '../../map/watermarks/watermarks.ts'
+import type { WriteOrderWatermarks } from '../../map/watermarks/watermarks.ts'
 import type { Exposure } from '../../wire/messages.ts'
 
 export class SessionRemovalTracker {

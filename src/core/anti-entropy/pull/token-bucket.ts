@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { CoreSettings } from '../../settings.ts'
+import type { CoreSettings } from '../../contract/settings.ts'
 
 /** The longest delay that one message may cause, as a fraction of the session timeout. */
 const DEBT_TIMEOUT_FRACTION = 1 / 3

@@ -17,7 +17,7 @@ import { dotToLookupKey, hashPrefix, int32sToBytes } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { rangeBoundAtTime, itemToBound, compareBounds } from '../../map/replica.ts'
 import type { RangeBound, Replica } from '../../map/replica.ts'
-import type { RepairSizes } from '../sizes.ts'
+import type { RepairSizes } from '../../contract/repair-sizes.ts'
 
 /** The number of subranges into which a differing range is split. */
 export const BRANCHES = 16

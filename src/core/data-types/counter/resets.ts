@@ -22,8 +22,8 @@ import {
   hasOnlyCounterShardsOf,
 } from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { deadlineOfItem, createUnexpiredFilter } from '../../expiry/item-expiry.ts'
-import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
+import { deadlineOfItem, createUnexpiredFilter } from '../incarnations/item-expiry.ts'
+import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { NO_SHARDS, shardsOfPeer, contributingPeers, mergeCounterStates } from './shards.ts'
 import type { CounterShard, CounterShards } from './shards.ts'
 import { counterStateOfItem, isTombstone } from './item-state.ts'

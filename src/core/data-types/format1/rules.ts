@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { INCARNATION_ZERO } from '../../expiry/key-incarnation.ts'
+import { INCARNATION_ZERO } from '../incarnations/key-incarnation.ts'
 import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { keyExpiryTime, visibleKeyType } from '../read/reading.ts'
 import type { FormatRules } from '../write/format-rules.ts'

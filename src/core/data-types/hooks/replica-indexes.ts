@@ -4,7 +4,7 @@
  * The replica passes in each inserted or removed item, and calls `recomputeKeyDeadlines` at the end
  * of a commit. The indexes are neither persisted nor replicated.
  */
-import { KeyIncarnationIndex } from '../../expiry/key-incarnation-index.ts'
+import { KeyIncarnationIndex } from '../incarnations/key-incarnation-index.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { SubkeyCountIndex } from '../keys/subkey-counts.ts'

@@ -4,7 +4,7 @@ import type { Replica } from '../../map/replica.ts'
 import { subkeyPrefix, subkeysWithPrefix, isSubkey } from './subkeys.ts'
 import type { SubkeyTag } from './subkeys.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import type { ElementCountChange } from '../../expiry/key-incarnation.ts'
+import type { ElementCountChange } from '../incarnations/key-incarnation.ts'
 
 /**
  * A negative cache: for each collection type, the subkey prefix of the collection that was most

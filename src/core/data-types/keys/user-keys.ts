@@ -11,7 +11,7 @@ import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { ParsedSubkey } from './subkeys.ts'
 import { DATABASES_PREFIX } from './databases.ts'
-import { keyIncarnationsWithElements } from '../../expiry/item-expiry.ts'
+import { keyIncarnationsWithElements } from '../incarnations/item-expiry.ts'
 import {
   visibleElementsSorted,
   visibleElements,

@@ -8,7 +8,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { keyIncarnationsWithElements, createUnexpiredFilter } from '../../expiry/item-expiry.ts'
+import { keyIncarnationsWithElements, createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import type { Item } from '../../map/item.ts'
 import type { MemoryCheck } from '../../map/memory-limiter.ts'
 import type { Replica } from '../../map/replica.ts'

@@ -13,10 +13,10 @@ import {
   deadlineOfItem,
   createUnexpiredFilter,
   unexpiredSiblings,
-} from '../../expiry/item-expiry.ts'
-import type { KeyIncarnationSummary } from '../../expiry/item-expiry.ts'
+} from '../incarnations/item-expiry.ts'
+import type { KeyIncarnationSummary } from '../incarnations/item-expiry.ts'
 import { keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
-import { INCARNATION_ZERO, keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
+import { INCARNATION_ZERO, keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { findSubkeysSorted, findSubkeys } from '../keys/map-view.ts'
 import type { MapView } from '../keys/map-view.ts'
 import {

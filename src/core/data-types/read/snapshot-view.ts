@@ -5,8 +5,8 @@
  */
 import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { keyIncarnationsWithElements } from '../../expiry/item-expiry.ts'
-import { ElementCountChanges, keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
+import { keyIncarnationsWithElements } from '../incarnations/item-expiry.ts'
+import { ElementCountChanges, keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Format, Item } from '../../map/item.ts'
 import type { ItemChanges, Replica } from '../../map/replica.ts'

@@ -8,7 +8,7 @@ import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { encodeSubkey, parseSubkey } from '../keys/subkeys.ts'
-import { deadlineOfItem, unexpiredSiblings } from '../../expiry/item-expiry.ts'
+import { deadlineOfItem, unexpiredSiblings } from '../incarnations/item-expiry.ts'
 import {
   visibleElementsSorted,
   keyExpiryTime,

@@ -5,8 +5,8 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import { toBinaryString } from '../../dots/bytes.ts'
-import { keyIncarnationsWithElements, deadlineOfItem } from '../../expiry/item-expiry.ts'
-import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
+import { keyIncarnationsWithElements, deadlineOfItem } from '../incarnations/item-expiry.ts'
+import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { KIND_COUNTER } from '../../map/item.ts'
 import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'

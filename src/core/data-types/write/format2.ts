@@ -12,12 +12,12 @@ import {
   keyIncarnationsWithElements,
   createUnexpiredFilter,
   unexpiredSiblings,
-} from '../../expiry/item-expiry.ts'
+} from '../incarnations/item-expiry.ts'
 import {
   INCARNATION_ZERO,
   keyIncarnationIdOf,
   expiryRecordSubkey,
-} from '../../expiry/key-incarnation.ts'
+} from '../incarnations/key-incarnation.ts'
 import { KIND_EXPIRY_RECORD, NEVER, newKeyLifetime, OWN_INCARNATION } from '../../map/item.ts'
 import type { Dot, Item, KeyLifetime } from '../../map/item.ts'
 import { subkeyPrefix } from '../keys/subkeys.ts'

@@ -9,7 +9,7 @@ import type { Item, KeyLifetime } from '../../map/item.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { NewItem, Command, WriteTransaction } from './transaction.ts'
 import { isInKeyIncarnations, keyTtlState } from '../keys/ttl-subkey.ts'
-import { INCARNATION_ZERO, keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
+import { INCARNATION_ZERO, keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import type { CounterState } from '../counter/shards.ts'
 import { counterStateOfItem } from '../counter/item-state.ts'
 

@@ -11,7 +11,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { keyIncarnationsWithElements } from '../../expiry/item-expiry.ts'
+import { keyIncarnationsWithElements } from '../incarnations/item-expiry.ts'
 import { newKeyLifetime } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'

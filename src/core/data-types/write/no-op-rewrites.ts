@@ -6,7 +6,7 @@
 import { toBinaryString } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
-import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
+import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { counterFloatPart } from '../counter/shards.ts'
 import { hasVisibleValue, mergeSiblings } from '../read/reading.ts'
 import type { MergedValue } from '../read/reading.ts'

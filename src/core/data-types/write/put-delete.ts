@@ -10,7 +10,7 @@
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
 import { toHex } from '../../dots/bytes.ts'
-import { createUnexpiredFilter, unexpiredSiblings } from '../../expiry/item-expiry.ts'
+import { createUnexpiredFilter, unexpiredSiblings } from '../incarnations/item-expiry.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { userKeyOf } from '../keys/subkeys.ts'

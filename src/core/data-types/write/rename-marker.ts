@@ -12,7 +12,7 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
-import { INCARNATION_ZERO } from '../../expiry/key-incarnation.ts'
+import { INCARNATION_ZERO } from '../incarnations/key-incarnation.ts'
 import { INCARNATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { expiryTimesByIncarnation } from '../read/reading.ts'

@@ -4,10 +4,10 @@
  *
  * The view never modifies the lower two layers, so a rejected write leaves no trace.
  */
-import { ElementCountChanges } from '../../expiry/key-incarnation.ts'
-import type { ElementCountChange } from '../../expiry/key-incarnation.ts'
+import { ElementCountChanges } from '../incarnations/key-incarnation.ts'
+import type { ElementCountChange } from '../incarnations/key-incarnation.ts'
 import type { Change } from '../../map/change.ts'
-import type { OrderGuarantee } from '../../order/watermarks.ts'
+import type { OrderGuarantee } from '../../map/watermarks/watermarks.ts'
 import { compareWinnerFirst } from '../../map/item.ts'
 import type { Dot, Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'

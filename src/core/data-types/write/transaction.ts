@@ -49,7 +49,7 @@ export interface WriteRequest<T = unknown> {
    * if one takes several commits.
    */
   stream?: object | undefined
-  /** The keys that the command reads or writes. `core/write-locks.ts` uses them for locking. */
+  /** The keys that the command reads or writes. `core/writes/write-locks.ts` uses them for locking. */
   keys?: (() => Iterable<string>) | undefined
 }
 

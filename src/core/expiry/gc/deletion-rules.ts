@@ -6,11 +6,11 @@
  */
 import { toBinaryString } from '../../dots/bytes.ts'
 import type { Replica } from '../../map/replica.ts'
-import { EXPIRY_HOLD_MS } from '../../settings.ts'
-import type { CoreSettings } from '../../settings.ts'
+import { EXPIRY_HOLD_MS } from '../../contract/settings.ts'
+import type { CoreSettings } from '../../contract/settings.ts'
 import type { Participant } from '../../wire/messages.ts'
-import type { KeyIncarnation } from '../key-incarnation-index.ts'
-import { keyIncarnationIdToDot } from '../key-incarnation.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
+import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
 import { isExpiryConfirmed } from './confirmations.ts'
 import type { ExpiryConfirmation } from './confirmations.ts'
 

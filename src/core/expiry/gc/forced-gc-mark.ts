@@ -12,7 +12,7 @@
 import type { GcHistory } from '../../map/records/record-layout.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { KeyIncarnation } from '../key-incarnation-index.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
 import type { GcRoundHost } from './round.ts'
 
 interface ForcedGcMarkHost extends Pick<GcRoundHost, 'peers' | 'send'> {

@@ -10,7 +10,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { fromBinaryString } from '../../dots/bytes.ts'
-import type { CoreEffect } from '../../events.ts'
+import type { CoreEffect } from '../../contract/events.ts'
 import { isExpiryRecordSubkey } from '../../data-types/keys/subkeys.ts'
 import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
 import type { Change } from '../../map/change.ts'

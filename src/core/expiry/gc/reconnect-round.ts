@@ -9,7 +9,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Peer } from '../../peers/peer.ts'
-import type { EngineOptions } from '../../settings.ts'
+import type { EngineOptions } from '../../contract/settings.ts'
 
 /** The mean delay of the first round, in which the returning member opens its other links. */
 const DELAY_MS = 1_000

@@ -15,18 +15,18 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { evictOldest } from '../../evict-oldest.ts'
-import type { CatchUpOutcome } from '../../query-results.ts'
+import { evictOldest } from '../../base/evict-oldest.ts'
+import type { CatchUpOutcome } from '../../contract/query-results.ts'
 import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from '../../convergence/echo.ts'
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { MEMBERS_MAX } from '../../members/record.ts'
-import type { Now } from '../../now.ts'
+import type { Now } from '../../base/now.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { CatchUpChecks } from '../../peers/catch-up-checks.ts'
+import type { CatchUpChecks } from '../../convergence/catch-up-checks.ts'
 import type { LinkBodies, LinkType } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
-import { syncBarrier } from '../../work.ts'
-import type { CommitWork } from '../../work.ts'
+import { syncBarrier } from '../../commits/work.ts'
+import type { CommitWork } from '../../commits/work.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 
 const ROUND_TIMEOUT_MS = 30_000

@@ -6,9 +6,9 @@
  */
 import { makeEvictTombstonesCommand } from '../../data-types/counter/tombstone-commands.ts'
 import type { Command } from '../../data-types/write/transaction.ts'
-import type { CoreEffect } from '../../events.ts'
+import type { CoreEffect } from '../../contract/events.ts'
 import type { Replica } from '../../map/replica.ts'
-import type { Now } from '../../now.ts'
+import type { Now } from '../../base/now.ts'
 
 /**
  * Counter tombstones may use this fraction of the map's capacity. Above that, a daemon evicts the

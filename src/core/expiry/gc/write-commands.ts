@@ -12,8 +12,8 @@ import {
   expiresWithKeyIncarnation,
   keyIncarnationIdOf,
   latestDeadline,
-} from '../key-incarnation.ts'
-import type { KeyIncarnation } from '../key-incarnation-index.ts'
+} from '../../data-types/incarnations/key-incarnation.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 

@@ -3,7 +3,7 @@
  * begins with the map's state ids (hashes) before and after the commit. Length-prefixed fields
  * follow.
  *
- * The first field lists the dots that the commit superseded (`order/superseded-log.ts`). It begins
+ * The first field lists the dots that the commit superseded (`map/watermarks/superseded-log.ts`). It begins
  * with an all-zero actor id. Releases up to 0.3.0 take it for a field of section 1, find no items
  * of that actor, and so ignore it.
  *
@@ -165,7 +165,7 @@ export function parseLogEntrySections(entry: string): string[][] {
 }
 
 /**
- * Extracts the dots that a commit superseded, still encoded (`order/superseded-log.ts`). Undefined
+ * Extracts the dots that a commit superseded, still encoded (`map/watermarks/superseded-log.ts`). Undefined
  * if the entry is from a release without write ordering.
  */
 export function extractSupersededDots(entry: string): Uint8Array | undefined {

@@ -201,7 +201,7 @@ export class ChangeLog {
 
   /**
    * For each logged commit, newest first, yields the encoded dots that the commit superseded
-   * (`order/superseded-log.ts`). Yields undefined for a commit by a release that did not log them.
+   * (`map/watermarks/superseded-log.ts`). Yields undefined for a commit by a release that did not log them.
    */
   *supersededDotsNewestFirst(): Generator<Uint8Array | undefined, undefined> {
     for (let at = this.#entries.length - 1; at >= this.#evictedCount; at--) {

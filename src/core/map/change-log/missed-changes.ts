@@ -1,10 +1,12 @@
 /** Finds the changes that a watcher missed while it was disconnected or too slow. */
-import { collectExpiredKeysBetween } from '../expiry-purger.ts'
-import { rangeBoundAtTime, compareBounds } from '../replica.ts'
+import { createVisibleExpiryTest } from '../../data-types/hooks/item-rules.ts'
+import { rangeBoundAtTime, compareBounds, itemToBound } from '../replica.ts'
 import type { RangeBound, Replica } from '../replica.ts'
 
 /** Changed keys per page of a watcher's catch-up. Collecting a page takes a few milliseconds. */
 const KEYS_PER_PAGE = 1024
+/** The most expired items that one call of `collectExpiredKeysBetween` scans. */
+const EXPIRIES_PER_CALL = 10_000
 
 /**
  * A watcher's resume cursor. The watcher has seen all commits up to the map state with the id
@@ -55,4 +57,40 @@ export function findMissedKeys(
   for (const key of [...ended.keys, ...expired.keys]) keys.add(key)
   const isAll = compareBounds(expired.before, now.expiredBefore) === 0
   return { keys, position: { state, expiredBefore: expired.before }, isAll }
+}
+
+/**
+ * Moves the watchers' expiry cursor from `notified` towards `until`, by a limited number of items.
+ * Returns the keys with an item that expired in between, and the new cursor. If the clock was set
+ * back, the cursor moves backwards, latest expiry first, and the keys are those whose items are
+ * visible again.
+ */
+export function collectExpiredKeysBetween(
+  replica: Replica,
+  notified: RangeBound,
+  until: RangeBound,
+): { keys: Set<string>; before: RangeBound } {
+  const keys = new Set<string>()
+  const isExpiryVisible = createVisibleExpiryTest(replica)
+  if (compareBounds(notified, until) > 0) {
+    const end = replica.rank(notified)
+    const first = replica.rank(until)
+    const from = Math.max(first, end - EXPIRIES_PER_CALL)
+    for (let rank = from; rank < end; rank++) {
+      const item = replica.atRank(rank)!
+      if (isExpiryVisible(item)) keys.add(item.key)
+    }
+    return { keys, before: from > first ? itemToBound(replica.atRank(from)!) : until }
+  }
+  let scanned = 0
+  for (const item of replica.fromBound(notified)) {
+    if (item.expiry > until.ms) break
+    const bound = itemToBound(item)
+    if (compareBounds(bound, until) >= 0) break
+    if (isExpiryVisible(item)) keys.add(item.key)
+    // Resume at the next item, not the next millisecond: any number of items can share an expiry.
+    if (++scanned >= EXPIRIES_PER_CALL)
+      return { keys, before: { ...bound, counter: item.counter + 1 } }
+  }
+  return { keys, before: until }
 }

@@ -26,7 +26,7 @@ import {
 import type { ReplicaMeta, StoreChecksums } from './record-layout.ts'
 import type { Replica } from '../replica.ts'
 import { encodeWatermarksRecord } from '../change-log/change-log.ts'
-import { encodeWatermarkState } from '../../order/watermarks.ts'
+import { encodeWatermarkState } from '../watermarks/watermarks.ts'
 
 /** Maximum records per batch when rewriting a store. */
 const REWRITE_BATCH_RECORDS = 1024

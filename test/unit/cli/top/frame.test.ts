@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 
 import { renderFrame } from '../../../../src/cli/top/frame.ts'
 import type { Sample } from '../../../../src/cli/top/frame.ts'
-import { emptyRepairResult } from '../../../../src/core/anti-entropy/repair-result.ts'
+import { emptyRepairResult } from '../../../../src/core/contract/repair-result.ts'
 import type { PeerStatus, Status } from '../../../../src/api/daemon.ts'
 import { createTransportCounters } from '../../../../src/net/transport.ts'
 import {

@@ -1,6 +1,6 @@
 /** Only an idle daemon sends large chunks, and only on a fast link (R17). */
 import assert from 'node:assert/strict'
-import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { CHUNK } from '../../../harness/faulty-peer.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
 import { SimCluster } from '../../../harness/fleet.ts'

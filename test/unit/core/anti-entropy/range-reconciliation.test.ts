@@ -7,7 +7,7 @@ import type {
   RepairCandidates,
   RangeSummary,
 } from '../../../../src/core/anti-entropy/ranges/range-reconciliation.ts'
-import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { rangeBoundAtTime, Replica } from '../../../../src/core/map/replica.ts'
 import { quickHash } from '../../../harness/quick-hash.ts'
 

@@ -1,6 +1,6 @@
 /** A peer that gets almost no CPU time while another runs a queue: each job is deleted some jobs later. */
 import assert from 'node:assert/strict'
-import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'

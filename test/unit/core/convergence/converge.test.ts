@@ -1,9 +1,9 @@
 /** The convergence check never succeeds while the replicas differ. */
-import type { ConvergenceResult } from '../../../../src/core/query-results.ts'
+import type { ConvergenceResult } from '../../../../src/core/contract/query-results.ts'
 import assert from 'node:assert/strict'
 import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
-import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
-import type { RepairSizes } from '../../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
+import type { RepairSizes } from '../../../../src/core/contract/repair-sizes.ts'
 import type { LinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import { binary, SimCluster, loseItems, SETTINGS } from '../../../harness/fleet.ts'

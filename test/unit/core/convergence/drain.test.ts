@@ -3,7 +3,7 @@
  * them.
  */
 import assert from 'node:assert/strict'
-import type { DrainResult } from '../../../../src/core/query-results.ts'
+import type { DrainResult } from '../../../../src/core/contract/query-results.ts'
 import { binary, SimCluster, SETTINGS } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 

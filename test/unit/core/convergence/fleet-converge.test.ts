@@ -1,5 +1,5 @@
 /** The fleet-wide convergence check, which includes daemons that have no link to the initiator. */
-import type { FleetConvergenceResult } from '../../../../src/core/query-results.ts'
+import type { FleetConvergenceResult } from '../../../../src/core/contract/query-results.ts'
 import assert from 'node:assert/strict'
 import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { ConvergeCheck } from '../../../harness/converge-check.ts'

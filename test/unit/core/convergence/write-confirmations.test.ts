@@ -1,7 +1,7 @@
 /** Waiting until a write has reached other daemons or this one, and bounded staleness. */
-import type { AwaitedWrite } from '../../../../src/core/query-results.ts'
+import type { AwaitedWrite } from '../../../../src/core/contract/query-results.ts'
 import assert from 'node:assert/strict'
-import type { CoreEffect } from '../../../../src/core/events.ts'
+import type { CoreEffect } from '../../../../src/core/contract/events.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import type { LocalResult } from '../../../../src/core/data-types/write/operation-batch.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'

@@ -1,5 +1,5 @@
 /** A simulated fleet for the tests of expiry, with Redis commands as lines of text. */
-import type { CoreEffect } from '../../../../src/core/events.ts'
+import type { CoreEffect } from '../../../../src/core/contract/events.ts'
 import { PURGE_INTERVAL_MS, RedisFleet } from '../../../harness/redis-fleet.ts'
 import type { FleetShape } from '../../../harness/redis-fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'

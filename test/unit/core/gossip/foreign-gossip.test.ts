@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { encodeBirth } from '../../../../src/core/map/records/records.ts'
-import type { EngineOptions } from '../../../../src/core/settings.ts'
+import type { EngineOptions } from '../../../../src/core/contract/settings.ts'
 import { SimCluster, hash } from '../../../harness/fleet.ts'
 
 const MAP = new Uint8Array(16).fill(7)

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { encodeBirth } from '../../../../src/core/map/records/records.ts'
-import type { EngineOptions } from '../../../../src/core/settings.ts'
+import type { EngineOptions } from '../../../../src/core/contract/settings.ts'
 import { binary, SimCluster, hash } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'

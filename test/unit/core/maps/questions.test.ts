@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { CoreResponse, CoreRequest } from '../../../../src/core/core-requests.ts'
+import type { CoreResponse, CoreRequest } from '../../../../src/core/contract/core-requests.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
 

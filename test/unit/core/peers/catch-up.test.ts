@@ -9,7 +9,7 @@ import { CatchUpTracker } from '../../../../src/core/peers/catch-up.ts'
 import { CausalContext } from '../../../../src/core/dots/context.ts'
 import { Peer } from '../../../../src/core/peers/peer.ts'
 import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
-import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 

@@ -1,6 +1,6 @@
 /** Nothing waits forever, and nothing repeats without end: time limits, queues and retries of an engine. */
 import assert from 'node:assert/strict'
-import type { RepairResult } from '../../../../src/core/anti-entropy/repair-result.ts'
+import type { RepairResult } from '../../../../src/core/contract/repair-result.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import { binary, SimCluster, SETTINGS, START_WALL_MS } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'

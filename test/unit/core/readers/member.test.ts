@@ -1,8 +1,8 @@
 /** How a member serves its readers, and how it is protected from them (L5). */
 import assert from 'node:assert/strict'
 import { Responder } from '../../../../src/core/anti-entropy/responder.ts'
-import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
-import type { CoreEffect, CoreEvent } from '../../../../src/core/events.ts'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
+import type { CoreEffect, CoreEvent } from '../../../../src/core/contract/events.ts'
 import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LinkBodies, LinkType } from '../../../../src/core/wire/link.ts'
 import { MAP } from '../../../harness/sim-shell.ts'

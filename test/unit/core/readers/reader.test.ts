@@ -1,6 +1,6 @@
 /** A reader's own side: L6 to L9. */
 import assert from 'node:assert/strict'
-import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { holdTheSame } from '../../../harness/redis-fleet.ts'
 import { loseItems } from '../../../harness/fleet.ts'
 import { MINUTE_MS, Shops } from './shops.ts'

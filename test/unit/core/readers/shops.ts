@@ -1,7 +1,7 @@
 /** A simulated fleet of members with readers, and short ways to use it. */
 import assert from 'node:assert/strict'
-import type { CoreResponse, CoreRequest } from '../../../../src/core/core-requests.ts'
-import type { CoreEffect } from '../../../../src/core/events.ts'
+import type { CoreResponse, CoreRequest } from '../../../../src/core/contract/core-requests.ts'
+import type { CoreEffect } from '../../../../src/core/contract/events.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import type { FleetShape } from '../../../harness/redis-fleet.ts'
 import { elementsText } from '../../../harness/redis-model.ts'

@@ -2,7 +2,7 @@
  * The freshness that a replica reports after a system suspend, which monotonic time does not count.
  */
 import assert from 'node:assert/strict'
-import type { CoreEffect } from '../../../../src/core/events.ts'
+import type { CoreEffect } from '../../../../src/core/contract/events.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 

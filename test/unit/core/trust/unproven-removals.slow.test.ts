@@ -1,7 +1,7 @@
 /** One replica that lost its items does not empty the others, and real deletes reach all (R13). */
 import assert from 'node:assert/strict'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
-import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { binary, loseItems } from '../../../harness/fleet.ts'
 import type { SimCluster, SimNode } from '../../../harness/fleet.ts'
 import { stateOf, summaryOf } from '../../../harness/fleet-text.ts'

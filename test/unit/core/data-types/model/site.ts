@@ -11,7 +11,7 @@ import {
 import { mergeScores } from '../../../../../src/core/data-types/read/scores.ts'
 import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/keys/ttl-subkey.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
-import { compactInternalKey } from '../../../../../src/core/data-types/compaction/compaction.ts'
+import { compactInternalKey } from '../../../../../src/core/data-types/write/compaction.ts'
 import {
   makeEvictTombstonesCommand,
   makeRestoreTombstonesCommand,

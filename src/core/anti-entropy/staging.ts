@@ -1,0 +1,46 @@
+/**
+ * Memory accounting for changes that have arrived but cannot be applied yet: writes in the
+ * hold-back queue, and chunks of atomic pulls.
+ */
+import type { MemoryLimiter } from '../map/memory-limiter.ts'
+import { ATOMIC } from '../contract/repair-sizes.ts'
+import type { RepairSizes } from '../contract/repair-sizes.ts'
+
+/**
+ * Bounds for `StagingMemory.bytesMax`, as multiples of the size of the largest atomic pull (a pull
+ * that is buffered and applied in one commit). The lower bound fits a write of 10,000 small values,
+ * the most that one write may have.
+ */
+const SHARE_MIN = 1 / 4
+const SHARE_MAX = 2
+
+export class StagingMemory {
+  readonly #memory: MemoryLimiter
+  readonly #pullBytesMax: number
+  /** The estimated memory of all staged changes. */
+  bytes = 0
+
+  constructor(memory: MemoryLimiter, { atomic = ATOMIC }: RepairSizes) {
+    this.#pullBytesMax = atomic.bytes
+    this.#memory = memory
+  }
+
+  /**
+   * The memory limit for changes that cannot be applied yet. The map `default` gets a fraction of
+   * its capacity. Any other map gets its full capacity, because one write may be as large as a
+   * small map and must be buffered whole. `SHARE_MIN` bounds the first case, `SHARE_MAX` both.
+   */
+  get bytesMax(): number {
+    const {
+      hasHardLimits: isConfined,
+      bufferBytesMax: bufferBytes,
+      logBytesMax: logBytes,
+    } = this.#memory
+    const wanted = isConfined ? bufferBytes : Math.max(logBytes, SHARE_MIN * this.#pullBytesMax)
+    return Math.min(wanted, SHARE_MAX * this.#pullBytesMax)
+  }
+
+  get isFull(): boolean {
+    return this.bytes > this.bytesMax
+  }
+}

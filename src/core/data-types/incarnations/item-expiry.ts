@@ -1,0 +1,129 @@
+/**
+ * Decides which items have expired (E3 latest-deadline), in a view that may include uncommitted
+ * writes.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import { NEVER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
+import {
+  ElementItemCounts,
+  expiresWithKeyIncarnation,
+  keyIncarnationIdOf,
+  latestDeadline,
+  expiryRecordSubkey,
+} from './key-incarnation.ts'
+import type { MapView } from '../keys/map-view.ts'
+
+/**
+ * When a key incarnation (one lifetime of a key) expires. If the replica's `KeyIncarnationIndex`
+ * lacks it, the result is `fallbackDeadline()`: the deadline that its values carry.
+ */
+function keyIncarnationDeadline(
+  view: MapView,
+  key: string,
+  id: string,
+  fallbackDeadline: () => number,
+): number {
+  const snapshotDeadlines = view.pastDeadlines?.(key)
+  if (snapshotDeadlines !== undefined) return snapshotDeadlines.get(id) ?? fallbackDeadline()
+  if (
+    view.changed(key, 'e').some((names) => names.size > 0 && names.has(expiryRecordSubkey(key, id)))
+  ) {
+    const records = view.siblings(expiryRecordSubkey(key, id))
+    if (records.length > 0) return latestDeadline(records)
+  }
+  const indexed = view.committed.incarnations.get(key, id)
+  return indexed === undefined || indexed.valueCount + indexed.records === 0
+    ? fallbackDeadline()
+    : indexed.deadline
+}
+
+/** The wall-clock time at which `item` expires, given the TTL of its user key `key`. */
+export function deadlineOfItem(view: MapView, key: string, item: Item): number {
+  if (item.incarnation !== undefined) {
+    return keyIncarnationDeadline(view, key, keyIncarnationIdOf(item), () => item.deadline())
+  }
+  const until = keyTtlOf(view, key)?.until
+  if (item.expiry !== 0) return (until ?? item.expiry) || NEVER
+  if (view.format === 1 || !view.hasKinds) return until || NEVER
+  return Math.min(
+    until || NEVER,
+    keyIncarnationDeadline(view, key, keyIncarnationIdOf(item), () => NEVER),
+  )
+}
+
+/**
+ * Returns a predicate that is false for items that have expired under the TTL of `key`. The
+ * predicate ignores `Item.expiry`, the time at which an individual item expires.
+ */
+export function createUnexpiredFilter(
+  view: MapView,
+  key: string,
+  wallMs: number,
+): (item: Item) => boolean {
+  const format1Ttl = keyTtlState(view, key, wallMs)
+  const mayHaveRecords = view.format > 1 && view.hasKinds
+  let lastId: string | undefined
+  let lastIsLive = true
+  return (item) => {
+    if (item.incarnation === undefined) {
+      if (isHiddenByKeyTtl(format1Ttl, item)) return false
+      if (!mayHaveRecords || !expiresWithKeyIncarnation(item)) return true
+    }
+    const id = keyIncarnationIdOf(item)
+    if (id !== lastId)
+      lastIsLive = keyIncarnationDeadline(view, key, id, () => item.deadline()) > wallMs
+    lastId = id
+    return lastIsLive
+  }
+}
+
+/** The siblings of one string, hash field or set member, except those hidden by the key's TTL. */
+export function unexpiredSiblings(
+  view: MapView,
+  key: string,
+  internalKey: string,
+  wallMs: number,
+): readonly Item[] {
+  const items = view.siblings(internalKey)
+  // Fast path: most reads are on a map of plain strings.
+  if (items.length === 0 || (!view.hasKinds && items.every(hasNoKeyIncarnation))) {
+    return items
+  }
+  return items.filter(createUnexpiredFilter(view, key, wallMs))
+}
+
+function hasNoKeyIncarnation({ incarnation }: Item): boolean {
+  return incarnation === undefined
+}
+
+export interface KeyIncarnationSummary {
+  id: string
+  deadline: number
+  counts: ElementItemCounts
+}
+
+/**
+ * Returns the key incarnations (lifetimes of a key) in which the key has collection elements, each
+ * with its deadline and item counts. Includes the view's uncommitted changes.
+ */
+export function keyIncarnationsWithElements(view: MapView, key: string): KeyIncarnationSummary[] {
+  const all = new Map<string, KeyIncarnationSummary>()
+  const add = (id: string, counts: ElementItemCounts, deadline: number): void => {
+    let one = all.get(id)
+    if (one === undefined) all.set(id, (one = { id, deadline, counts: new ElementItemCounts() }))
+    one.counts.add(counts)
+    one.deadline = Math.max(one.deadline, deadline)
+  }
+  for (const { id, subkeys } of view.committed.incarnations.listWithElements(key))
+    add(id, subkeys!, 0)
+  for (const changes of view.countChanges(key)) {
+    for (const [id, change] of changes ?? []) add(id, change, change.deadline)
+  }
+  const found = [...all.values()].filter(({ counts }) => !counts.isEmpty)
+  for (const one of found)
+    one.deadline = keyIncarnationDeadline(view, key, one.id, () => one.deadline || NEVER)
+  return found
+}

@@ -1,0 +1,398 @@
+/**
+ * An index of a replica's key incarnations (lifetimes of keys, see `key-incarnation.ts`), by key and
+ * by deadline. With it, commands, watchers and garbage collection find the deadline of a key
+ * without scanning its elements (E3 latest-deadline).
+ *
+ * A string without a TTL has no entry until another item, such as an expiry record, is added to its
+ * incarnation.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import { NEVER, estimateItemBytes } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { compareBinaryStrings } from '../../dots/bytes.ts'
+import { RangeIndex } from '../../map/range-index.ts'
+import type { Cursor } from '../../map/range-index.ts'
+import { subkeyPrefix, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
+import type { PartTag } from '../../../api/data-types.ts'
+import {
+  ElementItemCounts,
+  expiresWithKeyIncarnation,
+  keyIncarnationIdOf,
+  latestDeadline,
+  expiryRecordSubkey,
+} from './key-incarnation.ts'
+import { KeyIncarnationTable } from './key-incarnation-table.ts'
+
+/** The approximate memory of one `KeyIncarnation` object and its index entries. */
+const INCARNATION_ENTRY_BYTES = 200
+/** The extra memory of a collection's bookkeeping, in this index and in `SubkeyCountIndex`. */
+const COLLECTION_BYTES = 400
+/** The deadline index sums memory sizes in 32 bits. To avoid overflow, it uses this unit. */
+const SIZE_UNIT_BYTES = 64
+
+interface PrimaryIndex {
+  findSiblings(internalKey: string): readonly Item[]
+  fromKey(internalKey: string): Iterable<Item>
+}
+
+/** Running totals for the collection elements of one key incarnation (one lifetime of a key). */
+class ElementStats extends ElementItemCounts {
+  /**
+   * The number of element items that expire together with the key. This and the fields below leave
+   * out items that have an expiry time of their own.
+   */
+  itemCount = 0
+  bytes = 0
+  /**
+   * The greatest deadline among the counted items. If the last item with this deadline is removed
+   * (`atLatest` drops to 0), the value is too high until a rescan.
+   */
+  latest = 0
+  /** The number of items whose deadline is `latest`. */
+  atLatest = 0
+  /**
+   * The latest write timestamp of any item counted so far, even if since removed. In milliseconds.
+   */
+  lastWrittenAt = 0
+}
+
+/** One lifetime of a key, from its creation until it is replaced, deleted or expires. */
+export class KeyIncarnation {
+  readonly key: string
+  readonly id: string
+  /** When this lifetime of the key expires, in wall-clock milliseconds. */
+  deadline = NEVER
+  /** The number of string, counter and element items that expire at `deadline`. */
+  valueCount = 0
+  /** The number of expiry records (written by EXPIRE and PERSIST) of this key incarnation. */
+  records = 0
+  /** The estimated memory of this object and of the stored items that belong to it. */
+  bytes = 0
+  /** The value of `KeyIncarnationIndex.version` at the last commit that changed this entry. */
+  changedInVersion = 0
+  /**
+   * The item counts, memory and latest deadline of the key's collection elements, such as hash
+   * fields. Undefined if there are no elements.
+   */
+  subkeys: ElementStats | undefined = undefined
+
+  constructor(key: string, id: string) {
+    this.key = key
+    this.id = id
+  }
+
+  /** The internal key under which EXPIRE and PERSIST store their items for this key incarnation. */
+  get name(): string {
+    return expiryRecordSubkey(this.key, this.id)
+  }
+
+  /**
+   * An alias of `deadline`. `KeyCounts` sorts expiring keys by `expiry`, and with this getter it
+   * can index this object itself instead of allocating an entry.
+   */
+  get expiry(): number {
+    return this.deadline
+  }
+
+  hasItem(item: Item): boolean {
+    return expiresWithKeyIncarnation(item) && keyIncarnationIdOf(item) === this.id
+  }
+
+  // `RangeIndex` keeps range sums of the four properties `lane0` to `lane3`. `garbageSize` uses the
+  // first two to total the items and the memory of all expired key incarnations.
+
+  /** Summed by `RangeIndex`: the number of items. */
+  get lane0(): number {
+    return this.valueCount + this.records
+  }
+
+  /** Summed by `RangeIndex`: the memory, in units of `SIZE_UNIT_BYTES`. */
+  get lane1(): number {
+    return Math.ceil(this.bytes / SIZE_UNIT_BYTES)
+  }
+
+  /** Required by `RangeIndex`, but unused here. */
+  get lane2(): number {
+    return 0
+  }
+
+  /** Required by `RangeIndex`, but unused here. */
+  get lane3(): number {
+    return 0
+  }
+}
+
+export interface GarbageSize {
+  items: number
+  bytes: number
+}
+
+export class KeyIncarnationIndex {
+  /** Incremented by each commit that changes a key incarnation. */
+  version = 0
+  readonly #primaryIndex: PrimaryIndex
+  readonly #table = new KeyIncarnationTable<KeyIncarnation>()
+  /** The number of key incarnations that have collection elements. */
+  #collectionCount = 0
+  /** The key incarnations that have stored values and a TTL, sorted by deadline. */
+  readonly #byDeadline = new RangeIndex<KeyIncarnation>({
+    compare: (a, b) =>
+      a.deadline - b.deadline ||
+      compareBinaryStrings(a.key, b.key) ||
+      compareBinaryStrings(a.id, b.id),
+    lanes: true,
+  })
+  /**
+   * The key incarnations that have no values left, but still have expiry records (the items that
+   * EXPIRE and PERSIST write). Garbage collection deletes those records.
+   */
+  readonly #withoutValues = new Set<KeyIncarnation>()
+  readonly #withoutValuesSize: GarbageSize = { items: 0, bytes: 0 }
+  /**
+   * The key incarnations changed in this commit. Until `recomputeDirty` runs, they are in neither
+   * `#byDeadline` nor `#withoutValues`.
+   */
+  readonly #dirty = new Set<KeyIncarnation>()
+
+  readonly #onChange: (incarnation: KeyIncarnation) => void
+
+  /** @param onChange called for each changed key incarnation, before its deadline is updated */
+  constructor(primaryIndex: PrimaryIndex, onChange: (incarnation: KeyIncarnation) => void) {
+    this.#onChange = onChange
+    this.#primaryIndex = primaryIndex
+  }
+
+  get bytes(): number {
+    return this.#table.size * INCARNATION_ENTRY_BYTES + this.#collectionCount * COLLECTION_BYTES
+  }
+
+  /** Whether any key has a TTL, or has left expiry records that await garbage collection. */
+  get hasDeadlinesOrGarbage(): boolean {
+    return this.#byDeadline.size > 0 || this.#withoutValues.size > 0
+  }
+
+  all(): Iterable<KeyIncarnation> {
+    return this.#table.all()
+  }
+
+  get(key: string, id: string): KeyIncarnation | undefined {
+    return this.#table.get(key, id)
+  }
+
+  /**
+   * The key incarnation whose deadline applies to an item. Undefined if the item has an expiry time
+   * of its own, or if its incarnation is not indexed.
+   */
+  of(item: Item): KeyIncarnation | undefined {
+    if (this.#table.size === 0 || !expiresWithKeyIncarnation(item)) return undefined
+    const key = userKeyOf(item.key)
+    // Check the key first: a string without a TTL is rarely in this index, and encoding its dot as
+    // an incarnation id is slow.
+    if (item.incarnation === undefined && !this.#table.hasKey(key)) return undefined
+    return this.#table.get(key, keyIncarnationIdOf(item))
+  }
+
+  /**
+   * Lists the incarnations (lifetimes) of a key that have collection elements. There can be
+   * several: for example, an expired hash stays stored until garbage collection, beside its
+   * successor.
+   */
+  listWithElements(key: string): readonly KeyIncarnation[] {
+    return this.#table.listWithElements(key)
+  }
+
+  /** An alias of `listWithElements`, kept for library users. Releases up to 0.4.0 had this name. */
+  withCells(key: string): readonly KeyIncarnation[] {
+    return this.listWithElements(key)
+  }
+
+  /** The highest timestamp among a key incarnation's items, in milliseconds. */
+  lastWrittenAt(incarnation: KeyIncarnation): number {
+    const items = [...this.#stringItemsOf(incarnation), ...this.#expiryRecordsOf(incarnation)]
+    return items.reduce(
+      (latest, { ms }) => Math.max(latest, ms),
+      incarnation.subkeys?.lastWrittenAt ?? 0,
+    )
+  }
+
+  /** Iterates the key incarnations that have values and expire after `wall`, earliest first. */
+  expiringAfter(wall: number): Cursor<KeyIncarnation> {
+    return this.#byDeadline.from(({ deadline }) => deadline - wall, { inclusive: false })
+  }
+
+  /**
+   * Yields the candidates for garbage collection: the expired key incarnations, earliest first, and
+   * then those that have no values left.
+   */
+  *iterateGarbage(wall: number): Generator<KeyIncarnation, undefined> {
+    for (const incarnation of this.expiringAfter(-Infinity)) {
+      if (incarnation.deadline > wall) break
+      yield incarnation
+    }
+    yield* this.#withoutValues
+    return undefined
+  }
+
+  /** How much awaits garbage collection, in items and in bytes of memory. Takes O(log n). */
+  garbageSize(wall: number): GarbageSize {
+    const { lanes } = this.#byDeadline.countAndHashRange(undefined, ({ deadline }) =>
+      deadline > wall ? 1 : -1,
+    )
+    const { items, bytes } = this.#withoutValuesSize
+    return { items: items + lanes[0], bytes: bytes + lanes[1] * SIZE_UNIT_BYTES }
+  }
+
+  /**
+   * Records an added (1) or removed (-1) item in its key incarnation. Call `recomputeDirty` before
+   * the next read of this index.
+   */
+  recordItemChange(item: Item, delta: 1 | -1): void {
+    const subkey = parseSubkey(item.key)
+    if (subkey === undefined) return this.#markStringItemDirty(item)
+    const { key, tag, field } = subkey
+    if (tag === 't') return
+    const incarnation = this.#getOrCreateForUpdate(
+      key,
+      tag === 'e' ? field : keyIncarnationIdOf(item),
+    )
+    if (tag === 'e') incarnation.records += delta
+    else this.#updateElementStats(incarnation, item, tag, delta)
+  }
+
+  /**
+   * Marks the key incarnation of a string or counter item as dirty, without updating its counts. A
+   * key has few siblings, so `recomputeDirty` simply recounts them.
+   */
+  #markStringItemDirty(item: Item): void {
+    const incarnation =
+      item.incarnation === undefined
+        ? this.of(item)
+        : this.#getOrCreateForUpdate(item.key, keyIncarnationIdOf(item))
+    if (incarnation === undefined) return
+    this.#markDirty(incarnation)
+    internKeyIncarnationId(incarnation, item)
+  }
+
+  #updateElementStats(incarnation: KeyIncarnation, item: Item, tag: PartTag, delta: 1 | -1): void {
+    if (incarnation.subkeys === undefined) {
+      incarnation.subkeys = new ElementStats()
+      this.#collectionCount++
+      this.#table.updateHasElementsIndex(incarnation)
+    }
+    const { subkeys } = incarnation
+    subkeys.recordItemChange(item, tag, delta)
+    if (!expiresWithKeyIncarnation(item)) return
+    internKeyIncarnationId(incarnation, item)
+    subkeys.lastWrittenAt = Math.max(subkeys.lastWrittenAt, item.ms)
+    subkeys.itemCount += delta
+    subkeys.bytes += delta * estimateItemBytes(item)
+    const deadline = item.deadline()
+    if (deadline > subkeys.latest && delta > 0)
+      Object.assign(subkeys, { latest: deadline, atLatest: 1 })
+    else if (deadline === subkeys.latest) subkeys.atLatest += delta
+  }
+
+  #getOrCreateForUpdate(key: string, id: string): KeyIncarnation {
+    let incarnation = this.#table.get(key, id)
+    if (incarnation === undefined) this.#table.add((incarnation = new KeyIncarnation(key, id)))
+    this.#markDirty(incarnation)
+    return incarnation
+  }
+
+  #markDirty(incarnation: KeyIncarnation): void {
+    if (this.#dirty.has(incarnation)) return
+    this.#dirty.add(incarnation)
+    if (this.#withoutValues.delete(incarnation))
+      this.#updateLeftoverExpiryRecordTotals(incarnation, -1)
+    else if (incarnation.deadline !== NEVER) this.#byDeadline.delete(incarnation)
+  }
+
+  #updateLeftoverExpiryRecordTotals({ records, bytes }: KeyIncarnation, delta: 1 | -1): void {
+    this.#withoutValuesSize.items += delta * records
+    this.#withoutValuesSize.bytes += delta * bytes
+  }
+
+  /** Recomputes the size and deadline of each key incarnation that the commit has changed. */
+  recomputeDirty(): void {
+    if (this.#dirty.size === 0) return
+    this.version++
+    for (const incarnation of this.#dirty) {
+      if (incarnation.subkeys?.isEmpty === true) this.#dropElementStats(incarnation)
+      this.#onChange(incarnation)
+      this.#recomputeSizeAndDeadline(incarnation)
+      const { valueCount, records, deadline, subkeys } = incarnation
+      if (valueCount > 0) {
+        if (deadline !== NEVER) this.#byDeadline.insert(incarnation)
+      } else if (records > 0) {
+        this.#withoutValues.add(incarnation)
+        this.#updateLeftoverExpiryRecordTotals(incarnation, 1)
+      } else if (subkeys === undefined) this.#table.delete(incarnation)
+    }
+    this.#dirty.clear()
+  }
+
+  #dropElementStats(incarnation: KeyIncarnation): void {
+    incarnation.subkeys = undefined
+    this.#collectionCount--
+    this.#table.updateHasElementsIndex(incarnation)
+  }
+
+  #stringItemsOf(incarnation: KeyIncarnation): Item[] {
+    return this.#primaryIndex
+      .findSiblings(incarnation.key)
+      .filter((item) => incarnation.hasItem(item))
+  }
+
+  #expiryRecordsOf(incarnation: KeyIncarnation): readonly Item[] {
+    return incarnation.records === 0 ? [] : this.#primaryIndex.findSiblings(incarnation.name)
+  }
+
+  #recomputeSizeAndDeadline(incarnation: KeyIncarnation): void {
+    const { subkeys } = incarnation
+    const strings = this.#stringItemsOf(incarnation)
+    const records = this.#expiryRecordsOf(incarnation)
+    incarnation.changedInVersion = this.version
+    incarnation.valueCount = strings.length + (subkeys?.itemCount ?? 0)
+    incarnation.bytes =
+      INCARNATION_ENTRY_BYTES + (subkeys === undefined ? 0 : COLLECTION_BYTES + subkeys.bytes)
+    for (const item of [...strings, ...records]) incarnation.bytes += estimateItemBytes(item)
+    if (records.length > 0) incarnation.deadline = latestDeadline(records)
+    else if (incarnation.valueCount === 0) incarnation.deadline = NEVER
+    else
+      incarnation.deadline = Math.max(
+        latestDeadline(strings),
+        this.#latestElementDeadline(incarnation),
+      )
+  }
+
+  /**
+   * The greatest deadline among a key incarnation's collection elements. The result is cached, and
+   * the elements are rescanned only if none with the cached deadline is left.
+   *
+   * A rescan is rare. Each element stores the deadline that the key had when it was written, so the
+   * deadlines normally differ only after EXPIRE or PERSIST. But those commands write an expiry
+   * record, and an incarnation that has one takes its deadline from there, not from this method.
+   */
+  #latestElementDeadline(incarnation: KeyIncarnation): number {
+    const { subkeys, key } = incarnation
+    if (subkeys === undefined || subkeys.itemCount === 0) return 0
+    if (subkeys.atLatest > 0) return subkeys.latest
+    subkeys.latest = 0
+    for (const prefix of PART_TAGS.map((tag) => subkeyPrefix(key, tag))) {
+      for (const item of this.#primaryIndex.fromKey(prefix)) {
+        if (!item.key.startsWith(prefix)) break
+        const deadline = incarnation.hasItem(item) ? item.deadline() : -1
+        if (deadline > subkeys.latest) Object.assign(subkeys, { latest: deadline, atLatest: 1 })
+        else if (deadline === subkeys.latest) subkeys.atLatest++
+      }
+    }
+    return subkeys.latest
+  }
+}
+
+/** Interns the incarnation id, so that all items of an incarnation share one string. */
+function internKeyIncarnationId({ id }: KeyIncarnation, item: Item): void {
+  if (item.incarnation !== undefined) item.incarnation = id
+}

@@ -1,0 +1,119 @@
+/**
+ * Writes a replica's metadata with each commit:
+ * - the time of the latest commit;
+ * - the time as of which the replica is fully synced;
+ * - whether the store was found to have lost data that peers must send back;
+ * - the map's identity;
+ * - the data format.
+ */
+import type { Change } from '../map/change.ts'
+import type { RawBatch } from '../map/records/raw-batch.ts'
+import type { ReplicaMeta } from '../map/records/record-layout.ts'
+import { encodeBatch, addMapIdentityChange, mapStateIdAfterBatch } from '../map/records/records.ts'
+import type { Replica } from '../map/replica.ts'
+import type { CoreEffect } from '../contract/events.ts'
+import type { Now } from '../base/now.ts'
+import type { EngineOptions } from '../contract/settings.ts'
+import type { CommitWork } from '../commits/work.ts'
+import type { ClockMonitor } from '../self/clock.ts'
+import type { CompletenessTracker } from '../self/completeness.ts'
+import type { DataLossTracker } from '../self/data-loss-tracker.ts'
+import type { MapIdentity } from '../self/map-identity.ts'
+
+/** How far the persisted time of the last full sync may lag behind the time in memory. */
+const PERSIST_INTERVAL_MS = 60_000
+/**
+ * Replaces `PERSIST_INTERVAL_MS` for a map that is replicated to leaves (edge daemons). Persisting
+ * costs an idle map an extra commit, and a daemon may serve a thousand such maps (N5 leaf-pacing).
+ */
+const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
+
+interface ReplicaMetaWriterHost {
+  options: EngineOptions
+  replica: Replica
+  clock: ClockMonitor
+  completeness: CompletenessTracker
+  loss: DataLossTracker
+  identity: MapIdentity | undefined
+  /** The additional metadata fields of data format 2. */
+  format2(): NonNullable<ReplicaMeta['format2']>
+  now(): Now
+  submit(work: CommitWork): void
+  emit(effect: CoreEffect): void
+}
+
+export class ReplicaMetaWriter {
+  readonly #host: ReplicaMetaWriterHost
+  readonly #meta: ReplicaMeta
+
+  constructor(meta: ReplicaMeta, host: ReplicaMetaWriterHost) {
+    this.#meta = meta
+    this.#host = host
+  }
+
+  /** A copy of the replica's metadata in memory, which may be ahead of the store by a commit. */
+  get currentMeta(): ReplicaMeta {
+    return { ...this.#meta }
+  }
+
+  /** Encodes the batch of a commit: the change, and the replica's metadata after it. */
+  buildCommitBatch(change: Change): RawBatch {
+    const { options, replica, clock, completeness } = this.#host
+    const now = this.#host.now()
+    // At startup, `ClockMonitor` compares the clock with this time to detect that it was set back.
+    // So only a trusted clock may lower the time, which corrects a value left by a fast clock.
+    const latest = clock.state(now).doubt ? this.#meta.clock : 0
+    this.#meta.clock = Math.max(latest, Math.floor(now.wall))
+    this.#meta.completeAsOf = Math.floor(completeness.syncedAsOf)
+    if (change.format === 2) this.#meta.format2 = this.#host.format2()
+    else delete this.#meta.format2
+    const batch = encodeBatch(change, this.#meta, options.hash)
+    replica.changes.addEntryToBatch(batch, change, mapStateIdAfterBatch(batch))
+    this.#addMapIdentityIfChanged(batch)
+    return batch
+  }
+
+  #addMapIdentityIfChanged(batch: RawBatch): void {
+    const { identity } = this.#host
+    const before = this.#meta.identity
+    const after = identity === undefined ? before : identity.latestIdentity
+    if (after === before) return
+    addMapIdentityChange(batch, before, after)
+    delete this.#meta.identity
+    if (after !== undefined) this.#meta.identity = after
+  }
+
+  /**
+   * Requests a commit if the persisted metadata is stale. Every commit stores the metadata, so only
+   * an idle replica needs this.
+   */
+  afterEvents(): void {
+    this.#clearDataLossIfRepaired()
+    const { completeness, options } = this.#host
+    const intervalMs =
+      options.members?.hasLeaves === true ? PERSIST_INTERVAL_WITH_LEAVES_MS : PERSIST_INTERVAL_MS
+    const lagMs = completeness.syncedAsOf - this.#meta.completeAsOf
+    const isWithdrawn = completeness.syncedAsOf === 0 && this.#meta.completeAsOf > 0
+    if (!isWithdrawn && lagMs < (this.#meta.completeAsOf === 0 ? 1 : intervalMs)) return
+    this.#meta.completeAsOf = Math.floor(completeness.syncedAsOf)
+    this.requestCommit()
+  }
+
+  #clearDataLossIfRepaired(): void {
+    if (!this.#host.loss.endRecoveryIfDone()) return
+    const message = 'connected peers have sent back the lost records that they had'
+    this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
+    this.#meta.lossAt = 0
+    this.requestCommit()
+  }
+
+  /** Queues a commit that stores only the metadata. */
+  requestCommit(): void {
+    this.#host.submit({
+      bytes: 0,
+      needsSync: true,
+      run: (change) => change.forceCommit(),
+      done: () => undefined,
+    })
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * Replicates the member list between linked daemons.
+ *
+ * On a new link both sides send a digest of their list, and respond with their records in the
+ * buckets that differ. After that only changed records are sent: each is forwarded to every peer
+ * that has not sent it. Links are reliable, so nothing is retransmitted.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { DispatchOutcome } from '../context/life-cycle.ts'
+import type { Hash } from '../map/item.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { Now } from '../base/now.ts'
+import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
+import type { NameAndRelease, MemberEntry, MemberList } from '../members/member-list.ts'
+import { decodeRecord, isNewer } from '../members/record.ts'
+
+/** Debounces updates, because links change in bursts. */
+const SEND_AFTER_MS = 200
+const BUCKETS = 64
+const BUCKET_HASH_BYTES = 4
+/** A soft limit on a message's size: the last record may go over it. */
+const MESSAGE_BYTES = 32 * 1024
+/** The size limit for a leaf's record, which holds only a name and one link. */
+const LEAF_RECORD_BYTES_MAX = 1024
+const EXPIRE_EVERY_MS = 60_000
+
+export interface MemberGossipHost {
+  peers: ReadonlyMap<string, Peer>
+  hash: Hash
+  now(): Now
+  /** Whether this daemon has never completed its initial sync. */
+  isNew(): boolean
+  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
+}
+
+interface MemberListExchange {
+  /**
+   * Whether the peer has answered the local digest with all its differing records. Until then, the
+   * local copy of the peer's record may list links that the peer no longer has.
+   */
+  isSynced: boolean
+  /** The members whose records must be sent to the peer. */
+  unsent: Set<string>
+}
+
+export class MemberGossip {
+  readonly #list: MemberList
+  readonly #host: MemberGossipHost
+  readonly #exchanges = new Map<Peer, MemberListExchange>()
+  #delayMs = SEND_AFTER_MS
+  /** Monotonic time when the changed records are sent next. */
+  #sendAt = Infinity
+  #expiredAt = -Infinity
+
+  constructor(list: MemberList, host: MemberGossipHost) {
+    this.#list = list
+    this.#host = host
+    // The list outlives a restart of the engine within the process, but the links do not. So have
+    // the list recompute which members are reachable.
+    list.isUnsettled = true
+  }
+
+  /** Starts the exchange with a peer whose hello has just arrived. */
+  onPeerHello(peer: Peer): void {
+    this.#list.linked(peer.id)
+    if (!peer.hasMemberList) return
+    this.#exchanges.set(peer, { isSynced: false, unsent: new Set() })
+    this.#host.send(peer, 'memberDigest', { buckets: this.#computeDigest() })
+  }
+
+  /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
+  onLinkDown(peer: Peer, silentMs: number): void {
+    if (peer.hello === undefined) return
+    const now = this.#host.now()
+    this.#exchanges.delete(peer)
+    this.#list.linkLost(
+      peer.id,
+      Math.min(now.mono - silentMs, peer.unansweredSince ?? Infinity),
+      now,
+    )
+  }
+
+  onMessage(peer: Peer, { type, body }: LinkMessage): DispatchOutcome {
+    if (type === 'memberDigest') return this.#onDigest(peer, body) ? 'done' : 'malformed'
+    if (type !== 'memberUpdates') return 'unknown'
+    this.#onUpdates(peer, body)
+    return 'done'
+  }
+
+  /** Responds with the records in the buckets that differ. Returns false for a malformed digest. */
+  #onDigest(peer: Peer, { buckets }: LinkBodies['memberDigest']): boolean {
+    if (buckets.length !== BUCKETS * BUCKET_HASH_BYTES) return false
+    const differing = new Set<number>()
+    for (const [at, byte] of this.#computeDigest().entries()) {
+      if (byte !== buckets[at]) differing.add(Math.floor(at / BUCKET_HASH_BYTES))
+    }
+    const entries = [...this.#list.entries()].filter((entry) => differing.has(bucketOf(entry)))
+    this.#sendRecords(peer, entries, true)
+    return true
+  }
+
+  /** Merges the records from a peer. Malformed records are skipped (R16 fault-containment). */
+  #onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
+    const exchange = this.#exchanges.get(peer)
+    if (exchange === undefined) return
+    this.#queueChangesForPeers()
+    const known: string[] = []
+    for (const { record: bytes, knownMs, silentMs } of updates) {
+      if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
+      const record = decodeRecord(bytes, this.#host.hash)
+      if (record === undefined || ![knownMs, silentMs].every(isValidAge)) continue
+      // From a leaf daemon, accept only its own record: it may not report on other daemons
+      // (N3 holder-list).
+      if (peer.isLeaf && record.peer !== peer.id) continue
+      this.#list.merge(record, { knownMs, silentMs: peer.isLeaf ? 0 : silentMs }, this.#host.now())
+      const kept = this.#list.get(record.peer)?.record
+      if (kept === undefined) continue
+      if (!isNewer(kept, record)) known.push(record.peer)
+      else if (this.#list.hasHolders && record.version === 0) {
+        // Version 0 is a placeholder: the peer has learned that the member may write this map.
+        // Before that, the peer ignored all records of the member, so send the record again.
+        exchange.unsent.add(record.peer)
+        this.#list.isUnsettled = true
+      }
+    }
+    this.#queueChangesForPeers()
+    for (const member of known) exchange.unsent.delete(member)
+    if (!endsSync) return
+    exchange.isSynced = true
+    this.#list.isUnsettled = true
+  }
+
+  /**
+   * Whether the member lists of all linked peers have been merged, and reachability is up to date.
+   */
+  get isMemberListSynced(): boolean {
+    return (
+      !this.#list.isUnsettled && [...this.#exchanges.values()].every(({ isSynced }) => isSynced)
+    )
+  }
+
+  /** Sends changes without delay from now on, because this daemon is about to stop. */
+  disableSendDelay(): void {
+    this.#delayMs = 0
+    this.#sendAt = -Infinity
+    this.afterEvents()
+  }
+
+  nextWakeupAt(): number {
+    return this.#sendAt
+  }
+
+  /**
+   * `SEND_AFTER_MS` after the member list changes, recomputes which members are reachable and sends
+   * the changed records to peers.
+   */
+  afterEvents(): void {
+    const now = this.#host.now()
+    const isNew = this.#host.isNew()
+    if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
+    // Mark long-unreachable members as overdue. For the map `default` (the only one without
+    // `hasHolders`), `daemon/members/members.ts` does that.
+    if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
+      this.#expiredAt = now.mono
+      this.#list.expire(now)
+    }
+    if (this.#list.isUnsettled) this.#sendAt = Math.min(this.#sendAt, now.mono + this.#delayMs)
+    if (now.mono < this.#sendAt) return
+    this.#sendAt = Infinity
+    this.#updateReachability(now)
+    this.#queueChangesForPeers()
+    for (const [peer, { unsent }] of this.#exchanges) {
+      const entries = [...unsent].flatMap((member) => this.#list.get(member) ?? [])
+      unsent.clear()
+      if (entries.length > 0) this.#sendRecords(peer, entries, false)
+    }
+  }
+
+  #updateReachability(now: Now): void {
+    const synced = [...this.#exchanges].flatMap(([{ id }, { isSynced }]) => (isSynced ? [id] : []))
+    const legacy = new Map<string, NameAndRelease>()
+    for (const { id, hello, hasMemberList } of this.#host.peers.values()) {
+      if (hello !== undefined && !hasMemberList) legacy.set(id, hello)
+    }
+    this.#list.settle({ synced, legacy }, now)
+  }
+
+  #queueChangesForPeers(): void {
+    for (const member of this.#list.takeChanged()) {
+      for (const { unsent } of this.#exchanges.values()) unsent.add(member)
+    }
+  }
+
+  #sendRecords(peer: Peer, entries: readonly MemberEntry[], isSync: boolean): void {
+    let updates: LinkBodies['memberUpdates']['updates'] = []
+    let bytes = 0
+    const { self } = this.#list
+    // A leaf daemon sends only its own record, because the receiver would ignore any other.
+    for (const entry of self.isLeaf === true ? entries.filter((one) => one === self) : entries) {
+      if (bytes >= MESSAGE_BYTES) {
+        this.#host.send(peer, 'memberUpdates', { updates, endsSync: false })
+        updates = []
+        bytes = 0
+      }
+      const record = entry.record.bytes as Uint8Array<ArrayBuffer>
+      updates.push({ record, ...this.#list.computeMemberAges(entry, this.#host.now()) })
+      bytes += record.length
+    }
+    this.#host.send(peer, 'memberUpdates', { updates, endsSync: isSync })
+  }
+
+  #computeDigest(): Uint8Array<ArrayBuffer> {
+    const digest = new Uint8Array(BUCKETS * BUCKET_HASH_BYTES)
+    for (const entry of this.#list.entries()) {
+      const at = bucketOf(entry) * BUCKET_HASH_BYTES
+      for (let i = 0; i < BUCKET_HASH_BYTES; i++) digest[at + i]! ^= entry.record.hash.charCodeAt(i)
+    }
+    return digest
+  }
+}
+
+function bucketOf({ shortId }: MemberEntry): number {
+  return shortId.charCodeAt(0) % BUCKETS
+}
+
+function isValidAge(ms: number): boolean {
+  return Number.isSafeInteger(ms) && ms >= 0
+}

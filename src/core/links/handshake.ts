@@ -1,0 +1,228 @@
+/** The hello handshake on a link: identifies the two daemons, and rejects incompatible peers. */
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
+import type { CoreEffect } from '../contract/events.ts'
+import { IDENTITY_BYTES } from '../self/map-identity.ts'
+import type { FormatOffer } from './format-switch.ts'
+import type { MapIdentity } from '../self/map-identity.ts'
+import { NONCE_BYTES } from '../gossip/neighbours.ts'
+import { DuplicateProcessDetector } from '../peers/duplicate-process-detector.ts'
+import { sanitizeHello } from '../peers/peer.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { EngineOptions } from '../contract/settings.ts'
+import type { LinkBodies, LinkType } from '../wire/link.ts'
+import { REFUSED_RETRY_MS } from '../peers/peer.ts'
+import type { Hello } from '../wire/messages.ts'
+
+/** A peer's rejection message is truncated to this many characters for the log. */
+const REASON_LENGTH_MAX = 1024
+
+/**
+ * The longest interval between digest exchanges that a peer may request in its hello. Equals the
+ * maximum of `repair.interval`.
+ */
+const REQUESTED_INTERVAL_MS_MAX = 3_600_000
+
+export interface HandshakeRejection {
+  code: 'WRONG_CLUSTER' | 'UNKNOWN_VERSION' | 'DUPLICATE_IDENTITY' | 'OTHER_MAP' | 'BUSY'
+  /** Both sides show this text, so it must be correct from either point of view. */
+  message: string
+}
+
+export interface HandshakeHost {
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+  /**
+   * The data formats that this daemon supports. A data format number is also the protocol version
+   * (`links/format-switch.ts`).
+   */
+  buildOffer(): FormatOffer
+  /**
+   * Agrees on a data format with a peer. Returns false if the peer uses format 1, and this daemon
+   * must convert its data back from format 2 before it can use the link.
+   */
+  negotiateFormat(theirs: FormatOffer): boolean
+  /** The number of linked peers whose hello has arrived. */
+  handshakenPeerCount(): number
+  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
+  disconnect(peer: Peer, reason: string, retryMs?: number): void
+  closeForViolation(peer: Peer, what: string): void
+}
+
+export class HelloHandshake {
+  readonly #options: EngineOptions
+  readonly #identity: MapIdentity | undefined
+  readonly #host: HandshakeHost
+  readonly #nonce: Uint8Array
+  readonly #duplicateDetector = new DuplicateProcessDetector()
+
+  /**
+   * @param identity a random id that keeps unrelated maps from merging. Undefined if the cluster
+   * has a shared secret (network key), which already keeps strangers out.
+   */
+  constructor(options: EngineOptions, identity: MapIdentity | undefined, host: HandshakeHost) {
+    this.#options = options
+    this.#identity = identity
+    this.#host = host
+    this.#nonce = options.nonce?.slice(0, NONCE_BYTES) ?? options.random.bytes(NONCE_BYTES)
+  }
+
+  sendHello(peer: Peer): void {
+    peer.sentMapIdentity = this.#identity?.persistedIdentity
+    this.#host.send(peer, 'hello', this.buildHello())
+  }
+
+  buildHello(): Hello {
+    const { map, name, release, members, metered, settings } = this.#options
+    const identity = this.#identity?.persistedIdentity
+    return {
+      ...this.#host.buildOffer(),
+      map: map as Uint8Array<ArrayBuffer>,
+      nonce: this.#nonce as Uint8Array<ArrayBuffer>,
+      name,
+      isOrdered: true,
+      omitsSkipped: true,
+      sharesTours: true,
+      ...(release === undefined ? {} : { release }),
+      ...(identity === undefined ? {} : { identity: fromBinaryString(identity) }),
+      ...(members === undefined ? {} : { memberList: true }),
+      ...(metered === true ? { idleMs: settings.repair.interval } : {}),
+    }
+  }
+
+  /**
+   * Resends the hello if the map identity (a random id that tells unrelated maps apart) has changed
+   * since the last hello. Skips peers of version 0.1.0, which would treat a second hello as a new
+   * handshake.
+   */
+  announceMapIdentity(peer: Peer): void {
+    const hasChanged = this.#identity?.persistedIdentity !== peer.sentMapIdentity
+    if (hasChanged && peer.hello?.release !== undefined) this.sendHello(peer)
+  }
+
+  /**
+   * Tells a peer of a switch to another data format, or rejects a peer that does not support it.
+   */
+  announceDataFormat(peer: Peer): void {
+    // The new format is announced by resending the hello. An incompatible peer would then close the
+    // link without a reason, so reject that peer explicitly instead.
+    const { formatMax: versionMax, hello } = peer
+    const rejection = hello && this.#checkVersion({ versionMin: 1, versionMax, name: hello.name })
+    if (rejection === undefined) this.sendHello(peer)
+    else this.#reject(peer, rejection)
+  }
+
+  /** Responds to a `greet` request once the peer's hello has arrived. */
+  awaitHello(peer: Peer | undefined, requestId: number): void {
+    if (peer !== undefined && peer.hello === undefined) peer.helloWaiterIds.push(requestId)
+    else this.#host.emit({ type: 'greeted', id: requestId, isLinked: peer !== undefined })
+  }
+
+  /**
+   * Notifies the callers that wait in `awaitHello` for this peer. `isLinked` is true if the hello
+   * has arrived, and false if the link closed first.
+   */
+  resolveHelloWaiters(peer: Peer, isLinked: boolean): void {
+    for (const id of peer.helloWaiterIds.splice(0))
+      this.#host.emit({ type: 'greeted', id, isLinked })
+  }
+
+  /** Validates and records a hello. Returns true if it is the peer's first, and was accepted. */
+  onHello(peer: Peer, hello: Hello): boolean {
+    const rejection = this.#validateHello(peer, hello)
+    if (rejection !== undefined) {
+      if (rejection === 'malformed') this.#host.closeForViolation(peer, 'a malformed hello')
+      else this.#reject(peer, rejection)
+      return false
+    }
+    const isFirst = peer.hello === undefined
+    if (!this.#host.negotiateFormat(hello)) {
+      this.#host.disconnect(peer, 'this daemon first goes back to the format of that peer', 0)
+      return false
+    }
+    peer.formatMax = hello.versionMax
+    peer.hello = sanitizeHello(hello)
+    peer.hasMemberList = hello.memberList === true
+    peer.preservesWriteOrder = hello.isOrdered === true
+    peer.canOmitSkippedItems = hello.omitsSkipped === true
+    peer.sharesFleetChecks = hello.sharesTours === true
+    peer.requestedIntervalMs = Math.min(hello.idleMs ?? 0, REQUESTED_INTERVAL_MS_MAX)
+    this.announceMapIdentity(peer)
+    if (isFirst) this.resolveHelloWaiters(peer, true)
+    return isFirst
+  }
+
+  #reject(peer: Peer, { code, message }: HandshakeRejection): void {
+    this.#host.count('peersRefused', 1)
+    this.#host.send(peer, 'refused', { code, message, retryMs: REFUSED_RETRY_MS })
+    this.#host.disconnect(peer, `${code}: ${message}`)
+  }
+
+  onRefused(peer: Peer, refused: LinkBodies['refused']): void {
+    const reason = `${refused.code}: ${refused.message}`.slice(0, REASON_LENGTH_MAX)
+    const message = `peer ${peer.id} refused this daemon: ${reason}`
+    if (refused.code === 'DUPLICATE_IDENTITY' && !peer.isLeaf) {
+      this.#host.emit({ type: 'fatal', code: 'DUPLICATE_IDENTITY', message })
+    }
+    this.#host.disconnect(peer, message)
+  }
+
+  #validateHello(peer: Peer, hello: Hello): HandshakeRejection | 'malformed' | undefined {
+    const { map, name } = this.#options
+    const sameMap = hello.map.length === map.length && hello.map.every((byte, i) => byte === map[i])
+    if (!sameMap) return { code: 'WRONG_CLUSTER', message: 'this map belongs to another fleet' }
+    const wrongVersion = this.#checkVersion(hello)
+    if (wrongVersion !== undefined) return wrongVersion
+    if (hello.nonce.length !== NONCE_BYTES) return 'malformed'
+    if ((hello.identity?.length ?? IDENTITY_BYTES) !== IDENTITY_BYTES) return 'malformed'
+    if (
+      !this.#duplicateDetector.tryAdmitProcess(peer.id, hello.nonce, hello.release !== undefined)
+    ) {
+      return duplicateIdentityRejection(peer.id)
+    }
+    if (this.#isSameMap(peer, hello)) return this.#checkConnectionLimit(peer, hello)
+    const message = `${displayName(name)} and ${displayName(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, export the keys of one, start it with another data directory and --bootstrap, and import them`
+    return { code: 'OTHER_MAP', message }
+  }
+
+  #checkVersion(
+    theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>,
+  ): HandshakeRejection | undefined {
+    const own = { ...this.#host.buildOffer(), name: this.#options.name }
+    const [older, newer] = own.versionMax < theirs.versionMin ? [own, theirs] : [theirs, own]
+    if (older.versionMax >= newer.versionMin) return undefined
+    const message = `${displayName(newer.name)} has switched to format ${newer.versionMin}, and ${displayName(older.name)} offers only format ${older.versionMax}. Upgrade hearsay there, or remove its setting upgrade.format. It then joins with its data`
+    return { code: 'UNKNOWN_VERSION', message }
+  }
+
+  /**
+   * Rejects a new inbound peer if `peersMax` peers are already connected. The transport could
+   * enforce this limit too, but a rejection in the handshake tells both sides the reason.
+   */
+  #checkConnectionLimit(peer: Peer, hello: Hello): HandshakeRejection | undefined {
+    const { name, peersMax = Infinity } = this.#options
+    if (peer.dialled || peer.hello !== undefined || this.#host.handshakenPeerCount() < peersMax)
+      return undefined
+    const message = `${displayName(name)} has no room for ${displayName(hello.name)}: it is at its limit of ${peersMax} connections. Raise connections.max on ${displayName(name)}, or add a hub`
+    return { code: 'BUSY', message }
+  }
+
+  /**
+   * Whether the peer replicates the same map, judging by the map's random id (`identity`). May
+   * adopt the peer's id, or generate an id. Always true if `release` is absent: such a peer is on
+   * version 0.1.0, which sends no id.
+   */
+  #isSameMap(peer: Peer, { identity, release }: Hello): boolean {
+    if (this.#identity === undefined || release === undefined) return true
+    return this.#identity.negotiate(identity && toBinaryString(identity), !peer.dialled)
+  }
+}
+
+/** If two processes have the same peer id, the younger process is sent this rejection. */
+export function duplicateIdentityRejection(peer: string): HandshakeRejection {
+  const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later`
+  return { code: 'DUPLICATE_IDENTITY', message }
+}
+
+function displayName(name: string): string {
+  return name === '' ? 'a daemon without a name' : name.slice(0, 256)
+}

@@ -1,0 +1,507 @@
+/**
+ * Starts anti-entropy sessions with linked peers, at most one per peer, and handles their results.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import { decodeDigest, encodeDigest, makeDigest } from '../anti-entropy/digest.ts'
+import type { DigestComparison, Digest, LocalDigestFields } from '../anti-entropy/digest.ts'
+import { emptyRepairResult } from '../contract/repair-result.ts'
+import type { RepairResult } from '../contract/repair-result.ts'
+import type { SessionPlan, SessionHost } from '../anti-entropy/session-host.ts'
+import { RepairSession } from '../anti-entropy/session.ts'
+import { toBinaryString } from '../dots/bytes.ts'
+import type { DotsByActor } from '../dots/context.ts'
+import * as intervals from '../dots/intervals.ts'
+import type { WriterState } from '../dots/writer.ts'
+import type { CoreEffect } from '../contract/events.ts'
+import type { Change } from '../map/change.ts'
+import type { Replica } from '../map/replica.ts'
+import { MEMBERS_MAX } from '../members/record.ts'
+import type { Now } from '../base/now.ts'
+import type { WriteOrderMonitor } from '../order/write-order-monitor.ts'
+import type { StagingMemory } from '../anti-entropy/staging.ts'
+import type { DivergenceDetector } from '../readers/divergence.ts'
+import type { ClockMonitor } from '../self/clock.ts'
+import type { Completeness, CompletenessTracker, SyncTime } from '../self/completeness.ts'
+import { RollbackDetector } from '../self/rollback.ts'
+import type { MapPolicy } from '../contract/policy.ts'
+import { holdBackTimeoutMs } from '../contract/settings.ts'
+import type { EngineOptions } from '../contract/settings.ts'
+import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
+import type { LinkBodies, LinkType } from '../wire/link.ts'
+import type { CommitWork } from '../commits/work.ts'
+import { findContextGaps } from '../peers/gaps.ts'
+import { mayContinuePull, decidePullStart } from '../peers/parallel-pulls.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
+import type { AntiEntropySchedule } from './schedule.ts'
+import { TentativeRemovalChecker } from './tentative-removal-checker.ts'
+
+/**
+ * For this long after the process was paused, a received message may be outdated, because it waited
+ * in a socket buffer during the pause.
+ */
+const STALE_AFTER_STALL_MS = 1_000
+
+export interface SessionsHost {
+  options: EngineOptions
+  policy: MapPolicy
+  replica: Replica
+  clock: ClockMonitor
+  completeness: CompletenessTracker
+  trust: PeerReportGuard
+  staging: StagingMemory
+  /** Absent unless this replica is a read-only leaf. */
+  reader: { divergence: DivergenceDetector; earlyRemovals: { applyAll(): void } } | undefined
+  now(): Now
+  writer(): WriterState | undefined
+  /** Whether this replica has ever finished its initial sync. */
+  complete(): boolean
+  /** Wall-clock time when a loss of stored records was detected; 0 if none, or if repaired. */
+  lossAt(): number
+  emit(effect: CoreEffect): void
+  submit(work: CommitWork): void
+  /** Whether a commit has failed. If so, the store must be reopened before the next write. */
+  storeFailed(): boolean
+  count(name: string, by: number): void
+  retireActor(reason: string): void
+}
+
+interface SessionsDependencies {
+  peers: ReadonlyMap<string, Peer>
+  schedule: AntiEntropySchedule
+  order: WriteOrderMonitor
+  catchUpChecks: CatchUpChecks
+  completeness: () => Completeness
+  send: <T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]) => number
+}
+
+export class AntiEntropySessions {
+  readonly rollback: RollbackDetector
+  readonly tentativeRemovals: TentativeRemovalChecker
+  readonly #host: SessionsHost
+  readonly #deps: SessionsDependencies
+  #nextSessionId = 1
+  #stalledAt = -Infinity
+  /**
+   * By peer id, how long aborted pulls have buffered chunks without committing them. This counts
+   * against the next pull's time limit for buffering, even after a reconnect. Otherwise repeated
+   * aborts could keep the data invisible forever (O8 bounded-wait).
+   */
+  readonly #abortedStagingMs = new Map<string, number>()
+
+  constructor(host: SessionsHost, deps: SessionsDependencies) {
+    this.#host = host
+    this.#deps = deps
+    this.rollback = new RollbackDetector(host.options.peerHash)
+    this.tentativeRemovals = new TentativeRemovalChecker({
+      ...host,
+      onRevoked: () => this.#restartAll(),
+    })
+  }
+
+  /**
+   * Restarts all sessions after a purge of expired items was undone, because the local clock was
+   * fast (E19 tentative-removal). The items' dots have left the causal context, to be pulled again.
+   * Running sessions still assume the old context, and would miss them.
+   */
+  #restartAll(): void {
+    const now = this.#host.now()
+    this.#host.completeness.markLastSyncOutdated(now.wall)
+    for (const peer of this.#deps.peers.values()) {
+      peer.session?.fail('the removal of expired values was revoked', now)
+      this.#deps.schedule.pullMissingWrites(peer.id)
+    }
+  }
+
+  /**
+   * Starts a session for a `repair` command. The command gets its response when the session ends.
+   */
+  startManualRepair(peerId: string, commandId: number): void {
+    const peer = this.#deps.peers.get(peerId)
+    if (peer?.hello === undefined) {
+      const receipt = {
+        ...emptyRepairResult(),
+        outcome: 'failed' as const,
+        reason: 'the peer is not connected',
+      }
+      return this.#host.emit({ type: 'repaired', id: commandId, peer: peerId, receipt })
+    }
+    peer.repairCommandIds.push(commandId)
+    if (peer.session === undefined) this.#initiateSession(peer, true)
+  }
+
+  startDigestExchange(peer: Peer): void {
+    this.#initiateSession(peer, false)
+  }
+
+  nextWakeupAt(): number {
+    return this.#deps.schedule.nextWakeupAt()
+  }
+
+  /** Starts a session with one peer to fill gaps in the causal context, if such a pull is due. */
+  onTick(): void {
+    const peer = this.#deps.schedule.pickPeerToFillGaps()
+    if (peer !== undefined) this.startDigestExchange(peer)
+  }
+
+  /**
+   * If a commit has freed memory, pulls the items that were skipped for lack of it. The map must be
+   * below its size limit for local writes, and at least one skipped item must fit.
+   */
+  onCommitted({ removed }: Change): void {
+    if (removed.size === 0) return
+    const { memory, bytes, context } = this.#host.replica
+    if (memory.freeBytesForLocalWrites(bytes) === 0 || !memory.hasRoomForSkippedItem(bytes)) return
+    const peer = [...this.#deps.peers.values()].find((one) => one.mayHaveUnpulledDots(context))
+    this.#deps.schedule.pullMissingWrites(peer?.id)
+  }
+
+  /**
+   * Forgets the items skipped for lack of memory that have since arrived, or would now fit. The map
+   * counts as full while any is remembered. Normally a pull forgets them, but replicas with equal
+   * causal contexts do not pull, so the map could stay full forever.
+   */
+  #pruneSkippedItems(): void {
+    const { memory, bytes, context } = this.#host.replica
+    memory.retrySkippedItems(bytes)
+    memory.skipped.prune(context)
+  }
+
+  /** Records that this process or its machine was paused. */
+  recordProcessStall(): void {
+    this.#stalledAt = this.#host.now().mono
+  }
+
+  /**
+   * Builds this replica's digest. Both sides use `initiatorClock` to decide which items have
+   * expired, so that their digests cover the same items. `peer` is the recipient, and is omitted if
+   * the recipient is a read-only leaf.
+   */
+  buildDigest(initiatorClock: number, peer?: Peer): Digest {
+    return makeDigest(
+      this.#host.replica,
+      this.#buildLocalDigestFields(peer),
+      initiatorClock,
+      this.#host.now().wall,
+    )
+  }
+
+  /** Responds to a peer's digest with this replica's. Returns false if the request is malformed. */
+  handleDigestRequest(peer: Peer, wire: LinkBodies['digestAsk']): boolean {
+    const theirs = decodeDigest(wire)
+    if (theirs === undefined) return false
+    const now = this.#host.now()
+    this.tentativeRemovals.checkAgainstPeerClock(peer, theirs.clock)
+    const mine = this.buildDigest(theirs.clock, peer)
+    this.#deps.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
+    // If no session with this peer is running, start a session from these two digests. That saves a
+    // second exchange in the other direction.
+    if (peer.session === undefined) {
+      const session = this.#createSession(peer, { isManual: false, isCatchUpCheck: false })
+      session.mayBeStale = now.mono < this.#stalledAt + STALE_AFTER_STALL_MS
+      session.startFromPeerDigest(theirs, mine, theirs.clock)
+    } else if (
+      (peer.session.activePull?.isSlow(now.mono) === true || this.#host.policy.followsUpstream) &&
+      theirs.dots > (peer.dots?.seen ?? 0)
+    ) {
+      // The peer has new dots that the running pull does not include. Gossip may drop them on a
+      // slow link, so compare again after this session.
+      peer.shouldCompareAgain = true
+    }
+    return true
+  }
+
+  #initiateSession(peer: Peer, isManual: boolean): void {
+    peer.unansweredSince ??= this.#host.now().mono
+    const prove = !isManual && peer.startQueuedCatchUpChecks()
+    const itemsOnly = prove && peer.runningChecks.every((one) => one.itemsOnly)
+    this.#createSession(peer, { isManual, isCatchUpCheck: prove, itemsOnly }).requestPeerDigest()
+  }
+
+  #createSession(
+    peer: Peer,
+    mode: { isManual: boolean; isCatchUpCheck: boolean; itemsOnly?: boolean },
+  ): RepairSession {
+    const { inlineBytes } = this.#host.options.settings.gossip
+    const { includeRecent } = peer
+    const options = { id: this.#nextSessionId++, includeRecent, ...mode, inlineBytes }
+    const session = new RepairSession(this.#createSessionHost(peer), options, this.#host.now())
+    peer.session = session
+    return session
+  }
+
+  /**
+   * The digest fields that describe this daemon. `head` is the counter of this daemon's latest
+   * write. It is read from the causal context, so that it covers only durable writes
+   * (R6 durable-before-visible).
+   */
+  #buildLocalDigestFields(peer: Peer | undefined): LocalDigestFields {
+    const complete = this.#host.complete()
+    const actor = this.#host.writer()?.actor
+    const head =
+      actor === undefined ? 0 : intervals.maxCounter(this.#host.replica.context.get(actor))
+    const writer = actor === undefined || head === 0 ? undefined : { actor, head }
+    const isDiverged = this.#host.reader?.divergence.isDiverged === true
+    const isLeafLink = peer?.isLeaf !== false || this.#host.policy.isWritingLeaf
+    return { writer, complete, isDiverged, age: isLeafLink ? this.#localReplicaAge() : undefined }
+  }
+
+  #localReplicaAge(): Digest['age'] {
+    const { syncedAsOf: asOf, isOnlyMember: isAlone } = this.#host.completeness
+    const { state } = this.#deps.completeness()
+    if (state === 'syncing' || (state === 'complete' && isAlone)) return undefined
+    return {
+      ms: Math.max(0, Math.ceil(this.#host.now().wall - asOf)),
+      isStale: state !== 'complete',
+    }
+  }
+
+  #createSessionHost(peer: Peer): SessionHost {
+    const { replica, completeness, trust, options, reader } = this.#host
+    const { peers, order, send } = this.#deps
+    const startedAt = this.#host.now()
+    const gaps = findContextGaps(replica.context)
+    return {
+      replica,
+      sizes: options.sizes,
+      hash: options.hash,
+      peerHash: toBinaryString(options.peerHash),
+      staging: this.#host.staging,
+      bufferingBudgetMs: this.#stagingTimeLeftMs(peer),
+      get divergenceListener() {
+        return peer.complete ? reader?.divergence : undefined
+      },
+      localDigestFields: () => this.#buildLocalDigestFields(peer),
+      mono: () => this.#host.now().mono,
+      send: (type, body) => send(peer, type, body),
+      submit: (work) => this.#host.submit(work),
+      onDigestsCompared: (theirs, comparison) =>
+        this.#onDigestsCompared(peer, theirs, comparison, startedAt),
+      decidePullStart: (isUrgent) => {
+        const { mono } = this.#host.now()
+        const start = decidePullStart(peer, peers.values(), isUrgent, mono)
+        if (isUrgent || start === 'later') return start
+        return !this.#host.storeFailed() &&
+          replica.memory.mayPull(replica.bytes, mono, peer.canOmitSkippedItems)
+          ? start
+          : 'later'
+      },
+      mayResumePull: () => mayContinuePull(peer, peers.values(), this.#host.now().mono),
+      onMissingDotsKnown: (part, wholeContext) => {
+        this.#detectRollback(peer, replica.tentative.excludeUndonePurges(part))
+        if (part.size > 0) this.#onPeerIsAhead(peer, startedAt)
+        const { mono } = this.#host.now()
+        peer.recordMissingDots(part, replica.context, { mono, isPart: !wholeContext })
+        if (wholeContext) peer.gapReport = { gaps, offered: part }
+        const asOf = this.#syncedAsOfAfterPull(peer, startedAt)
+        if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
+      },
+      onPullCommitted: (complete) => {
+        peer.includeRecent = false
+        replica.memory.skipped.prune(replica.context)
+        this.#abortedStagingMs.delete(peer.id)
+        if (complete && this.#syncedAsOfAfterPull(peer, startedAt) !== undefined)
+          completeness.onPullFinished(peer.id)
+        completeness.markSyncedIfCaughtUp(replica.context)
+      },
+      onPeerWatermarks: (isVerified, offered) =>
+        order.recordWatermarkReportFromPeer(peer, isVerified, offered),
+      mayRebuildWatermarks: () => order.mayRebuildWatermarksFromPeer(peer),
+      mayAdoptWatermarks: () => order.mayAdoptWatermarksOfPeer(peer),
+      onWatermarksRebuilt: () => order.logIfWriteOrderUnverified(peer),
+      mayReconcileRanges: () => peer.mayReconcileRanges(this.#host.now().mono),
+      onRangeReconciliationStart: () => peer.recordReconciliationStart(this.#host.now().mono),
+      countRejectedItems: (count) => this.#host.count('itemsRefused', count),
+      ...trust.createReportChecksForPeer(peer.id),
+      // During its initial sync, a read-only leaf accepts implausibly high counters, because it has
+      // no second peer to confirm them (R15 far-range). A wrong counter harms only this leaf, which
+      // later detects that it has diverged.
+      ...(this.#host.policy.followsUpstream &&
+        !this.#host.complete() && { filterImplausibleRange: (range) => range }),
+      onFinished: (receipt) => this.#onSessionEnded(peer, receipt),
+    }
+  }
+
+  /**
+   * Updates the peer's and this replica's state from a digest comparison, and plans the session.
+   */
+  #onDigestsCompared(
+    peer: Peer,
+    theirs: Digest,
+    comparison: DigestComparison,
+    startedAt: Now,
+  ): SessionPlan {
+    const { replica, completeness, trust, options, reader } = this.#host
+    const { contextsEqual, fingerprintsEqual } = comparison
+    const now = this.#host.now()
+    this.#recordPeerDigest(peer, theirs, now)
+    if (fingerprintsEqual) trust.onPeerInSync(peer.id)
+    reader?.divergence.onDigestsCompared(comparison, theirs)
+    if (contextsEqual) {
+      this.tentativeRemovals.onCausalContextsEqual(peer)
+      this.#pruneSkippedItems()
+      if (fingerprintsEqual) reader?.earlyRemovals.applyAll()
+    }
+    peer.fullReplicaPause.onDigestsCompared(theirs, replica, now.mono)
+    const isPaused = peer.fullReplicaPause.phase === 'reached' && !contextsEqual
+    const hasAll = contextsEqual || (isPaused && !peer.mayHaveUnpulledDots(replica.context))
+    const plan = peer.planSessionFromDigest(theirs, comparison, now, options.sizes.fill)
+    const asOf = hasAll ? this.#syncedAsOfAfterPull(peer, startedAt) : undefined
+    if (asOf !== undefined) completeness.markFullySyncedAsOf(asOf)
+    else if (hasAll && theirs.complete) completeness.onCaughtUpWithSyncedPeer()
+    if (!peer.isLeaf && theirs.age?.isStale === true) completeness.onUpstreamOutOfDate()
+    if (theirs.dots > 0 && replica.context.dots === 0) this.#onPeerIsAhead(peer, startedAt)
+    return { ...plan, isFutile: isPaused && !hasAll }
+  }
+
+  /**
+   * The writes of a leaf that has never synced do not show that the map is older than assumed. If
+   * they ended the assumption, a restart could leave a new map without any complete replica.
+   */
+  #onPeerIsAhead(peer: Peer, { wall }: Now): void {
+    if (!peer.isLeaf || peer.complete) this.#host.completeness.stopAssumingFullySynced(wall)
+  }
+
+  /**
+   * Returns a time T such that pulling all of the peer's dots makes this replica fully synced as of
+   * T. Returns undefined if the pull would prove nothing:
+   * - The peer is still in its initial sync.
+   * - The peer is a leaf daemon, which is never more up to date than its upstream.
+   * - This replica is a read-only leaf that may have diverged (L8 reader-divergence).
+   * - This replica skips items for lack of memory.
+   *
+   * The last three cases do not apply during this replica's own initial sync.
+   */
+  #syncedAsOfAfterPull(
+    { complete, isLeaf, age, session }: Peer,
+    startedAt: Now,
+  ): SyncTime | undefined {
+    const isSuspected = this.#host.reader?.divergence.isSuspected === true
+    if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
+    // Even with all of this peer's dots, this replica may have skipped items from another peer.
+    if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
+    const wall = Math.max(1, Math.min(startedAt.wall, this.#host.now().wall) - (age?.ms ?? 0))
+    const isRecent = !isLeaf && age?.isStale !== true && session?.mayBeStale !== true
+    return isRecent ? { wall, mono: startedAt.mono } : { wall }
+  }
+
+  /**
+   * Logs an error if a peer has writes of this daemon that the local store lacks. Skipped after a
+   * loss detected at startup (R8 loss-detection), which is already reported.
+   */
+  #detectRollback(peer: Peer, missingDots: DotsByActor): void {
+    if (this.#host.lossAt() > 0 || this.#host.policy.isReadOnly) return
+    const { wall } = this.#host.now()
+    if (!this.rollback.detect(missingDots, this.#host.writer()?.actor, wall)) return
+    this.#host.count('storeRolledBack', 1)
+    this.#host.emit({
+      type: 'log',
+      level: 'error',
+      message:
+        'the store is an old copy: it was restored, copied, or rolled back by its disk. Peers send back what they have. Changes that no peer had received are lost',
+      fields: {
+        code: 'STORE_ROLLED_BACK',
+        peer: peer.id,
+        dots: this.rollback.detectedRollback?.dots,
+      },
+    })
+  }
+
+  #recordPeerDigest(peer: Peer, theirs: Digest, now: Now): void {
+    const { clock } = this.#host
+    const offset = theirs.clock - now.wall
+    this.tentativeRemovals.checkAgainstPeerClock(peer, theirs.clock)
+    if (peer.isLeaf) clock.recordUntrustedPeerOffset(peer.id, offset)
+    else clock.recordPeerOffset(peer.id, offset)
+    if (theirs.writer === undefined) return
+    const { actor, head } = theirs.writer
+    this.#host.trust.raiseKnownMaxCounter({ actor, counter: head })
+    if (actor === this.#host.writer()?.actor) this.#host.retireActor('a peer writes under it')
+  }
+
+  #onSessionEnded(peer: Peer, receipt: RepairResult): void {
+    const { peers, schedule, catchUpChecks } = this.#deps
+    const { session } = peer
+    if (session?.receivedLargeItem === true) schedule.promptPeersToPullLargeItems(peer)
+    peer.foundOnlyDeferredRemovals = session?.foundOnlyDeferredRemovals === true
+    peer.isDiverging = this.#host.reader?.divergence.isSuspected === true
+    if (session?.fruitlessReconciliation !== undefined)
+      peer.fullReplicaPause.recordReconciliationWithoutRepairs(
+        session.fruitlessReconciliation.isConclusive,
+        this.#host.now().mono,
+      )
+    peer.session = undefined
+    this.#recordAbortedPullTime(peer.id, session?.discardBufferedChunks() ?? 0)
+    this.#updateSessionMetrics(receipt)
+    this.#recordResult(peer, receipt)
+    schedule.onSessionEnded(peer, receipt)
+    peer.isPullPostponed = receipt.outcome === 'postponed'
+    if (session?.receivedChanges === true) {
+      for (const other of peers.values()) other.session?.abortPullIfRedundant(this.#host.now())
+    }
+    const wasInterrupted = session?.activePull !== undefined && !peer.isPullPostponed
+    if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
+    catchUpChecks.onSessionEnded(peer, session, receipt)
+    if (peer.repairCommandIds.length === 0) return this.#startSessionIfChecksQueued(peer, receipt)
+    // A `repair` command arrived during an automatic session. Such a session may leave the newest
+    // writes to gossip, but the command must fetch them too. So start a manual session, if the link
+    // is still up.
+    if (session?.isManual !== true && peers.get(peer.id) === peer)
+      return this.#initiateSession(peer, true)
+    for (const id of peer.repairCommandIds.splice(0)) {
+      this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
+    }
+    this.#startSessionIfChecksQueued(peer, receipt)
+  }
+
+  /**
+   * Starts another session for queued catch-up checks. Each must verify that this replica has all
+   * that the peer had when it was requested, so it cannot use an earlier session. After an
+   * unsuccessful session, the checks wait for the regular retry.
+   */
+  #startSessionIfChecksQueued(peer: Peer, receipt: RepairResult): void {
+    const hasSucceeded = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
+    const linked = this.#deps.peers.get(peer.id) === peer
+    if (hasSucceeded && linked && peer.queuedChecks.length > 0 && peer.session === undefined) {
+      this.#initiateSession(peer, false)
+    }
+  }
+
+  /**
+   * How long a pull may buffer its chunks to commit them atomically. During the initial sync,
+   * returns -1 to disable buffering. A new replica has no write order to preserve, and its progress
+   * should be visible.
+   */
+  #stagingTimeLeftMs({ id }: Peer): number {
+    if (!this.#host.complete()) return -1
+    return holdBackTimeoutMs(this.#host.options.settings) - (this.#abortedStagingMs.get(id) ?? 0)
+  }
+
+  #recordAbortedPullTime(peerId: string, stagedMs: number): void {
+    if (stagedMs === 0) return
+    if (this.#abortedStagingMs.size >= MEMBERS_MAX) this.#abortedStagingMs.clear()
+    this.#abortedStagingMs.set(peerId, (this.#abortedStagingMs.get(peerId) ?? 0) + stagedMs)
+  }
+
+  #updateSessionMetrics(receipt: RepairResult): void {
+    this.#host.count(`sessions.${receipt.outcome}`, 1)
+    this.#host.count('repairItemsReceived', receipt.itemsReceived)
+    this.#host.count('repairItemsRemoved', receipt.itemsRemoved)
+    this.#host.count('repairMessageBytes', receipt.messageBytes)
+    this.#host.count('repairKeysByRangeStep', receipt.keysByRangeStep)
+  }
+
+  /**
+   * Logs a session's result and keeps it as `lastReceipt`, if the session repaired something or
+   * failed. Uneventful sessions run every few seconds, and would soon replace a useful result.
+   */
+  #recordResult(peer: Peer, receipt: RepairResult): void {
+    if (receipt.outcome !== 'repaired' && receipt.outcome !== 'failed') return
+    peer.lastReceipt = receipt
+    const level = receipt.outcome === 'repaired' ? 'info' : 'debug'
+    const { outcome, ...figures } = receipt
+    const fields = { peer: peer.id, ...figures }
+    this.#host.emit({ type: 'log', level, message: `repair: ${outcome}`, fields })
+  }
+}
