@@ -1,7 +1,7 @@
 /**
- * The health model of a map: which problems it can have, and how each is detected. A daemon applies
- * it to every map, `default` included. Status, doctor, metrics, alerts and the reports of leaves
- * all take their verdicts from here.
+ * The health model of a map: which problems it can have, and the one detector of each. A daemon
+ * applies it to every map, for its metrics, alerts and the reports of leaves. `status` and `doctor`
+ * apply it to a status, and add only the wording.
  */
 import type { MapProblemKind } from './problems.ts'
 import type { PeerStatus, Status } from './status.ts'
@@ -9,10 +9,12 @@ import type { PeerStatus, Status } from './status.ts'
 const MINUTE_MS = 60_000
 /** A map that is incomplete, behind or out of order for a shorter time is catching up as usual. */
 export const LASTING_MS = 5 * MINUTE_MS
+/** Changes that are in flight for a shorter time are not worth mentioning. */
+export const LAG_SHOWN_MS = 5_000
 /** Every map doubts its clock after its start: without peers for ten minutes. */
-export const CLOCK_TRUSTED_AFTER_MS = 15 * MINUTE_MS
-/** A disk answers within milliseconds, a bad one within a second. */
-const COMMIT_TIMEOUT_MS = 10_000
+const CLOCK_TRUSTED_AFTER_MS = 15 * MINUTE_MS
+/** Clocks that differ by this much are skewed: half of the default of expiry.skew. */
+const CLOCK_SKEW_MS = 30_000
 /** Longer than every timeout and retry of a pull. */
 const STUCK_MS = 3 * MINUTE_MS
 /** After the last change, everything has arrived within this time, and was compared twice. */
@@ -24,6 +26,26 @@ const DIFFERS_BUSY_MS = 60 * MINUTE_MS
 const RECENT_MS = 24 * 60 * MINUTE_MS
 /** The store needs this much in any case: for its journal, and one batch of the largest values. */
 const FREE_BYTES_MIN = 64 * 1024 * 1024
+
+/**
+ * After how many milliseconds a state counts. The daemon's verdicts raise alerts, so it waits until
+ * a state lasts. `doctor` answers a person who asks now, and scripts rely on its exit code.
+ */
+const THRESHOLDS = {
+  // A disk answers within milliseconds, a bad one within a second.
+  commit: { daemon: 10_000, doctor: 5_000 },
+  unsettled: { daemon: LASTING_MS, doctor: 0 },
+  behindMember: { daemon: LASTING_MS, doctor: LAG_SHOWN_MS },
+  // A leaf on a slow link may need long to hand its writes over.
+  behindLeaf: { daemon: Infinity, doctor: LAG_SHOWN_MS },
+  catchingUp: { daemon: LASTING_MS, doctor: 5_000 },
+  orderOff: { daemon: LASTING_MS, doctor: 0 },
+  clockInDoubt: { daemon: CLOCK_TRUSTED_AFTER_MS, doctor: CLOCK_TRUSTED_AFTER_MS },
+  clockInDoubtAndSkewed: { daemon: CLOCK_TRUSTED_AFTER_MS, doctor: 0 },
+}
+
+/** Who applies a rule: a column of `THRESHOLDS`. */
+type Judge = 'daemon' | 'doctor'
 
 /** The part of a status that the rules read. It takes no I/O and no digest. */
 export interface MapHealth extends Pick<
@@ -43,66 +65,119 @@ export interface MapHealth extends Pick<
   store: Omit<Status['store'], 'sizeBytes' | 'freeBytes'>
 }
 
-export interface MapRule {
-  /** True, or the reason. Absent if the daemon finds the problem outside of a running map. */
-  detect?(health: MapHealth, now: number): boolean | string | undefined
+interface MapRule {
+  /** The evidence, or a falsy value. A string is shown as the reason. Absent if the daemon finds the problem outside of a running map. */
+  detect?(health: MapHealth, judge: Judge, now: number): unknown
   /** It counts only after it has lasted this long, like `for` in an alerting rule. */
-  forMs?: number
+  forMs?(health: MapHealth, judge: Judge): number
   /** Nothing has to be done, so `doctor` does not fail. */
   isNote?: true
 }
 
 const counterDetector =
   (counter: string) =>
-  ({ counters }: MapHealth): boolean =>
-    (counters[counter] ?? 0) > 0
+  ({ counters }: MapHealth): number | undefined =>
+    counters[counter]
 
-export const MAP_RULES: Record<MapProblemKind, MapRule> = {
+const unlessEmpty = <T>(some: T[] = []): T[] | undefined => (some.length > 0 ? some : undefined)
+
+const whileUnsettled = (_: MapHealth, judge: Judge): number => THRESHOLDS.unsettled[judge]
+
+const RULES = {
   unopened: {},
-  'store-failing': { detect: ({ store }) => storeProblem(store) },
+  'store-failing': { detect: ({ store }, judge) => storeProblem(store, judge) },
   'store-damaged': {
-    detect: ({ store }) => store.loss !== undefined || (store.check?.damage.length ?? 0) > 0,
+    detect({ store: { loss, check } }) {
+      const failedCheck = unlessEmpty(check?.damage) && check
+      return (loss ?? failedCheck) && { loss, failedCheck }
+    },
   },
   'dot-conflict': { detect: counterDetector('dotConflicts') },
-  'rolled-back': { detect: ({ store }) => store.rolledBack !== undefined },
-  'removals-held': { detect: ({ doubts }) => doubts.removalsHeld > 0 },
+  'rolled-back': { detect: ({ store }) => store.rolledBack },
+  'removals-held': { detect: ({ doubts }) => doubts.removalsHeld },
   'not-held': {},
-  diverged: { detect: ({ map }) => map?.divergence !== undefined },
-  'readers-diverged': { detect: ({ map }) => (map?.readers?.diverged.length ?? 0) > 0 },
+  diverged: { detect: ({ map }) => map?.divergence },
+  'readers-diverged': { detect: ({ map }) => unlessEmpty(map?.readers?.diverged) },
   full: { detect: ({ memory }) => memory.nearlyFull },
-  stuck: { detect: ({ peers }) => stuckPeers(peers).length > 0 },
-  'changes-lost': { forMs: LASTING_MS, detect: ({ context }) => context.dotsLost > 0 },
-  'writers-doubted': { forMs: LASTING_MS, detect: ({ doubts }) => doubts.actorsDoubted > 0 },
-  differs: { forMs: LASTING_MS, detect: (health) => differingPeers(health).length > 0 },
-  incomplete: {
-    forMs: LASTING_MS,
-    detect: ({ completeness, map }) =>
-      completeness.state !== 'complete' && map?.divergence === undefined,
+  stuck: {
+    detect: ({ peers }) => unlessEmpty(peers.filter(({ stuckMs = 0 }) => stuckMs >= STUCK_MS)),
   },
-  // A leaf on a slow link may need long to hand its writes over.
-  behind: { detect: ({ peers }) => lagBehindMembers(peers) >= LASTING_MS },
-  'clock-in-doubt': { forMs: CLOCK_TRUSTED_AFTER_MS, detect: ({ clock }) => clock.doubt },
+  'changes-lost': { forMs: whileUnsettled, detect: ({ context }) => context.dotsLost },
+  'writers-doubted': { forMs: whileUnsettled, detect: ({ doubts }) => doubts.actorsDoubted },
+  differs: { forMs: whileUnsettled, detect: (health) => unlessEmpty(differingPeers(health)) },
+  incomplete: {
+    forMs: whileUnsettled,
+    detect: ({ completeness, map }) =>
+      completeness.state !== 'complete' && map?.divergence === undefined && completeness,
+  },
+  behind: {
+    detect: ({ peers }, judge) =>
+      unlessEmpty(
+        peers.filter(
+          ({ role, behindMs = 0 }) =>
+            behindMs >= THRESHOLDS[role ? 'behindLeaf' : 'behindMember'][judge],
+        ),
+      ),
+  },
+  'clock-in-doubt': {
+    forMs({ peers }, judge) {
+      const isSkewed = peers.some((peer) => isClockSkewed(peer.clockOffsetMs))
+      return THRESHOLDS[isSkewed ? 'clockInDoubtAndSkewed' : 'clockInDoubt'][judge]
+    },
+    detect: ({ clock }) => clock.doubt,
+  },
   'extensions-lost': { isNote: true, detect: counterDetector('extensionsLost') },
   'arrived-expired': {
     isNote: true,
-    detect: (health, now) => leavesWithExpiredArrivals(health, now).length > 0,
+    detect: (health, _, now) => unlessEmpty(leavesWithExpiredArrivals(health, now)),
   },
   overloaded: { isNote: true, detect: counterDetector('writesRefused') },
   'out-of-order': {
     isNote: true,
-    detect: ({ order, counters }) =>
-      (order !== undefined && order.state !== 'kept' && order.forMs >= LASTING_MS) ||
-      (counters['orderWrittenOff'] ?? 0) > 0,
+    detect({ order, counters: { orderWrittenOff = 0 } }, judge) {
+      const isSuspended =
+        order !== undefined &&
+        order.state !== 'kept' &&
+        order.forMs >= THRESHOLDS[order.state === 'off' ? 'orderOff' : 'catchingUp'][judge]
+      return (isSuspended || orderWrittenOff > 0) && { isSuspended }
+    },
   },
   resynced: { isNote: true },
   unlisted: { isNote: true },
+} satisfies Record<MapProblemKind, MapRule>
+
+export const MAP_RULES: Record<MapProblemKind, MapRule> = RULES
+
+/** What the detector of a rule returns when it has found the problem. */
+export type Evidence<Kind extends MapProblemKind> = (typeof RULES)[Kind] extends {
+  detect(...args: never): infer Found
+}
+  ? Exclude<Found, false | undefined>
+  : never
+
+/**
+ * Applies a rule as `doctor` does, to the status of a daemon of any release. One status does not
+ * tell how long a state has lasted, so the uptime stands in for that.
+ */
+export function detectInStatus<Kind extends MapProblemKind>(
+  kind: Kind,
+  status: Status,
+  now: number,
+): Evidence<Kind> | undefined {
+  const rule = MAP_RULES[kind]
+  const upMs = Math.max(0, status.upMs ?? now - status.startedAt)
+  if (upMs < (rule.forMs?.(status, 'doctor') ?? 0)) return undefined
+  return (rule.detect?.(status, 'doctor', now) || undefined) as Evidence<Kind> | undefined
 }
 
 /** Why the store does not work. */
-export function storeProblem(store: { failing?: string; commitMs?: number }): string | undefined {
+export function storeProblem(
+  store: { failing?: string; commitMs?: number },
+  judge: Judge = 'daemon',
+): string | undefined {
   if (store.failing !== undefined) return `the store has failed: ${store.failing}`
   const { commitMs = 0 } = store
-  if (commitMs < COMMIT_TIMEOUT_MS) return undefined
+  if (commitMs < THRESHOLDS.commit[judge]) return undefined
   return `the disk has not finished a write for ${Math.round(commitMs / 1_000)} seconds`
 }
 
@@ -111,22 +186,17 @@ export function freeBytesNeeded(sizeBytes: number): number {
   return Math.max(FREE_BYTES_MIN, sizeBytes / 2)
 }
 
-export function stuckPeers(peers: readonly PeerStatus[]): PeerStatus[] {
-  return peers.filter(({ stuckMs = 0 }) => stuckMs >= STUCK_MS)
+export function isClockSkewed(offsetMs: number | undefined): boolean {
+  return Math.abs(offsetMs ?? 0) >= CLOCK_SKEW_MS
 }
 
 /** The peers whose data has differed for long, although replication lag does not explain it. */
-export function differingPeers({ peers, quietMs }: MapHealth): PeerStatus[] {
+function differingPeers({ peers, quietMs }: MapHealth): PeerStatus[] {
   const limitMs = quietMs >= QUIET_MS ? DIFFERS_QUIET_MS : DIFFERS_BUSY_MS
   return peers.filter(
     ({ differsMs = 0, dotsBehind = 0, aheadStuckMs = Infinity }) =>
       differsMs >= limitMs && dotsBehind === 0 && aheadStuckMs >= DIFFERS_QUIET_MS,
   )
-}
-
-/** The longest replication lag behind a connected member, milliseconds. */
-export function lagBehindMembers(peers: readonly PeerStatus[]): number {
-  return peers.reduce((most, { role, behindMs = 0 }) => (role ? most : Math.max(most, behindMs)), 0)
 }
 
 /** The leaves whose values have lately arrived expired. For members that is usual after a restart. */

@@ -61,6 +61,7 @@ export interface Changes {
 
 export interface Finding {
   check: string
+  /** `note`: good to know, but nothing has to be done. */
   level: 'ok' | 'note' | 'problem'
   text: string
 }

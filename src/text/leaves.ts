@@ -1,6 +1,7 @@
 /** The state of a leaf as text: for `leaves`, `doctor` and the web UI. */
 import type { LeafProblemKind } from '../api/problems.ts'
 import type { Leaf, LeafProblem } from '../api/leaves.ts'
+import { suggestForwarding } from './maps.ts'
 import { formatNumber, formatTimeSpan } from './quantities.ts'
 
 /** A smaller clock offset is hard to tell from network delay. */
@@ -8,7 +9,10 @@ const OFFSET_SHOWN_MS = 2_000
 
 const ASK = 'Run "hearsay doctor" on the leaf.'
 
-const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>> = {
+/** `map` is undefined where only the kind of a problem is known. */
+type Advice = string | ((leaf: string, map: string | undefined) => string)
+
+const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>> = {
   cloned: [
     'two processes have run on copies of its data directory',
     'The one that started later was stopped, and may be the original: see "hearsay help leaves".',
@@ -26,30 +30,38 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>>
   'not-held': ['its settings name a map that it does not hold', 'Grant the map, or correct them.'],
   diverged: [
     'it has diverged from its member',
-    'If the member is right: "hearsay map resync MAP".',
+    (_, map) =>
+      `If the member is right, ${map === undefined ? 'resync the map' : `run "hearsay map resync ${map}"`}.`,
   ],
   full: [
     'a map is full, or nearly so',
-    'If it is an outbox, check that "hearsay forward" delivers. Else delete keys, or raise its size: "hearsay map create MAP --size SIZE".',
+    (_, map) =>
+      suggestForwarding(map) +
+      (map === undefined ? '' : ` To raise its size: "hearsay map create ${map} --size SIZE".`),
   ],
   'disk-low': ['its disk is full, or nearly so', 'Free some space on it.'],
   silent: [
     'no member has seen it for long',
-    'If it will not return: "hearsay remove --revoke NAME", with --keep-tickets if other devices need its ticket.',
+    (leaf) =>
+      `If ${leaf} will not return: "hearsay remove --revoke ${leaf}", with --keep-tickets if other devices need its ticket.`,
   ],
 }
 
+/** A leaf words its detail, so only a name that is safe to type is taken from it. */
+const FIRST_MAP = /^map ([\p{L}\p{N}._-]+)(?:[,:]|$)/u
+
 /** A later release may report a kind that this one does not know. */
-export function describeLeafNodeProblem(kind: string): { what: string; advice: string } {
-  const [what, advice] = (Object.hasOwn(PROBLEMS, kind) && PROBLEMS[kind as LeafProblemKind]) || [
-    kind,
-    ASK,
-  ]
-  return { what, advice }
+function lookUpProblem(kind: string): [what: string, advice: Advice] {
+  return (Object.hasOwn(PROBLEMS, kind) && PROBLEMS[kind as LeafProblemKind]) || [kind, ASK]
+}
+
+export function adviseOnLeafProblem(leaf: string, { kind, detail = '' }: LeafProblem): string {
+  const [, advice] = lookUpProblem(kind)
+  return typeof advice === 'string' ? advice : advice(leaf, FIRST_MAP.exec(detail)?.[1])
 }
 
 export function formatLeafProblem({ kind, detail }: LeafProblem): string {
-  return describeLeafNodeProblem(kind).what + (detail === undefined ? '' : ` (${detail})`)
+  return lookUpProblem(kind)[0] + (detail === undefined ? '' : ` (${detail})`)
 }
 
 export function formatClockOffset(offsetMs: number): string {

@@ -2,6 +2,12 @@
 import type { HeldMap } from '../api/held-maps.ts'
 import { formatByteSize, formatNumber, formatTimeSpan } from './quantities.ts'
 
+/** The first advice for a full map: deleting the keys of an outbox would lose them. */
+export function suggestForwarding(map: string | undefined): string {
+  const command = map === undefined ? 'hearsay forward' : `hearsay --map ${map} forward`
+  return `If it is an outbox, check that "${command}" runs on a member, and delivers.`
+}
+
 /** The cells of a map's row, after its name. */
 export function formatMapRow({ role, keys, bytes, bytesMax, completeness }: HeldMap, now: number) {
   return {

@@ -1,5 +1,6 @@
 /** The roster as text: for `members`, `doctor` and `fleet status`. */
 import type { LeavesStatus } from '../api/map-status.ts'
+import { NAME } from '../api/maps.ts'
 import type { Grant, Invitation, NamedPeer, RosterMember, RosterSummary } from '../api/roster.ts'
 import { formatCount, formatNumber, formatTimeSpan } from './quantities.ts'
 
@@ -12,6 +13,15 @@ export function formatPeerNames(
 ): string {
   const names = some.slice(0, NAMED_MAX).map(({ name }) => name)
   return names.join(', ') + (total > names.length ? ` and ${total - names.length} more` : '')
+}
+
+/** How a command in advice names a daemon: by its name if that is safe to type and unique among `all`, else by its peer id. */
+export function formatPeerArgument(
+  { peer, name = '' }: Pick<NamedPeer, 'peer'> & Partial<NamedPeer>,
+  all: readonly Partial<NamedPeer>[] = [],
+): string {
+  const isShared = all.some((other) => other.name === name && other.peer !== peer)
+  return NAME.test(name) && !name.startsWith('-') && !isShared ? name : peer
 }
 
 export function describeTicket({ usesLeft, expiresAt, leaf }: Invitation, now: number): string {

@@ -5,7 +5,9 @@ import type { Status } from '../../api/daemon.ts'
 import { formatKey } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import type { Finding, Probes } from '../health/doctor.ts'
+import type { Finding } from '../../api/web-ui.ts'
+import { demoteConsequences } from '../health/consequences.ts'
+import type { Probes } from '../health/doctor.ts'
 import { lag } from '../health/lag-checks.ts'
 import { EXIT } from '../exit.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
@@ -47,11 +49,12 @@ and what was dropped. --json prints
 }
 
 async function runDoctor(options: DoctorOptions): Promise<void> {
-  const findings = await withClient(options, collectFindings)
+  const isForPeople = process.stdout.isTTY && options.json !== true
+  const findings = await withClient(options, (client) => collectFindings(client, isForPeople))
   const problems = findings.filter(({ level }) => level === 'problem')
   if (options.json === true) await printJson({ well: problems.length === 0, findings })
   else {
-    await printFindings(process.stdout.isTTY ? arrangeForTerminal(findings, options) : findings)
+    await printFindings(isForPeople ? arrangeForTerminal(findings, options) : findings)
     await printLine('')
     await printLine(formatVerdict(findings, styleFor(process.stdout)))
   }
@@ -59,7 +62,10 @@ async function runDoctor(options: DoctorOptions): Promise<void> {
   if (problems.length > 0) process.exitCode = EXIT.failed
 }
 
-export async function collectFindings(client: ControlClient): Promise<Finding[]> {
+export async function collectFindings(
+  client: ControlClient,
+  isForPeople = false,
+): Promise<Finding[]> {
   const status = await client.status()
   // Loaded only here: the parser of addresses takes longer to load than the other commands take to run.
   const { diagnose, probeBootstrapAddresses } = await import('../health/doctor.ts')
@@ -67,7 +73,8 @@ export async function collectFindings(client: ControlClient): Promise<Finding[]>
     probeBootstrapAddresses(status),
     findKeysNearSiblingLimit(client, status),
   ])
-  return diagnose(status, { reach, keysNearSiblingLimit: crowded }, Date.now())
+  const findings = diagnose(status, { reach, keysNearSiblingLimit: crowded }, Date.now())
+  return isForPeople ? demoteConsequences(findings, status) : findings
 }
 
 /** A key with more than this share of the allowed siblings is near the limit. */

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 
 import type { LeafList } from '../../api/leaves.ts'
-import { formatLeafRow, formatLeafProblem, describeLeafNodeProblem } from '../../text/leaves.ts'
+import { formatLeafRow, formatLeafProblem, adviseOnLeafProblem } from '../../text/leaves.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -65,10 +65,13 @@ function formatLeafList({ listed, connected, leaves: some, unheard }: LeafList):
   const causes = some.flatMap(({ name, problems }) =>
     problems.map((problem) => sanitizeForTerminal(`${name}: ${formatLeafProblem(problem)}`)),
   )
-  const kinds = new Set(some.flatMap(({ problems }) => problems.map(({ kind }) => kind)))
-  const advice = [...kinds].map((kind) =>
-    sanitizeForTerminal(`${kind}: ${describeLeafNodeProblem(kind).advice}`),
-  )
+  // One advice for each kind, with the names of the first leaf that has it.
+  const adviceByKind = new Map<string, string>()
+  for (const { name, problems } of some) {
+    for (const problem of problems.filter(({ kind }) => !adviceByKind.has(kind)))
+      adviceByKind.set(problem.kind, adviseOnLeafProblem(name, problem))
+  }
+  const advice = [...adviceByKind].map(([kind, text]) => sanitizeForTerminal(`${kind}: ${text}`))
   const shown = some.length < listed ? `, ${formatNumber(some.length)} shown` : ''
   const totals = [
     `${formatCount(listed, 'leaf', 'leaves')}, ${formatNumber(connected)} connected${shown}`,

@@ -4,7 +4,9 @@
  *
  * `hearsay status` shows the problems, `hearsay doctor` every check.
  */
+import type { Finding } from '../../api/web-ui.ts'
 import type { Check } from './check.ts'
+import { demoteConsequences } from './consequences.ts'
 import type { Status } from '../../api/daemon.ts'
 import { arrivals, expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
@@ -59,7 +61,7 @@ const LEAF_CHECKS = [
 ]
 
 /** A daemon without a roster, leaves, maps or an HTTP port gets no check of them. */
-export function selectHealthChecks(status: Status): readonly Check[] {
+function selectHealthChecks(status: Status): readonly Check[] {
   const { roster, http, leaf } = status
   const ofLeaf = isLeafWithoutDefaultMap(status) ? [link, space, loop, heap] : LEAF_CHECKS
   const checks = [
@@ -75,18 +77,23 @@ export function selectHealthChecks(status: Status): readonly Check[] {
   return adaptChecksToSystemd(checks, status)
 }
 
+export function runChecks(status: Status, now: number): Finding[] {
+  return selectHealthChecks(status).map((check): Finding => {
+    const problem = check.problem(status, now)
+    if (problem !== undefined) return { check: check.name, level: 'problem', text: problem }
+    const note = check.note?.(status, now)
+    if (note !== undefined) return { check: check.name, level: 'note', text: note }
+    return { check: check.name, level: 'ok', text: check.fine(status) }
+  })
+}
+
 /** Problems and notes as whole sentences, the most important first. */
 export function evaluateChecks(
   status: Status,
   now: number,
 ): { problems: string[]; notes: string[] } {
-  const problems: string[] = []
-  const notes: string[] = []
-  for (const check of selectHealthChecks(status)) {
-    const problem = check.problem(status, now)
-    const note = problem === undefined ? check.note?.(status, now) : undefined
-    if (problem !== undefined) problems.push(problem)
-    if (note !== undefined) notes.push(note)
-  }
-  return { problems, notes }
+  const findings = demoteConsequences(runChecks(status, now), status)
+  const textsAt = (wanted: Finding['level']): string[] =>
+    findings.filter(({ level }) => level === wanted).map(({ text }) => text)
+  return { problems: textsAt('problem'), notes: textsAt('note') }
 }

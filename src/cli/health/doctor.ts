@@ -5,20 +5,15 @@
 import { connect } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { PeerStatus, Status } from '../../api/daemon.ts'
+import { detectInStatus } from '../../api/map-health.ts'
 import { VERSION } from '../../version.ts'
-import { selectHealthChecks } from './checks.ts'
+import type { Finding } from '../../api/web-ui.ts'
+import { runChecks } from './checks.ts'
 import { diagnoseLockConflicts, diagnoseRefusedCommands } from './redis-findings.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import { missingMembers } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
-
-export interface Finding {
-  check: string
-  /** `note`: good to know, but nothing has to be done. */
-  level: 'ok' | 'note' | 'problem'
-  text: string
-}
 
 /** What the doctor examines besides the status. */
 export interface Probes {
@@ -29,19 +24,12 @@ export interface Probes {
 }
 
 export function diagnose(status: Status, probes: Probes, now: number): Finding[] {
-  const checked = selectHealthChecks(status).map((check): Finding => {
-    const problem = check.problem(status, now)
-    if (problem !== undefined) return { check: check.name, level: 'problem', text: problem }
-    const note = check.note?.(status, now)
-    if (note !== undefined) return { check: check.name, level: 'note', text: note }
-    return { check: check.name, level: 'ok', text: check.fine(status) }
-  })
   return [
-    ...checked,
+    ...runChecks(status, now),
     ...(status.leaf === undefined ? [diagnoseBootstrapAddresses(status, probes)] : []),
     diagnoseSiblingLimit(status, probes),
-    diagnoseCopiedDataDir(status),
-    diagnoseDroppedTraffic(status),
+    diagnoseCopiedDataDir(status, now),
+    diagnoseDroppedTraffic(status, now),
     ...diagnoseRedisUsage(status),
     diagnoseVersionMismatch(status),
   ]
@@ -95,10 +83,10 @@ function diagnoseSiblingLimit(
 
 const KEYS_SHOWN_MAX = 5
 
-function diagnoseCopiedDataDir({ counters }: Status): Finding {
+function diagnoseCopiedDataDir(status: Status, now: number): Finding {
   const check = 'copies'
-  const conflicts = counters['dotConflicts'] ?? 0
-  if (conflicts === 0) {
+  const conflicts = detectInStatus('dot-conflict', status, now)
+  if (conflicts === undefined) {
     return { check, level: 'ok', text: 'no sign of a data directory that was copied or restored' }
   }
   const text =
@@ -109,10 +97,10 @@ function diagnoseCopiedDataDir({ counters }: Status): Finding {
 }
 
 /** What a daemon drops or refuses. Each is repaired automatically. A high count shows where to look. */
-const DROPPED: [what: string, read: (status: Status) => number | undefined][] = [
+const DROPPED: [what: string, read: (status: Status, now: number) => number | undefined][] = [
   [
     'writes refused because too many waited for the disk',
-    ({ counters }) => counters['writesRefused'],
+    (status, now) => detectInStatus('overloaded', status, now),
   ],
   [
     'changes from gossip dropped because too many waited',
@@ -136,9 +124,9 @@ const DROPPED: [what: string, read: (status: Status) => number | undefined][] = 
   ['repairs failed', ({ counters }) => counters['sessions.failed']],
 ]
 
-function diagnoseDroppedTraffic(status: Status): Finding {
+function diagnoseDroppedTraffic(status: Status, now: number): Finding {
   const check = 'dropped'
-  const some = DROPPED.map(([what, read]) => ({ what, times: read(status) ?? 0 })).filter(
+  const some = DROPPED.map(([what, read]) => ({ what, times: read(status, now) ?? 0 })).filter(
     ({ times }) => times > 0,
   )
   if (some.length === 0) return { check, level: 'ok', text: 'nothing was dropped or refused' }

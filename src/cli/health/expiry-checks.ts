@@ -1,11 +1,13 @@
 /** Checks of the format, and of expired data that waits for absent members. */
 import type { Status } from '../../api/daemon.ts'
-import { leavesWithExpiredArrivals } from '../../api/map-health.ts'
+import { detectInStatus } from '../../api/map-health.ts'
 import { formatByteSize, formatCount } from '../../text/quantities.ts'
+import { formatPeerArgument } from '../../text/roster.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
+import { byRule } from './check.ts'
 import type { Check } from './check.ts'
-import { formatTruncatedNames } from '../output/names.ts'
+import { formatTruncatedNames, peersInStatus } from '../output/names.ts'
 
 /** Expired data needs a person if it takes this share of what the map may take. */
 const GARBAGE_SHARE = 0.1
@@ -37,22 +39,24 @@ export const format: Check = {
 
 export const expired: Check = {
   name: 'expired data',
-  problem({ garbage, memory, counters, leaf }) {
+  problem(status, now) {
+    const { garbage, memory, counters, leaf } = status
     if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
-    const isShort = memory.nearlyFull === true || (counters['writesRefusedForMemory'] ?? 0) > 0
+    const isShort =
+      detectInStatus('full', status, now) ?? (counters['writesRefusedForMemory'] ?? 0) > 0
     if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
+    const absent = formatPeerArgument(garbage.waitsFor[0]!, peersInStatus(status))
     const gone = leaf
       ? ''
-      : ' If one is gone for good: "hearsay remove NAME", for a leaf with --revoke.'
+      : ` Remove each that is gone for good: "hearsay remove ${absent}", for a leaf with --revoke.`
     return (
       `Memory is short, and ${formatByteSize(garbage.bytes)} of expired data cannot be freed without ${formatTruncatedNames(garbage.waitsFor)}, ` +
       `which may have extended these TTLs. Bring them back.${gone} To delete such data rather than refuse writes, set expiry.evict to all.`
     )
   },
-  note({ counters: { extensionsLost = 0 } }) {
-    if (extensionsLost === 0) return undefined
+  note: byRule('extensions-lost', (extensionsLost) => {
     return `${formatCount(extensionsLost, 'key')} whose TTL was extended had been deleted elsewhere. The log names them under EXTENSION_LOST.`
-  },
+  }),
   fine: (status) => describeGarbage(status) ?? 'waits for no absent member',
 }
 
@@ -69,14 +73,12 @@ function describeValuesExpiredOnArrival(countsByWriter: Status['expiredOnArrival
 export const arrivals: Check = {
   name: 'arrivals',
   problem: () => undefined,
-  note(status, now) {
-    const lossy = leavesWithExpiredArrivals(status, now)
-    if (lossy.length === 0) return undefined
+  note: byRule('arrived-expired', (lossy) => {
     return (
       `Expired on arrival, and never shown here: ${describeValuesExpiredOnArrival(lossy)}. The writer's clock is ` +
       'slow ("hearsay leaves" shows it), or it was offline for longer than the TTL.'
     )
-  },
+  }),
   fine: ({ expiredOnArrival }) =>
     `expired on arrival: ${describeValuesExpiredOnArrival(expiredOnArrival)}`,
 }

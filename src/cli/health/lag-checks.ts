@@ -1,42 +1,58 @@
 /** Checks of replication lag: who is behind, by how much, and whether that is getting better. */
-import type { PeerStatus } from '../../api/daemon.ts'
-import { stuckPeers } from '../../api/map-health.ts'
+import type { PeerStatus, Status } from '../../api/daemon.ts'
+import { detectInStatus } from '../../api/map-health.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { createMemberNameLookup } from '../output/member-lines.ts'
 import { missingMembers, displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
 import { isSignificantLag } from '../output/peer-lines.ts'
+import { byRule } from './check.ts'
 import type { Check } from './check.ts'
 
 const NAMED_MAX = 5
+const LOOPBACK = /^\/(?:ip4\/127\.|ip6\/::1\/)/
 
-export const MTU_HINT =
-  'If small packets pass, as those of ping, large ones may vanish: check the MTU of the path, above all of a tunnel or VPN.'
+/** A sentence with its leading space, or nothing: no path to this machine's own addresses drops large packets. */
+export function suggestMtuCheck(peers: readonly PeerStatus[]): string {
+  return peers.every(({ address }) => LOOPBACK.test(address))
+    ? ''
+    : ' If small packets pass, as those of ping, large ones may vanish: check the MTU of the path, above all of a tunnel or VPN.'
+}
+
+/** Why this daemon cannot take the changes of peers, if the cause lies with itself. */
+function findOwnObstacle(status: Status, now: number): string | undefined {
+  if (detectInStatus('store-failing', status, now))
+    return 'The store of this daemon takes no writes.'
+  if (detectInStatus('full', status, now) && (status.counters['itemsLeftOut'] ?? 0) > 0)
+    return 'This daemon has no room for them.'
+  return undefined
+}
 
 export const lag: Check = {
   name: 'lag',
-  problem(status) {
+  problem: byRule('stuck', (stuck, status, now) => {
     const nameOf = displayNamesFromStatus(status)
-    const stuck = stuckPeers(status.peers)
-    if (stuck.length === 0) return undefined
     const each = stuck.map((peer) => {
       const { dotsBehind = 0, behindMs = 0, stuckMs = 0, lastReceipt } = peer
       const why = lastReceipt?.outcome === 'failed' ? ` (${lastReceipt.reason ?? 'failed'})` : ''
       return `${formatCount(dotsBehind, 'change')} of ${nameOf(peer)} missing for ${formatTimeSpan(behindMs)}, none came for ${formatTimeSpan(stuckMs)}${why}`
     })
-    return (
-      `Repair is stuck: ${joinFirstFew(each, '; ')}. Run "hearsay repair" and read its output. Read the logs of both ` +
-      `daemons. ${MTU_HINT}`
-    )
-  },
-  note(status) {
+    const advice =
+      findOwnObstacle(status, now) ??
+      `Run "hearsay repair" and read its output. Read the logs of both daemons.${suggestMtuCheck(stuck)}`
+    return `Repair is stuck: ${joinFirstFew(each, '; ')}. ${advice}`
+  }),
+  note(status, now) {
     const nameOf = displayNamesFromStatus(status)
-    const here = laggingPeers(status.peers, 'behindMs')
+    const here = longestFirst(detectInStatus('behind', status, now) ?? [], 'behindMs')
       .slice(0, 1)
       .map(
         (peer) =>
           `This daemon has been behind ${nameOf(peer)} for ${formatTimeSpan(peer.behindMs ?? 0)}, and lacks ${formatCount(peer.dotsBehind ?? 0, 'change')}.`,
       )
-    const others = laggingPeers(status.peers, 'aheadMs')
+    const others = longestFirst(
+      status.peers.filter(({ aheadMs }) => isSignificantLag(aheadMs)),
+      'aheadMs',
+    )
     const there = others
       .slice(0, NAMED_MAX)
       .map(
@@ -53,11 +69,8 @@ export const lag: Check = {
   },
 }
 
-/** The peers whose lag is worth mentioning, the longest first. */
-function laggingPeers(peers: readonly PeerStatus[], time: 'behindMs' | 'aheadMs'): PeerStatus[] {
-  return peers
-    .filter((peer) => isSignificantLag(peer[time]))
-    .sort((a, b) => (b[time] ?? 0) - (a[time] ?? 0))
+function longestFirst(peers: readonly PeerStatus[], time: 'behindMs' | 'aheadMs'): PeerStatus[] {
+  return peers.toSorted((a, b) => (b[time] ?? 0) - (a[time] ?? 0))
 }
 
 /** One stall may be a pulled cable. A second one, after a handshake and a comparison have passed, is a pattern. */

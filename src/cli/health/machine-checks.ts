@@ -1,8 +1,10 @@
 /** Checks of what the machine gives to the daemon: clock, CPU, memory and settings. */
+import { byRule } from './check.ts'
 import type { Check } from './check.ts'
 import type { EventLoop, Status } from '../../api/daemon.ts'
-import { CLOCK_TRUSTED_AFTER_MS } from '../../api/map-health.ts'
-import { isClockSkewed } from '../output/peer-lines.ts'
+import { detectInStatus, isClockSkewed } from '../../api/map-health.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
+import { suggestForwarding } from '../../text/maps.ts'
 import { appendSystemdHints, formatEnvOverrideWarnings } from '../output/systemd-advice.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
@@ -10,14 +12,12 @@ const MiB = 1024 * 1024
 
 export const clock: Check = {
   name: 'clock',
-  problem({ clock: { doubt, reason }, peers, startedAt, upMs }, now) {
-    const apart = peers.some((peer) => isClockSkewed(peer.clockOffsetMs))
-    if (!doubt || (!apart && (upMs ?? now - startedAt) < CLOCK_TRUSTED_AFTER_MS)) return undefined
+  problem: byRule('clock-in-doubt', (_, { clock: { reason } }) => {
     return (
       `The clock is in doubt: ${reason ?? 'no reason given'}. Expired values are hidden, but may not be deleted until the clock ` +
       'is trusted again. Compare the clocks ("hearsay peers", CLOCK), and set the wrong one. Is NTP running?'
     )
-  },
+  }),
   fine: ({ clock: { doubt }, peers }) => {
     if (doubt) return 'not trusted yet: it must be compared for longer'
     if (peers.length === 0) return 'no jump was seen'
@@ -62,11 +62,11 @@ const HEAP_SHARE_MAX = 0.85
 
 export const heap: Check = {
   name: 'memory',
-  problem(status) {
+  problem(status, now) {
     const { memory } = status
-    const { heapUsedBytes, heapLimitBytes, nearlyFull, mapBytes = 0, mapBytesMax = 0 } = memory
+    const { heapUsedBytes, heapLimitBytes, mapBytes = 0, mapBytesMax = 0 } = memory
     const refused = 'Writes that make the map larger are refused, or will be soon.'
-    if (nearlyFull === true) {
+    if (detectInStatus('full', status, now)) {
       return (
         `The ${memory.boundBy === 'size' ? 'map' : 'memory'} is nearly full: the map has ${formatByteSize(mapBytes)} of at most ${formatByteSize(mapBytesMax)}. ` +
         `${refused} ${suggestLowMemoryFix(status, memory.boundBy)}`
@@ -131,8 +131,12 @@ function suggestLowMemoryFix(
     size: `Give the map a larger size with "hearsay map create ${map?.name} --size SIZE" on a member`,
   }
   const { items = 0, bytes = 0 } = tombstones ?? {}
-  if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes)
-    return `${ways[limitingFactor]}, or delete keys.`
+  if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes) {
+    // A named map may be an outbox, whose keys are the only copy of what is not delivered yet.
+    return map === undefined || map.name === DEFAULT_MAP
+      ? `${ways[limitingFactor]}, or delete keys.`
+      : `${suggestForwarding(map.name)} ${ways[limitingFactor]}.`
+  }
   const orDelete =
     bytes < TOMBSTONES_DOMINANT_SHARE * mapBytes ? ', or delete keys other than counters' : ''
   return (

@@ -1,10 +1,11 @@
 /** Checks of leaves and named maps. A leaf that is offline is no problem of a member. */
 import type { Completeness, MapProblem, Status } from '../../api/daemon.ts'
-import { MAP_RULES } from '../../api/map-health.ts'
+import { detectInStatus, MAP_RULES } from '../../api/map-health.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
-import { shellQuote } from '../output/shell-words.ts'
-import { describeLeafNodeProblem } from '../../text/leaves.ts'
+import { formatShellWord } from '../output/shell-words.ts'
+import { adviseOnLeafProblem, formatLeafProblem } from '../../text/leaves.ts'
+import { suggestForwarding } from '../../text/maps.ts'
 import {
   formatCount,
   formatInstant,
@@ -69,15 +70,18 @@ export function resyncAdvice(map: string): string {
 /** Only for a leaf, in place of the check of a member. */
 export const leafCompleteness: Check = {
   name: 'completeness',
-  problem({ completeness, map, leaf }, now) {
-    if (map?.divergence !== undefined) {
-      const { since, changesAhead, itemsMissing } = map.divergence
+  problem(status, now) {
+    const { map, leaf } = status
+    const divergence = detectInStatus('diverged', status, now)
+    if (map !== undefined && divergence !== undefined) {
+      const { since, changesAhead, itemsMissing } = divergence
       return (
         `The map ${map.name} has differed from that of the member for ${formatTimeSpan(now - since)}: ${formatCount(changesAhead, 'change is', 'changes are')} only here, and at least ` +
         `${formatCount(itemsMissing, 'value is', 'values are')} missing. If the member is right, "hearsay map resync ${map.name}" saves what differs, and copies the member.`
       )
     }
-    if (completeness.state === 'complete') return undefined
+    const completeness = detectInStatus('incomplete', status, now)
+    if (completeness === undefined) return undefined
     const until =
       leaf?.member === undefined
         ? 'It has no member.'
@@ -92,11 +96,12 @@ export const leafCompleteness: Check = {
 /** Only for a member. */
 export const leaves: Check = {
   name: 'leaves',
-  problem({ leaves: all, map }) {
+  problem(status, now) {
+    const { leaves: all, map } = status
     const { listed, connected, connectedMax, olderMembers } = all!
-    const diverged = map?.readers?.diverged ?? []
+    const diverged = detectInStatus('readers-diverged', status, now)
     const texts = [
-      diverged.length > 0 &&
+      diverged &&
         `Readers of ${map?.name} have diverged: ${formatTruncatedNames(diverged)}. If this member has the right data: "hearsay map resync ${map?.name}".`,
       listed > connected &&
         connected >= connectedMax &&
@@ -112,23 +117,15 @@ export const leaves: Check = {
 /** One check for each kind of problem that leaves have, anywhere in the fleet. */
 export function createLeafProblemChecks({ leaves: all }: Status): Check[] {
   return (all?.problems ?? []).map(({ kind, count: many, names }) => {
-    const { what, advice } = describeLeafNodeProblem(kind)
     const who = `${formatCount(many, 'leaf', 'leaves')}, ${formatNameList(names, many)}`
-    // A command that revokes a leaf must not pick one of several.
-    const cure = many === 1 ? fillInName(advice, names[0]) : advice
-    const text = `${who}: ${sanitizeForTerminal(what)}. ${cure} "hearsay leaves --problems" says more.`
+    const cure = adviseOnLeafProblem(formatShellWord(names[0] ?? ''), { kind })
+    const text = `${who}: ${sanitizeForTerminal(formatLeafProblem({ kind }))}. ${cure} "hearsay leaves --problems" says more.`
     return createCheckWithConstantResult(
       `leaves ${sanitizeForTerminal(kind)}`,
       text,
       kind === 'silent',
     )
   })
-}
-
-/** Makes the commands of an advice ready to be typed. */
-function fillInName(advice: string, name: string | undefined): string {
-  if (name === undefined) return advice
-  return advice.replaceAll(/\bNAME\b/g, () => shellQuote(sanitizeForTerminal(name)))
 }
 
 function formatNameList(names: readonly string[], total: number): string {
@@ -156,6 +153,7 @@ const openFiles: Check = {
     `about ${formatNumber(maps!.openFiles!.needed)} are needed, of ${formatNumber(maps!.openFiles!.limit)}`,
 }
 
+/** In these texts, NAME stands for the first map that has the problem. */
 const ASK = '"hearsay --map NAME doctor" says what to do.'
 
 const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
@@ -175,11 +173,11 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
   ],
   unlisted: [
     'On this disk, but not served, because the roster does not give them to this daemon',
-    'Their keys are kept. With the admin key, "hearsay map create NAME" serves one again, and "hearsay fleet grant LEAF --write NAME" on a leaf.',
+    'Their keys are kept. With the admin key, "hearsay map create NAME" serves one again.',
   ],
   diverged: ['Diverged from the member', 'If the member is right: "hearsay map resync NAME".'],
   'readers-diverged': ['Readers have diverged', ASK],
-  full: ['Full, or nearly so', ASK],
+  full: ['Full, or nearly so', `${suggestForwarding('NAME')} ${ASK}`],
   stuck: ['Repair is stuck', ASK],
   'changes-lost': ['Changes are missing that no connected peer has', ASK],
   'writers-doubted': ['One peer reports changes that no other knows', ASK],
@@ -193,10 +191,18 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
   'out-of-order': ['Writes may show out of order', ASK],
 }
 
-function mapProblemToCheck({ kind, count: many, names, reason }: MapProblem): Check {
+function mapProblemToCheck(
+  { kind, count: many, names, reason }: MapProblem,
+  status: Status,
+): Check {
   const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [sanitizeForTerminal(kind), ASK]
+  const map = formatShellWord(names[0] ?? '')
+  const cure =
+    kind === 'unlisted' && status.leaf !== undefined
+      ? `Their keys are kept. With the admin key, "hearsay fleet grant ${formatShellWord(status.name)} --write ${map}" serves one again.`
+      : advice.replaceAll('NAME', () => map)
   const why = reason === undefined ? '' : ` (${sanitizeForTerminal(reason)})`
-  const text = `${what}: ${formatCount(many, 'map')}, ${formatNameList(names, many)}${why}. ${fillInName(advice, names[0])}`
+  const text = `${what}: ${formatCount(many, 'map')}, ${formatNameList(names, many)}${why}. ${cure}`
   return createCheckWithConstantResult(
     `maps ${kind}`,
     text,
@@ -217,7 +223,8 @@ const allMaps: Check = {
 const OF_NO_OTHER_CHECK = new Set(['not-held', 'resynced'])
 
 /** One check for each kind of problem that a map has. The other checks report those of the status's own map. */
-export function createMapChecks({ maps, map, leaf }: Status): Check[] {
+export function createMapChecks(status: Status): Check[] {
+  const { maps, map, leaf } = status
   if (maps === undefined) return []
   const isOffline = leaf !== undefined && leaf.member === undefined
   // Without leaves or named maps, a status does not name its map.
@@ -227,5 +234,9 @@ export function createMapChecks({ maps, map, leaf }: Status): Check[] {
       !(many === 1 && names[0] === own && !OF_NO_OTHER_CHECK.has(kind)) &&
       !(isOffline && (kind === 'incomplete' || kind === 'clock-in-doubt')),
   )
-  return [allMaps, ...problems.map(mapProblemToCheck), ...(maps.openFiles ? [openFiles] : [])]
+  return [
+    allMaps,
+    ...problems.map((problem) => mapProblemToCheck(problem, status)),
+    ...(maps.openFiles ? [openFiles] : []),
+  ]
 }

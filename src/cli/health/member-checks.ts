@@ -4,9 +4,11 @@ import type { Member } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 import { formatAbsence, createMemberNameLookup } from '../output/member-lines.ts'
-import { joinFirstFew, missingMemberCount, missingMembers } from '../output/names.ts'
+import { joinFirstFew, missingMemberCount, missingMembers, peersInStatus } from '../output/names.ts'
+import { formatShellWord } from '../output/shell-words.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
+import { formatPeerArgument } from '../../text/roster.ts'
 
 /** Most restarts of a daemon or its machine take less time. */
 const AWAY_LONG_MS = 3 * 60_000
@@ -31,9 +33,14 @@ const networkKey: Check = {
       )
     }
     if (status.roster !== undefined) {
+      // Whoever has no peer is the one that was left behind.
+      const stale = status.peers.length === 0 ? status.name : others[0]!.name
+      const invite = stale
+        ? `"hearsay fleet invite ${formatShellWord(stale)}"`
+        : '"hearsay fleet invite"'
       return (
-        `${who} ${hold} another network key than this daemon, so they cannot connect. Run "hearsay fleet invite NAME" for the ` +
-        'machine that has missed a key rotation, and start it with that ticket: it keeps its data.'
+        `${who} ${hold} another network key than this daemon, so they cannot connect. A machine that has missed a key rotation ` +
+        `needs a ticket: run ${invite} on a member with the current key, and start the machine with it. It keeps its data.`
       )
     }
     return (
@@ -64,11 +71,9 @@ export const members: Check = {
     const isIsolated = status.peers.length === 0 && isAbsent
     if (isLong || isIsolated) {
       const nobody = isIsolated ? 'No other member is connected. ' : ''
-      const gone =
-        away.length > 0 ? '"hearsay remove NAME"' : 'remove it from the setting bootstrap'
       texts.push(
         `${nobody}${describeAbsences(missing, status, now)} Check that the machine is on, that hearsayd runs there, and the network ` +
-          `between. It catches up when it is back. If it will not return: ${gone}.`,
+          `between. It catches up when it is back. ${suggestRemoval(away, status, now)}`,
       )
     }
     return texts.length === 0 ? undefined : texts.join(' ')
@@ -86,6 +91,15 @@ export const members: Check = {
     const missing = refused === 0 ? 'none is missing' : `${refused} with another network key`
     return `${formatCount(known, 'daemon')}, ${missing}; ${describeConnectedPeers(peers)}`
   },
+}
+
+/** Names the member that has been away the longest. */
+function suggestRemoval(away: readonly Member[], status: Status, now: number): string {
+  const [longest] = away.toSorted((a, b) => (a.lastSeen ?? now) - (b.lastSeen ?? now))
+  if (longest?.peer === undefined)
+    return 'If it will not return: remove it from the setting bootstrap.'
+  const who = formatPeerArgument({ ...longest, peer: longest.peer }, peersInStatus(status))
+  return `If ${away.length === 1 ? 'it' : who} will not return: "hearsay remove ${who}".`
 }
 
 /** A note and no problem: `members.forgetAfter` ends the alarm about a silent member. */

@@ -2,10 +2,8 @@
 import type { Status } from '../../api/daemon.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { formatTruncatedNames } from '../output/names.ts'
+import { byRule } from './check.ts'
 import type { Check } from './check.ts'
-
-/** A shorter catch-up is usual, for example after a start. */
-const NOTED_AFTER_MS = 5_000
 
 const TORN = 'can show in part, or before earlier ones'
 
@@ -24,16 +22,14 @@ export function describeWriteOrder({ order }: Status): string {
 export const order: Check = {
   name: 'order',
   problem: () => undefined,
-  note({ order: now, counters: { orderWrittenOff = 0 } }) {
-    if (now?.state === 'off') {
-      return `Writes of other daemons ${TORN}, until ${formatTruncatedNames(now.members)} ${now.members.length === 1 ? 'is' : 'are'} upgraded.`
-    }
-    if (now?.state === 'catching-up' && now.forMs >= NOTED_AFTER_MS) {
-      const whose = now.isPartial ? formatTruncatedNames(now.members) : 'other daemons'
-      return `For ${formatTimeSpan(now.forMs)}, writes of ${whose} ${TORN}. This ends when this daemon has caught up with them.`
-    }
-    if (orderWrittenOff === 0) return undefined
-    return 'Some writes were lost with their only disk, and later ones are shown without them. The log names them under ORDER_BROKEN.'
-  },
+  note: byRule('out-of-order', ({ isSuspended }, status) => {
+    if (!isSuspended)
+      return 'Some writes were lost with their only disk, and later ones are shown without them. The log names them under ORDER_BROKEN.'
+    const { state, members, isPartial, forMs } = status.order!
+    const names = formatTruncatedNames(members)
+    if (state === 'off')
+      return `Writes of other daemons ${TORN}, until ${names} ${members.length === 1 ? 'is' : 'are'} upgraded.`
+    return `For ${formatTimeSpan(forMs)}, writes of ${isPartial ? names : 'other daemons'} ${TORN}. This ends when this daemon has caught up with them.`
+  }),
   fine: (status) => `of writes: ${describeWriteOrder(status)}`,
 }

@@ -1,10 +1,12 @@
 /** Checks of the exchange with peers: do their changes arrive, and can this daemon trust them? */
+import { byRule } from './check.ts'
 import type { Check } from './check.ts'
 import type { Formation, PeerStatus, Status } from '../../api/daemon.ts'
-import { differingPeers } from '../../api/map-health.ts'
+import type { Evidence } from '../../api/map-health.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
-import { MTU_HINT } from './lag-checks.ts'
+import { formatShellWord } from '../output/shell-words.ts'
+import { suggestMtuCheck } from './lag-checks.ts'
 import { membersWithOtherNetworkKey } from './member-checks.ts'
 import { displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
 import { isUnresponsive } from '../output/peer-lines.ts'
@@ -15,37 +17,34 @@ const NOBODY = 'no peer is connected'
 
 export const removals: Check = {
   name: 'removals',
-  problem({ doubts: { removalsHeld } }) {
-    if (removalsHeld === 0) return undefined
+  problem: byRule('removals-held', (removalsHeld) => {
     return (
       `Peers say that ${formatCount(removalsHeld, 'key was', 'keys were')} deleted, but nothing proves it, so they are kept for now. Did you delete so ` +
       'many? "hearsay removals" shows them, and approves or refuses the deletion.'
     )
-  },
+  }),
   fine: () => 'none is held back',
 }
 
 export const doubts: Check = {
   name: 'doubts',
-  problem({ doubts: { actorsDoubted } }) {
-    if (actorsDoubted === 0) return undefined
+  problem: byRule('writers-doubted', (actorsDoubted) => {
     return (
       `A peer reports far more changes of ${formatCount(actorsDoubted, 'writer')} than all others. They are ignored until a second ` +
       'peer reports them, too. The log names them (RANGE_DOUBTED).'
     )
-  },
+  }),
   fine: () => 'no suspicious changes from peers',
 }
 
 export const completeness: Check = {
   name: 'completeness',
-  problem: (status, now) => describeSyncProblem(status, now),
+  problem: byRule('incomplete', describeSyncProblem),
   fine: () => 'complete: a missing key was deleted, or never written',
 }
 
-function describeSyncProblem(status: Status, now: number): string | undefined {
-  const { completeness: state, peers } = status
-  if (state.state === 'complete') return undefined
+function describeSyncProblem(state: Evidence<'incomplete'>, status: Status, now: number): string {
+  const { peers } = status
   if (state.state === 'complete-as-of') {
     const then =
       peers.length === 0
@@ -74,7 +73,7 @@ function describeClusterBootstrapProgress({
     texts.slice(0, NAMED_MAX).map(sanitizeForTerminal).join('; ') +
     (texts.length > NAMED_MAX ? `; and ${texts.length - NAMED_MAX} more` : '')
   if (existing.length > 0) {
-    return `this fleet exists already, and this daemon waits to copy the map from one of: ${some(existing)}. If none of them will return: "hearsay remove NAME".`
+    return `this fleet exists already, and this daemon waits to copy the map from one of: ${some(existing)}. Remove each that will not return: "hearsay remove ${formatShellWord(existing[0]!)}".`
   }
   const silent = unanswered.map(
     ({ address, reason }) => `${address} (${reason.replace(/\.$/, '')})`,
@@ -122,7 +121,7 @@ export const silence: Check = {
     if (silent.length === 0) return undefined
     return (
       `No answer from ${formatPeerNames(silent, status)}. Check that it is running, reachable and not overloaded. ` +
-      `It catches up when it answers again. ${MTU_HINT}`
+      `It catches up when it answers again.${suggestMtuCheck(silent)}`
     )
   },
   fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'every connected peer answers'),
@@ -130,10 +129,8 @@ export const silence: Check = {
 
 export const difference: Check = {
   name: 'agreement',
-  problem(status) {
+  problem: byRule('differs', (differing, status) => {
     const nameOf = displayNamesFromStatus(status)
-    const differing = differingPeers(status)
-    if (differing.length === 0) return undefined
     const each = differing.map(
       (peer) => `${nameOf(peer)} for ${formatTimeSpan(peer.differsMs ?? 0)}`,
     )
@@ -143,19 +140,18 @@ export const difference: Check = {
       `The data differs, although no change is known to be missing here: ${joinFirstFew(each)}. The other daemon may be behind: run ` +
       '"hearsay status" there. Then run "hearsay repair" on both. If the data still differs, keep the logs of both for a bug report.'
     )
-  },
+  }),
   fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'no peer has had different data for long'),
 }
 
 export const lost: Check = {
   name: 'lost changes',
-  problem({ context: { dotsLost } }) {
-    if (dotsLost === 0) return undefined
+  problem: byRule('changes-lost', (dotsLost) => {
     return (
       `No connected peer has ${formatCount(dotsLost, 'change')} that are missing here. If a daemon is away, start it again: it may ` +
       'have them. If its disk is lost, they are lost, too.'
     )
-  },
+  }),
   fine: () => 'no change is known to be lost',
 }
 
@@ -170,10 +166,10 @@ export const gossip: Check = {
         !hasGossip && linkedMs > GOSSIP_EXPECTED_AFTER_MS,
     )
     if (silent.length === 0) return undefined
-    return (
-      `No gossip with ${formatPeerNames(silent, status)}: changes arrive only by repair, some seconds later. Is gossip.enabled the ` +
-      'same on all daemons?'
-    )
+    const question = silent.every(isUnresponsive)
+      ? ''
+      : ' Is gossip.enabled the same on all daemons?'
+    return `No gossip with ${formatPeerNames(silent, status)}: changes arrive only by repair, some seconds later.${question}`
   },
   fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'works with every peer'),
 }

@@ -1,4 +1,5 @@
 /** Checks of the store and its disk. */
+import { byRule } from './check.ts'
 import type { Check } from './check.ts'
 import { freeBytesNeeded } from '../../api/map-health.ts'
 import {
@@ -10,29 +11,25 @@ import {
 
 export const store: Check = {
   name: 'store',
-  problem({ store: { failing, commitMs = 0 }, dataDir }) {
+  problem: byRule('store-failing', (_, { store: { failing, commitMs = 0 }, dataDir }) => {
     if (failing !== undefined) {
       return (
         `The store has failed: ${failing}. Writes are refused; reads still work. Check the disk of ${dataDir} ` +
         '(full? read-only? broken?). No restart is needed: the daemon retries at least every 30 seconds.'
       )
     }
-    if (commitMs < COMMIT_SLOW_MS) return undefined
     return (
       `The disk of ${dataDir} has been writing for ${formatTimeSpan(commitMs)}, and all writes wait for it. Check the disk ` +
       '(dmesg, iostat -x 1): is it overloaded or broken?'
     )
-  },
+  }),
   fine: ({ store: { sizeBytes }, dataDir }) => `works, ${formatByteSize(sizeBytes)} in ${dataDir}`,
 }
-
-/** A disk answers within milliseconds. After this time the check reports it. */
-const COMMIT_SLOW_MS = 5_000
 
 /** Reported until the loss is repaired, and after that for a while, because the damage had a cause. */
 export const damage: Check = {
   name: 'damage',
-  problem({ store: { loss }, dataDir }, now) {
+  problem: byRule('store-damaged', ({ loss }, { dataDir }, now) => {
     if (loss === undefined) return undefined
     const items = loss.items ?? 0
     const lost = items === 0 ? 'Records' : formatCount(items, 'value')
@@ -43,15 +40,15 @@ export const damage: Check = {
       `${lost} of the store were damaged when it was read, ${formatInstant(loss.at, now)}. ${state} Changes made here that no ` +
       `peer had received are lost. Check the disk. The damaged store is kept in ${dataDir}/store.damaged.`
     )
-  },
+  }),
   fine: () => 'the store was intact when the daemon read it',
 }
 
 /** Damage that was found while the whole map was in memory. Even if it was repaired, the disk may cause more. */
 export const storeCheck: Check = {
   name: 'store check',
-  problem({ store: { check }, dataDir }, now) {
-    if (check === undefined || check.damage.length === 0) return undefined
+  problem: byRule('store-damaged', ({ failedCheck: check }, { dataDir }, now) => {
+    if (check === undefined) return undefined
     const found = `The store was damaged, ${formatInstant(check.at, now)}`
     if (check.rewritten) {
       return (
@@ -63,21 +60,20 @@ export const storeCheck: Check = {
       `${found}, and could not be written again: ${check.failure ?? 'no reason given'}. Everything is still in memory. Correct the ` +
       'cause, and run "hearsay verify" before you restart hearsayd.'
     )
-  },
+  }),
   fine: ({ store: { check }, startedAt }) =>
     `intact when last checked, ${new Date(check?.at ?? startedAt).toISOString()}`,
 }
 
 export const rollback: Check = {
   name: 'rollback',
-  problem({ store: { rolledBack } }, now) {
-    if (rolledBack === undefined) return undefined
+  problem: byRule('rolled-back', (rolledBack, _, now) => {
     return (
       `The store was an old copy: ${formatCount(rolledBack.dots, 'change')} that this daemon had made came back from ` +
       `peers, ${formatInstant(rolledBack.at, now)}. If you restored a backup, nothing has to be done. If not, check the disk: ` +
       'changes that no peer had received are lost.'
     )
-  },
+  }),
   fine: () => 'no sign that this is an old copy of the data',
 }
 

@@ -41,8 +41,13 @@ export function createDisplayNameLookup(
 
 /** Names for all daemons in a status. */
 export function displayNamesFromStatus(status: Status): DisplayNameLookup {
+  return createDisplayNameLookup(peersInStatus(status))
+}
+
+/** This daemon, its peers and the missing members. */
+export function peersInStatus(status: Status): Partial<PeerWithName>[] {
   const { name, peerId, peers } = status
-  return createDisplayNameLookup([{ peer: peerId, name }, ...peers, ...missingMembers(status)])
+  return [{ peer: peerId, name }, ...peers, ...missingMembers(status)]
 }
 
 export function missingMemberCount({ members }: Status): number {

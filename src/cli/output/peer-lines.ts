@@ -1,18 +1,13 @@
 /** Peers as aligned lines: the name, whether it agrees, which changes are missing here, and how good the connection is. */
 import type { PeerStatus } from '../../api/daemon.ts'
+import { isClockSkewed, LAG_SHOWN_MS } from '../../api/map-health.ts'
 import type { DisplayNameLookup } from './names.ts'
 import { formatTable } from './output.ts'
 import type { Style } from './output.ts'
 import { formatCount, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
 
-/** Clocks that differ by more than this are shown: half of the default of expiry.skew. */
-const CLOCK_OFFSET_SHOWN_MS = 30_000
-
 /** A peer answers within milliseconds, a busy one within a second. A longer silence is shown. */
 const SILENCE_SHOWN_MS = 2_000
-
-/** Changes that are in flight for a shorter time are usual. */
-const LAG_SHOWN_MS = 5_000
 
 export function isSignificantLag(ms: number | undefined): ms is number {
   return ms !== undefined && ms >= LAG_SHOWN_MS
@@ -97,10 +92,6 @@ export function isAgreeing(peer: PeerStatus): boolean {
 
 function colourOf(peer: PeerStatus): 'green' | 'yellow' {
   return isAgreeing(peer) ? 'green' : 'yellow'
-}
-
-export function isClockSkewed(offsetMs: number | undefined): boolean {
-  return Math.abs(offsetMs ?? 0) >= CLOCK_OFFSET_SHOWN_MS
 }
 
 export function formatClockOffset(offsetMs: number | undefined): string {

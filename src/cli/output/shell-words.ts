@@ -1,5 +1,6 @@
 /** Commands as a person types them in a shell. */
 import path from 'node:path'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 
 /** How to type the name of a program of this package: its name if it is installed, its path in a clone. */
 export function shellCommandFor(programName: string): string {
@@ -9,6 +10,11 @@ export function shellCommandFor(programName: string): string {
   const file = path.relative(process.cwd(), path.join(dir, programName))
   // A shell looks for a bare name only in PATH.
   return shellQuote(file === programName ? `./${file}` : file)
+}
+
+/** A name that a daemon has reported, as an argument in advice. */
+export function formatShellWord(name: string): string {
+  return shellQuote(sanitizeForTerminal(name))
 }
 
 export function shellQuote(text: string): string {

@@ -178,7 +178,7 @@ async function handleRequest(
   if (name === 'GET /maps') return sendJson(response, await mapNames(context))
   if (name === 'GET /key') return proxy(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await fetchRows(context, url, response))
-  if (name === 'GET /doctor') return sendJson(response, await collectFindings(context.client))
+  if (name === 'GET /doctor') return sendJson(response, await collectFindings(context.client, true))
   if (name === 'GET /changes') return sendChanges(context, url, response)
   response.writeHead(404).end()
 }

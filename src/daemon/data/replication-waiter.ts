@@ -17,6 +17,7 @@ import type {
 import { HearsayError } from '../../errors.ts'
 import type { Member } from '../../api/membership.ts'
 import type { PeerId } from '../../net/transport.ts'
+import { formatPeerArgument } from '../../text/roster.ts'
 import {
   toFleetConvergenceReport,
   toLeafConvergenceReport,
@@ -174,9 +175,15 @@ export class ReplicationWaiter {
     const away = others
       .filter(isMemberUnreachable)
       .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
-    const isLeafAway = this.#host.leaves?.().some(({ peer }) => away.some(([one]) => one === peer))
-    if (away.length > 0)
-      refuse([...stale, ...away], isLeafAway === true ? REVOKE_HINT : FORGET_HINT)
+    const absent = others.find(isMemberUnreachable)
+    if (absent !== undefined) {
+      const isLeaf = this.#host.leaves?.().some(({ peer }) => peer === absent.peer) === true
+      const who = formatPeerArgument(absent, this.#host.members())
+      refuse(
+        [...stale, ...away],
+        `; if ${who} will not return: "hearsay remove ${isLeaf ? '--revoke ' : ''}${who}"`,
+      )
+    }
     if (stale.length > 0) refuse(stale)
     if (peers.length === 0 && this.#host.expectsPeers())
       throw new HearsayError('TOO_STALE', staleBecauseIsolatedMessage(staleMs, this.#host.silent()))
@@ -273,8 +280,6 @@ function staleBecauseIsolatedMessage(staleMs: number, silent: readonly Member[])
 const READER_SEES = 'a leaf that only reads a map sees no daemon but its member'
 const DOCTOR_HINT = '; "hearsay doctor" says whom this daemon expects'
 const LAST_MEMBER_HINT = '; if this daemon is the whole fleet now: "hearsay remove --away 0s"'
-const REVOKE_HINT = '; if a leaf will not return: "hearsay remove --revoke NAME"'
-const FORGET_HINT = '; if one of them will not return: "hearsay remove NAME"'
 
 /** How many peers one error message names. */
 const REASONS_MAX = 5

@@ -17,6 +17,7 @@ import { HearsayError } from '../../errors.ts'
 import { parseToMultiaddr } from '../../net/address/address-text.ts'
 import type { MemberImpairment } from '../../net/channels/messages.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
+import { formatPeerArgument } from '../../text/roster.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 import { runEverySecond } from '../base/every-second.ts'
 import type { Fleet, FleetHost } from './fleet.ts'
@@ -172,7 +173,7 @@ export class MemberFleet implements Fleet {
     const names = formatTruncatedList(older.map(({ name }) => name))
     throw new HearsayError(
       'NEEDS_UPGRADE',
-      `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names}. Upgrade and start them, or run "hearsay remove --revoke NAME"`,
+      `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names}. Upgrade and start them, or remove each that will not return: "hearsay remove --revoke ${formatPeerArgument(older[0]!)}"`,
     )
   }
 

@@ -1,7 +1,7 @@
 /** Applies the health model to all maps of a daemon. Its summary does not grow with their number. */
 import { existsSync } from 'node:fs'
 import type { HeldMap, MapProblem, MapsStatus } from '../../api/daemon.ts'
-import { lagBehindMembers, MAP_RULES } from '../../api/map-health.ts'
+import { MAP_RULES } from '../../api/map-health.ts'
 import { MAP_PROBLEMS } from '../../api/problems.ts'
 import type { MapHealth } from '../../api/map-health.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
@@ -115,7 +115,9 @@ export class MapHealthChecker {
     for (const map of held) {
       const health = map.healthSnapshot()
       const problems = this.#detectProblems(map, health, now)
-      const isFarBehind = lagBehindMembers(health.peers) >= FAR_BEHIND_MS
+      const isFarBehind = health.peers.some(
+        ({ role, behindMs = 0 }) => !role && behindMs >= FAR_BEHIND_MS,
+      )
       if (problems.size > 0 || isFarBehind) findings.set(map.name, { problems, isFarBehind })
     }
     this.#findings = findings
@@ -130,11 +132,12 @@ export class MapHealthChecker {
       problems.set('store-failing', 'a commit has failed in the last minute')
     for (const kind of MAP_PROBLEMS) {
       const rule = MAP_RULES[kind]
-      const found = rule.detect?.(health, wall)
+      const found = rule.detect?.(health, 'daemon', wall)
       if (!found) continue
       const since = before?.get(kind) ?? mono
       pending.set(kind, since)
-      if (mono - since >= (rule.forMs ?? 0)) problems.set(kind, found)
+      if (mono - since >= (rule.forMs?.(health, 'daemon') ?? 0))
+        problems.set(kind, typeof found === 'string' ? found : true)
     }
     if (pending.size > 0) this.#pendingSince.set(map, pending)
     else this.#pendingSince.delete(map)

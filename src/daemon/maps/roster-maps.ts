@@ -214,8 +214,8 @@ export class RosterMaps implements MapSource {
         { code: 'NO_SUCH_MAP' },
         `maps are kept, but not served until the roster gives them to this daemon: ${formatTruncatedList(unlisted)}. ` +
           (roster.isLeaf
-            ? 'To deliver their writes, run "hearsay fleet grant LEAF --write NAME" on a member'
-            : 'After the loss of all disks run "hearsay fleet init", or else "hearsay map create NAME"'),
+            ? `To deliver their writes, run "hearsay fleet grant ${this.#parts.config.name} --write ${unlisted[0]}" on a member`
+            : `After the loss of all disks run "hearsay fleet init", or else "hearsay map create ${unlisted[0]}"`),
       )
     }
   }

@@ -1,7 +1,7 @@
 /** Every leaf of the fleet, those with problems first. */
 import { useMemo, useState } from 'preact/hooks'
 import type { Leaf, LeafList } from '../../api/daemon.ts'
-import { formatLeafRow, formatLeafProblem, describeLeafNodeProblem } from '../../text/leaves.ts'
+import { formatLeafRow, formatLeafProblem, adviseOnLeafProblem } from '../../text/leaves.ts'
 import { formatNumber } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 import { addressInMap, usePolling } from '../hooks.ts'
@@ -108,7 +108,7 @@ function Row({ leaf }: { leaf: Leaf }) {
         {leaf.problems.map((problem) => (
           <div key={problem.kind}>
             <strong>{problem.kind}</strong>: {formatLeafProblem(problem)}
-            <small>{describeLeafNodeProblem(problem.kind).advice}</small>
+            <small>{adviseOnLeafProblem(leaf.name, problem)}</small>
           </div>
         ))}
       </td>

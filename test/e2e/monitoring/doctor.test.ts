@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { bytes, freePort, linked, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { Home } from '../../harness/cli.ts'
-import type { Finding } from '../../../src/cli/health/doctor.ts'
+import type { Finding } from '../../../src/api/web-ui.ts'
 
 const SIBLINGS_MAX = 5
 

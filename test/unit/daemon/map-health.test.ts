@@ -104,6 +104,24 @@ describe('health monitoring', () => {
     })
   }
 
+  const EARLIER: [what: string, changes: Partial<Status>][] = [
+    ['a commit of 7 s', store({ commitMs: 7_000 })],
+    ['changes that have just been lost', { context: { ...well.context, dotsLost: 1 } }],
+    ['lag behind a leaf', withPeer({ role: 'writer', behindMs: HOUR_MS })],
+    [
+      'a doubted clock that a peer contradicts',
+      { upMs: 1, clock: { doubt: true }, ...withPeer({ clockOffsetMs: HOUR_MS }) },
+    ],
+    ['an order that has just been turned off', { order: { ...well.order!, state: 'off' } }],
+  ]
+  for (const [what, changes] of EARLIER) {
+    it(`reports ${what} in "doctor", and raises no alert`, () => {
+      const { problems, notes } = evaluateChecks({ ...well, ...changes }, NOW)
+      assert.equal(problems.length + notes.length, 1)
+      assert.deepEqual(kindsOf(surveyOf(changes)), [])
+    })
+  }
+
   it('tells downstream leaf nodes to fail over while the replica lags far behind another cluster member, and ignores lag behind leaf nodes', () => {
     const impairmentOf = (changes: Partial<PeerStatus>) => {
       const survey = surveyOf(withPeer({ behindMs: 30_000, ...changes }))

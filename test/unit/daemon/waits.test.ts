@@ -80,7 +80,7 @@ describe('a read with bounded staleness', () => {
     assert.equal(
       await refusal(peers, { away: ['e'] }),
       'the data here may be older than 100 ms: b was last compared 101 ms ago; ' +
-        'c has not been compared yet; e is not connected; if one of them will not return: "hearsay remove NAME"',
+        'c has not been compared yet; e is not connected; if e will not return: "hearsay remove e"',
     )
     assert.match(
       await refusal([], { expectsPeers: true }),

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
 import type { Status } from '../../../../src/api/daemon.ts'
-import type { Finding } from '../../../../src/cli/health/doctor.ts'
+import type { Finding } from '../../../../src/api/web-ui.ts'
 import { blind, utf8 } from '../../../harness/control.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
 import type { ServedMap } from '../../../harness/each-map.ts'

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 
 import { collectFindings } from '../../../../src/cli/commands/doctor.ts'
-import type { Finding } from '../../../../src/cli/health/doctor.ts'
+import type { Finding } from '../../../../src/api/web-ui.ts'
 import { runDaemon } from '../../../../src/cli/hearsayd/run-daemon.ts'
 import { formatNetworkKey, newNetworkKey } from '../../../../src/config/key-file.ts'
 import { ControlClient } from '../../../../src/control/client/client.ts'

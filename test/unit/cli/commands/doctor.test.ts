@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { stripVTControlCharacters } from 'node:util'
 
-import type { Finding } from '../../../../src/cli/health/doctor.ts'
+import type { Finding } from '../../../../src/api/web-ui.ts'
 import type { Status } from '../../../../src/api/daemon.ts'
 import { useCannedDaemon } from '../../../harness/canned-daemon.ts'
 import { PretendedProcess } from '../../../harness/pretended-process.ts'

@@ -202,7 +202,56 @@ describe('the health checks report', () => {
     [
       'long-absent members, in a single message',
       missing(away('c', 5 * MINUTE_MS), away('d', 1_000)),
-      /^! c has been away for 5m, d for 1s\. Check .* "hearsay remove NAME"\.$/,
+      /^! c has been away for 5m, d for 1s\. Check .* If c will not return: "hearsay remove c"\.$/,
+    ],
+    [
+      'an absent member by its peer id, if a connected one has its name',
+      missing({ ...away(peer.name!, 5 * MINUTE_MS), peer: '12D3KooWOld' }),
+      /"hearsay remove 12D3KooWOld"\.$/,
+    ],
+    [
+      'the member to remove if a fleet that exists does not answer',
+      {
+        completeness: { state: 'syncing' },
+        peers: [],
+        formation: { expected: 3, met: 1, unanswered: [], existing: ['db 1'] },
+      },
+      /"hearsay remove 'db 1'"\.$/,
+    ],
+    [
+      'a silent peer on this machine, without blaming the MTU',
+      withPeer({ unansweredMs: MINUTE_MS, address: '/ip4/127.0.0.1/tcp/1' }),
+      /^! No answer from .* when it answers again\.$/,
+    ],
+    [
+      'a silent peer as one problem, without blaming its gossip setting',
+      withPeer({ unansweredMs: MINUTE_MS, gossip: false }),
+      /^! No answer from .*\nNo gossip .* some seconds later\.$/,
+    ],
+    [
+      'a full disk as one problem, without blaming the network for the stuck repair',
+      {
+        ...withStore({ failing: 'no space', freeBytes: 0 }),
+        ...withPeer({ stuckMs: 4 * MINUTE_MS }),
+      },
+      /^! Only 0 bytes are free .*\nThe store has failed.*\nRepair is stuck.* takes no writes\.$/,
+    ],
+    [
+      'a daemon that is cut off as one problem',
+      {
+        ...missing(away('c', 1_000)),
+        peers: [],
+        completeness: { state: 'complete-as-of', asOf: NOW },
+      },
+      /^! No other member is connected.*\nComplete as of .*$/,
+    ],
+    [
+      'a full named map, with forward and without advice to delete',
+      {
+        map: { name: 'pump-1', role: 'member' },
+        memory: { ...status.memory, nearlyFull: true, boundBy: 'size' },
+      },
+      /^! The map is nearly full(?!.*delete).*"hearsay --map pump-1 forward"/,
     ],
     [
       'a sole bootstrap address that does not answer',

@@ -184,7 +184,7 @@ All is well: complete, and the connected peer agrees.
       const members = { known: 2, missing: 1, named }
       const completeness = { state: 'syncing' } as const
       const text = verdict({ members, completeness, peers: [] })
-      assert.match(text, /^! edge-9 holds another network key than this daemon.*\n! Syncing/)
+      assert.match(text, /^! edge-9 holds another network key than this daemon.*\nSyncing/)
       assert.doesNotMatch(text, /--first/)
       const cluster = { id: '', local: true }
       assert.match(verdict({ members, cluster }), /^! This daemon has no network key, and edge-9/)
