@@ -18,7 +18,7 @@ import {
 import type { MapView } from '../../core/data-types/read/reading.ts'
 import { readVisibleValues } from '../../core/data-types/read/visible-values.ts'
 import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
-import { INCARNATION_ZERO } from '../../core/data-types/incarnations/key-incarnation.ts'
+import { INCARNATION_ZERO } from '../../core/data-types/index.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { formatKey } from '../options/bytes.ts'

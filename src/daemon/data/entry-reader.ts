@@ -15,6 +15,7 @@ import {
   readVisibleValues,
   visibleValuesOfSiblings,
   createCommittedView,
+  unexpiredSiblings,
 } from '../../core/data-types/index.ts'
 import type {
   MergedValue,
@@ -26,7 +27,6 @@ import type {
 import { COLLECTIONS, isCollection, formatScore } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
 import { fromBinaryString, toBinaryString, toHex } from '../../core/dots/bytes.ts'
-import { unexpiredSiblings } from '../../core/data-types/incarnations/item-expiry.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type {

@@ -1,7 +1,10 @@
 /** Commands that Redis lacks: the state of the fleet, and concurrent values. Every client can read these replies. */
 import { CONVERGED_TIMEOUT_MS } from '../../api/limits.ts'
-import { encodeSubkey, visibleValuesOfSiblings } from '../../core/data-types/index.ts'
-import { unexpiredSiblings } from '../../core/data-types/incarnations/item-expiry.ts'
+import {
+  encodeSubkey,
+  visibleValuesOfSiblings,
+  unexpiredSiblings,
+} from '../../core/data-types/index.ts'
 import { pollUntilConverged } from '../../api/ask-until.ts'
 import type { Arguments } from './arguments.ts'
 import { defineReadCommand, defineConnectionCommand } from './command.ts'

@@ -6,11 +6,11 @@ import {
   mergeSortedKeys,
   getRankIndex,
   countVisibleElements,
+  keyIncarnationsWithElements,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import { isOrderedPartTag } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
-import { keyIncarnationsWithElements } from '../../core/data-types/incarnations/item-expiry.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { MemoryFootprint, RequestMemoryBudget } from '../../core/map/request-memory.ts'

@@ -16,10 +16,9 @@ import {
   readMergedValue,
   keyTtlState,
   isInKeyIncarnations,
+  unexpiredSiblings,
 } from '../../core/data-types/index.ts'
-import type { ParsedSubkey } from '../../core/data-types/index.ts'
-import { unexpiredSiblings } from '../../core/data-types/incarnations/item-expiry.ts'
-import type { KeyIncarnation } from '../../core/data-types/incarnations/key-incarnation-index.ts'
+import type { ParsedSubkey, KeyIncarnation } from '../../core/data-types/index.ts'
 import type { Item } from '../../core/map/item.ts'
 import { databaseOf, withoutDatabasePrefix } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'
