@@ -16,6 +16,7 @@ import { forward } from './vm/forward.ts'
 import { image, prepareImage } from './vm/image.ts'
 import { journal } from './vm/journal.ts'
 import { Machine } from './vm/machine.ts'
+import { readme } from './vm/readme.ts'
 import { rootDisk, tool, writeDisk } from './vm/root-disk.ts'
 import { fullDisk, install, join, move, powerCut, purge, reboot, watchdog } from './vm/service.ts'
 import type { Site } from './vm/site.ts'
@@ -54,7 +55,7 @@ const GUESTS: Guest[] = [
     required: 2,
   },
 ]
-const STEPS = ['arm64', ...GUESTS.flatMap(({ steps }) => Object.keys(steps))]
+const STEPS = ['arm64', 'readme', ...GUESTS.flatMap(({ steps }) => Object.keys(steps))]
 
 const options = program('npm run campaign -- vm', 'Deploys the packages in a virtual machine.')
   .option(
@@ -94,14 +95,19 @@ async function timed(name: string, run: () => Promise<void>): Promise<void> {
   console.log(`${name}: passed in ${Math.round((performance.now() - beganAt) / 1000)} s`)
 }
 
-function createMachine(fleet: ProcessCluster, { prepare }: Guest): Machine {
-  const files = path.join(fleet.dir, 'files')
-  mkdirSync(files)
+function createMachine(
+  fleet: ProcessCluster,
+  name: string,
+  { prepare, network }: Pick<Guest, 'prepare'> & { network?: string },
+): Machine {
+  const dir = path.join(fleet.dir, name)
+  const files = path.join(dir, 'files')
+  mkdirSync(files, { recursive: true })
   copyFileSync(packageFile('x64', `hearsay_${VERSION}_amd64.deb`), path.join(files, 'new.deb'))
   prepare?.(files)
-  writeDisk(files, path.join(fleet.dir, 'files.img'), '1G')
+  writeDisk(files, path.join(dir, 'files.img'), '1G')
   rmSync(files, { recursive: true })
-  const vm = new Machine(fleet.dir, rootDisk(cache), 'files.img')
+  const vm = new Machine(dir, rootDisk(cache), 'files.img', network)
   fleet.onClose(() => vm.cutPower())
   return vm
 }
@@ -115,7 +121,7 @@ async function runGuest(guest: Guest): Promise<void> {
   if (steps.length === 0) return
   let current = 'the boot'
   const run = async (fleet: ProcessCluster): Promise<void> => {
-    const vm = createMachine(fleet, guest)
+    const vm = createMachine(fleet, 'guest', guest)
     const { file } = fleet.networkKey()
     // The short timeouts of tests do not suit an emulated peer.
     const repair = { interval: '5s', sessionTimeout: '60s' }
@@ -142,6 +148,13 @@ await campaign(async () => {
     const run = (fleet: ProcessCluster): Promise<void> =>
       timed('arm64', () => arm64(fleet, archive))
     await withFleet(() => 'arm64', run)
+  }
+  if (chosen.includes('readme')) {
+    const run = (fleet: ProcessCluster): Promise<void> =>
+      timed('readme', () =>
+        readme(fleet.dir, (name, network) => createMachine(fleet, name, { network })),
+      )
+    await withFleet(() => 'readme', run)
   }
   for (const guest of GUESTS) await runGuest(guest)
   return true
