@@ -13,7 +13,6 @@ import type { RootDisk } from './root-disk.ts'
 
 /** The host's loopback interface, as the guest sees it. */
 export const HOST_ADDRESS = '10.0.2.2'
-const HOST_ONLY = '-nic user,model=virtio-net-pci,ipv6=off'
 const POLL_MS = 2_000
 const KERNEL_ARGUMENTS =
   'root=/dev/nvme0n1 rw console=ttyS0 quiet norandmaps mitigations=off no_timer_check tsc=reliable'
@@ -29,12 +28,12 @@ export class Machine {
   readonly #arguments: string[]
   #run: Run | undefined
 
-  /** Copies the root disk to `dir`. The guest mounts the image `files` at /mnt. `network` has options of qemu. */
-  constructor(dir: string, { kernel, image }: RootDisk, files: string, network = HOST_ONLY) {
+  /** Copies the root disk to `dir`. The guest mounts the image `files` at /mnt. `network` has qemu's options for a second card. */
+  constructor(dir: string, { kernel, image }: RootDisk, files: string, network = '') {
     this.#dir = dir
     tool(dir, 'cp', '--sparse=always', image, 'disk.img')
     const words = `-accel tcg -smp 1 -m 1024 -no-reboot -display none -vga none -monitor none
-      ${network} -device nvme,serial=a
+      -nic user,model=virtio-net-pci,ipv6=off ${network} -device nvme,serial=a
       -drive file=disk.img,format=raw,if=none,id=root,cache=unsafe -device nvme-ns,drive=root
       -drive file=${files},format=raw,if=none,id=files,readonly=on -device nvme-ns,drive=files
       -serial file:console.log -serial stdio -serial file:ttyS2.log`

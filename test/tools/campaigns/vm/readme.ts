@@ -59,13 +59,17 @@ function socketOf(dir: string, index: number): string {
   return path.join(dir, `link-${index}.sock`)
 }
 
-/** The qemu of the first guest is the switch: it joins the other guests and the host. */
+/**
+ * A second card joins the guests, through a hub in the qemu of the first one. The host's card must stay off
+ * that hub: qemu's user network ignores MAC addresses, and would route the packets between the guests.
+ */
 function networkOf(dir: string, index: number): string {
   const link = (i: number): string => `stream,addr.type=unix,addr.path=${socketOf(dir, i)}`
-  const card = `-device virtio-net-pci,netdev=own,mac=52:54:00:00:00:0${index}`
+  const card = `-device virtio-net-pci,netdev=own,mac=52:54:00:00:01:0${index}`
   if (index > 0) return `-netdev ${link(index)},server=off,id=own ${card}`
-  const ports = NAMES.map((_, i) => (i === 0 ? 'user,ipv6=off' : `${link(i)},server=on`)).map(
-    (port, i) => `-netdev ${port},id=end${i} -netdev hubport,hubid=0,netdev=end${i},id=port${i}`,
+  const ports = [1, 2].map(
+    (i) =>
+      `-netdev ${link(i)},server=on,id=end${i} -netdev hubport,hubid=0,netdev=end${i},id=port${i}`,
   )
   return `${ports.join(' ')} -netdev hubport,hubid=0,id=own ${card}`
 }
@@ -81,7 +85,7 @@ async function install(
   if (index > 0) await until('the switch', () => existsSync(socketOf(dir, index)))
   await vm.boot()
   await vm.run(`hostname ${name}
-    ip address flush dev eth0; ip address add 10.0.2.2${index}/24 dev eth0
+    ip address add 10.77.0.${index + 1}/24 dev eth1; ip link set eth1 up
     echo ${HOST_ADDRESS} db >> /etc/hosts
     echo export PGPORT=${port} > .profile
     (umask 077; echo db:${port}:plant:root:secret > .pgpass)
