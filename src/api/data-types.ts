@@ -3,7 +3,7 @@
  * export, import, restore, COPY and the web UI read these tables. It imports nothing, so that all of them can.
  *
  * A new collection is a module there, a row in `ROWS`, and a row in `ARGUMENTS` for each of its writes.
- * All steps: docs/CONTRIBUTING.md#add-a-data-type
+ * All steps: docs/internals/extending.md#add-a-data-type
  */
 
 /** A key that consists of parts, each in a subkey of its own. */

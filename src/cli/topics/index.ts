@@ -147,8 +147,8 @@ export const TOPICS: Record<string, Topic> = {
     words: ['valkey', 'resp', 'redis-cli', 'lua', 'pubsub', 'pub/sub'],
   },
   join: {
-    about: 'add a machine to a fleet',
-    source: ['operating/setup.md', 'operating/membership.md'],
+    about: 'start a fleet, and add a machine',
+    source: ['operating/setup.md'],
     seeAlso: ['roster', 'membership', 'networks', 'security', 'connect', 'members', 'remove'],
     words: ['joining', 'fleet', 'cluster', 'bootstrap', 'machine', 'machines', 'node', 'peer'],
   },
@@ -159,7 +159,7 @@ export const TOPICS: Record<string, Topic> = {
     words: ['ticket', 'tickets', 'invite', 'admin-key'],
   },
   membership: {
-    about: 'add, remove and replace machines',
+    about: 'stop, remove and replace machines',
     source: ['operating/membership.md'],
     seeAlso: ['members', 'leave', 'remove', 'roster', 'backup'],
     words: ['replace', 'revoke', 'decommission'],

@@ -10,13 +10,13 @@ import { Postgres, postgresBin } from '../../harness/postgres.ts'
 
 /** The languages of the blocks that are run. */
 const RUN = ['console', 'ts', 'python']
-/** Their commands need machines of their own, which `test/e2e/membership/roster.test.ts` and `npm run campaign -- remote` have. */
-const RUN_ELSEWHERE = ['docs/operating/roster.md', 'docs/guides/remote.md']
+/** Their commands need machines of their own, which `npm run campaign -- remote` has. */
+const RUN_ELSEWHERE = ['docs/guides/remote.md']
 /** Their reader has a PostgreSQL that `psql` reaches without arguments. */
 const WITH_POSTGRES = ['docs/guides/tutorial.md']
 /** These pages use the fleet that another page has started, so they run after it, in this order. */
 const CONTINUED_BY: Record<string, string[]> = {
-  'docs/operating/setup.md': ['membership', 'security', 'backup', 'monitoring'].map(
+  'docs/operating/setup.md': ['security', 'backup', 'monitoring'].map(
     (name) => `docs/operating/${name}.md`,
   ),
 }
@@ -66,7 +66,11 @@ describe('documentation:', function () {
       terminals = await Terminals.open(
         WITH_POSTGRES.includes(page) ? await startPostgres(this) : {},
       )
-      for (const block of [page, ...(CONTINUED_BY[page] ?? [])].flatMap(blocksOf)) {
+      const blocks = [page, ...(CONTINUED_BY[page] ?? [])].flatMap(blocksOf)
+      // Its first screen shows a program before the quick start has started a daemon.
+      if (page === 'README.md')
+        blocks.sort((a, b) => Number(a.language === 'ts') - Number(b.language === 'ts'))
+      for (const block of blocks) {
         if (block.language === 'console') await terminals.run(block)
         if (block.language === 'ts') await terminals.runProgram(block)
         if (block.language === 'python') await terminals.runPython(block)

@@ -4,6 +4,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { program } from '../../../src/cli/program.ts'
+import { VERSION } from '../../../src/version.ts'
+import { VERSIONS } from '../../compat/released/releases.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
 
 const read = (file: string): string => readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
@@ -146,6 +148,19 @@ describe('documentation pages', () => {
       }
     }
     assert.deepEqual(unlisted, [])
+  })
+
+  it('speak of old releases only on the upgrade page, in the changelog and in the internals', () => {
+    const versions = VERSIONS.filter((one) => one !== VERSION)
+      .join('|')
+      .replaceAll('.', '\\.')
+    const old = new RegExp(`\\b(${versions}|(old|older|earlier)\\sreleases?|format\\s1)\\b`, 'gi')
+    const manual = pages.filter((page) => !/CHANGELOG|upgrade\.md|internals/.test(page))
+    assert.match(read('docs/operating/upgrade.md'), old)
+    assert.deepEqual(
+      manual.flatMap((page) => (read(page).match(old) ?? []).map((found) => `${page}: ${found}`)),
+      [],
+    )
   })
 
   it('exist at every path that the source code and the configuration refer to', () => {
