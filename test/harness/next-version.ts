@@ -18,7 +18,7 @@ const UNKNOWN_FIELD = '0xc2, 0x3e, 3, 1, 2, 3'
 /** Of an unknown type, 99. */
 const UNKNOWN_MESSAGE = 'Uint8Array.of(99, 8, 1)'
 const send = (peer: string, lane: 'control' | 'bulk'): string =>
-  `this.#host.emit({ type: 'send', peer: ${peer}, lane: '${lane}', bytes: ${UNKNOWN_MESSAGE} });`
+  `this.#engine.emit({ type: 'send', peer: ${peer}, lane: '${lane}', bytes: ${UNKNOWN_MESSAGE} });`
 
 interface Patch {
   file: string
@@ -39,8 +39,8 @@ const PATCHES: Patch[] = [
   },
   {
     file: 'core/links/peer-links.js',
-    find: 'this.#host.completeness.onPeerSeen();',
-    put: `this.#host.completeness.onPeerSeen(); ${send('peer.id', 'control')} ${send('peer.id', 'bulk')}`,
+    find: 'this.#engine.completeness.onPeerSeen();',
+    put: `this.#engine.completeness.onPeerSeen(); ${send('peer.id', 'control')} ${send('peer.id', 'bulk')}`,
   },
   {
     file: 'core/wire/link.js',

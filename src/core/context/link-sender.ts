@@ -4,8 +4,8 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { CoreEffect } from '../contract/events.ts'
 import type { UnsyncedCommits } from '../commits/unsynced-commits.ts'
+import type { CoreEffect } from '../contract/events.ts'
 import { encodeLinkMessage } from '../wire/link.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 
@@ -33,12 +33,8 @@ export class LinkSender {
     this.#emit = emit
   }
 
-  /** Sends a message, and returns its encoded size. An arrow function, for use as a callback. */
-  readonly send = <T extends LinkType>(
-    peer: { id: string },
-    type: T,
-    body: LinkBodies[T],
-  ): number => {
+  /** Sends a message, and returns its encoded size. */
+  send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number {
     const bytes = encodeLinkMessage(type, body)
     const lane = type === 'chunk' || type === 'pullEnd' || type === 'pullOpen' ? 'bulk' : 'control'
     const effect: CoreEffect = { type: 'send', peer: peer.id, lane, bytes }

@@ -6,26 +6,24 @@
  * all checks requested during one session share the next session. A session that compared nothing,
  * because the peer was busy or did not respond, is retried. Each check has its own deadline.
  */
-import type { CatchUpOutcome } from '../contract/query-results.ts'
-import type { Peer, CatchUpCheck } from '../peers/peer.ts'
-import type { RepairResult } from '../contract/repair-result.ts'
 import type { RepairSession } from '../anti-entropy/session.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import type { CatchUpOutcome } from '../contract/query-results.ts'
+import type { RepairResult } from '../contract/repair-result.ts'
+import type { Peer, CatchUpCheck } from '../peers/peer.ts'
 
-export interface CatchUpChecksHost {
-  replica: Replica
-  peers: ReadonlyMap<string, Peer>
-  now(): Now
+interface Dependencies {
   /** Starts a session for the peer's pending catch-up checks, now or after the running session. */
   compare(peer: Peer): void
 }
 
 export class CatchUpChecks {
-  readonly #host: CatchUpChecksHost
+  readonly #engine: EngineContext
+  readonly #deps: Dependencies
 
-  constructor(host: CatchUpChecksHost) {
-    this.#host = host
+  constructor(engine: EngineContext, deps: Dependencies) {
+    this.#engine = engine
+    this.#deps = deps
   }
 
   /** @param deadlineAt in monotonic time */
@@ -36,7 +34,7 @@ export class CatchUpChecks {
     { itemsOnly = false } = {},
   ): void {
     peer.queuedChecks.push({ deadlineAt, done, itemsOnly })
-    this.#host.compare(peer)
+    this.#deps.compare(peer)
   }
 
   onSessionEnded(peer: Peer, session: RepairSession | undefined, result: RepairResult): void {
@@ -44,14 +42,14 @@ export class CatchUpChecks {
     const checks = peer.runningChecks.splice(0)
     if (checks.length === 0) return
     const hasSucceeded = result.outcome === 'equal' || result.outcome === 'repaired'
-    if (this.#host.peers.get(peer.id) !== peer) resolveChecks(checks, 'link-lost')
+    if (this.#engine.peers.get(peer.id) !== peer) resolveChecks(checks, 'link-lost')
     else if (!hasSucceeded) peer.queuedChecks.unshift(...checks)
     else resolveChecks(checks, this.#outcomeOfSession(peer, session))
   }
 
   #outcomeOfSession(peer: Peer, session: RepairSession | undefined): CatchUpOutcome {
     if (session?.isCaughtUp === true) return 'has-all'
-    if ((peer.dotsBehind(this.#host.replica.context) ?? 0) > 0) return 'behind'
+    if ((peer.dotsBehind(this.#engine.replica.context) ?? 0) > 0) return 'behind'
     return session?.hasHeldBackRemovals === true ? 'held-removals' : 'unsettled'
   }
 
@@ -61,8 +59,8 @@ export class CatchUpChecks {
   }
 
   onTick(): void {
-    const { mono } = this.#host.now()
-    for (const peer of this.#host.peers.values()) {
+    const { mono } = this.#engine.now()
+    for (const peer of this.#engine.peers.values()) {
       const overdue = [...peer.queuedChecks, ...peer.runningChecks].filter(
         (check) => check.deadlineAt <= mono,
       )
@@ -75,7 +73,7 @@ export class CatchUpChecks {
 
   nextWakeupAt(): number {
     let deadline = Infinity
-    for (const { queuedChecks, runningChecks } of this.#host.peers.values()) {
+    for (const { queuedChecks, runningChecks } of this.#engine.peers.values()) {
       for (const check of queuedChecks) deadline = Math.min(deadline, check.deadlineAt)
       for (const check of runningChecks) deadline = Math.min(deadline, check.deadlineAt)
     }

@@ -2,26 +2,25 @@
  * Dispatches events and messages to the protocols that wait for replication: convergence checks,
  * write confirmations, bounded staleness, and the drain before a shutdown.
  */
-import { PeerConvergenceCheck } from './peer-convergence-check.ts'
-import { ShutdownDrain } from './drain.ts'
-import type { ShutdownDrainHost } from './drain.ts'
-import { WriteConfirmations } from './write-confirmations.ts'
-import { FleetConvergenceCheck } from './fleet-convergence-check.ts'
-import type { FleetConvergenceCheckHost } from './fleet-convergence-check.ts'
-import { SharedFleetChecks } from './shared-fleet-checks.ts'
-import type { SharedFleetChecksHost } from './shared-fleet-checks.ts'
-import { StalenessChecker } from './staleness-checker.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import type { DispatchOutcome } from '../context/life-cycle.ts'
+import type { SyncState } from '../contract/query-results.ts'
 import type { Peer } from '../peers/peer.ts'
-import { CatchUpChecks } from './catch-up-checks.ts'
-import type { CatchUpChecksHost } from './catch-up-checks.ts'
 import type { LinkMessage } from '../wire/link.ts'
+import type { LocalWrites } from '../writes/local-writes.ts'
+import { CatchUpChecks } from './catch-up-checks.ts'
+import { ShutdownDrain } from './drain.ts'
+import { FleetConvergenceCheck } from './fleet-convergence-check.ts'
+import { PeerConvergenceCheck } from './peer-convergence-check.ts'
+import { SharedFleetChecks } from './shared-fleet-checks.ts'
+import { StalenessChecker } from './staleness-checker.ts'
+import { WriteConfirmations } from './write-confirmations.ts'
 
-type ConvergenceProtocolsHost = Omit<
-  FleetConvergenceCheckHost & SharedFleetChecksHost & ShutdownDrainHost,
-  'catchUpChecks'
-> &
-  CatchUpChecksHost
+interface Dependencies {
+  writes: LocalWrites
+  compare: (peer: Peer) => void
+  readOnlySyncState: () => SyncState | undefined
+}
 
 export class ConvergenceProtocols {
   readonly catchUpChecks: CatchUpChecks
@@ -32,15 +31,15 @@ export class ConvergenceProtocols {
   readonly staleness: StalenessChecker
   readonly drain: ShutdownDrain
 
-  constructor(host: ConvergenceProtocolsHost) {
-    this.catchUpChecks = new CatchUpChecks(host)
-    const protocolHost = { ...host, catchUpChecks: this.catchUpChecks }
-    this.peerCheck = new PeerConvergenceCheck(protocolHost)
-    this.fleetCheck = new FleetConvergenceCheck(protocolHost)
-    this.sharedFleetChecks = new SharedFleetChecks(protocolHost, this.fleetCheck)
-    this.confirmations = new WriteConfirmations(protocolHost)
-    this.staleness = new StalenessChecker(protocolHost)
-    this.drain = new ShutdownDrain(protocolHost)
+  constructor(engine: EngineContext, deps: Dependencies) {
+    const checks = new CatchUpChecks(engine, deps)
+    this.catchUpChecks = checks
+    this.peerCheck = new PeerConvergenceCheck(engine, checks, deps)
+    this.fleetCheck = new FleetConvergenceCheck(engine, checks)
+    this.sharedFleetChecks = new SharedFleetChecks(engine, this.fleetCheck)
+    this.confirmations = new WriteConfirmations(engine, checks)
+    this.staleness = new StalenessChecker(engine, checks)
+    this.drain = new ShutdownDrain(engine, deps.writes)
   }
 
   /** Dispatches a message. Returns `unknown` if its type belongs to none of these protocols. */

@@ -17,11 +17,12 @@
  * - A stays up until B has drained, and forwards B's changes. A may be B's only path to a running
  *   daemon.
  */
+import type { EngineContext } from '../context/engine-context.ts'
 import type { DrainResult, SyncStatus } from '../contract/query-results.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
+import type { LocalWrites } from '../writes/local-writes.ts'
 import { decodeSyncStatus } from './peer-convergence-check.ts'
-import type { ConvergenceHost } from './peer-convergence-check.ts'
 
 /** How long to wait before asking a peer again to confirm that it has all local changes. */
 const RETRY_MS = 250
@@ -40,11 +41,6 @@ const PEER_TIMEOUT_FRACTION = 0.9
  * Request ids count down from here, to avoid those of convergence checks, which count up from 0.
  */
 const FIRST_ID = 0xffff_ffff
-
-export interface ShutdownDrainHost extends ConvergenceHost {
-  /** Whether this replica has never finished its initial sync, and has no writes of its own. */
-  isNew(): boolean
-}
 
 /** A request that a peer confirm that it has all changes of this replica. */
 interface DrainRequest {
@@ -82,7 +78,8 @@ interface DrainState {
 }
 
 export class ShutdownDrain {
-  readonly #host: ShutdownDrainHost
+  readonly #engine: EngineContext
+  readonly #writes: LocalWrites
   #state: DrainState | undefined
   /**
    * A lower bound on how many local dots are also on some peer, from matching digests. Peers that
@@ -96,14 +93,15 @@ export class ShutdownDrain {
   #areAllSourcesLinked: boolean
   #nextId = FIRST_ID
 
-  constructor(host: ShutdownDrainHost) {
-    this.#host = host
-    this.#areAllSourcesLinked = host.replica.context.dots === 0
+  constructor(engine: EngineContext, writes: LocalWrites) {
+    this.#engine = engine
+    this.#writes = writes
+    this.#areAllSourcesLinked = engine.replica.context.dots === 0
   }
 
   /** Starts the drain. The caller must have stopped accepting writes, and finished pending ones. */
   startDrain(id: number, withinMs: number, isLeavingFleet: boolean): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     this.#state = {
       id,
       isLeavingFleet,
@@ -113,7 +111,7 @@ export class ShutdownDrain {
       stored: undefined,
       isDrained: false,
     }
-    for (const peer of this.#host.peers.values()) this.#sendStopping(peer)
+    for (const peer of this.#engine.peers.values()) this.#sendStopping(peer)
     this.afterEvents()
   }
 
@@ -139,7 +137,7 @@ export class ShutdownDrain {
       // The peer has just finished its own drain, perhaps by handing its changes to this daemon,
       // which must pass them on. Requests and confirmations from before those changes arrived do
       // not cover them, so forget those and ask the running peers again.
-      const { dots } = this.#host.replica.context
+      const { dots } = this.#engine.replica.context
       for (const [other, request] of drain.requests)
         if (request.dots !== dots) drain.requests.delete(other)
       if (drain.stored?.dots !== dots) drain.stored = undefined
@@ -151,7 +149,7 @@ export class ShutdownDrain {
     const request = this.#state?.requests.get(peer)
     if (request?.id !== wire.id) return
     request.response = decodeSyncStatus(wire)
-    if (!wire.proven) request.retryAt = this.#host.now().mono + RETRY_MS
+    if (!wire.proven) request.retryAt = this.#engine.now().mono + RETRY_MS
     this.afterEvents()
   }
 
@@ -170,10 +168,10 @@ export class ShutdownDrain {
   afterEvents(): void {
     const drain = this.#state
     if (drain === undefined) return
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     if (mono >= drain.trustDigestsAt) drain.trustDigestsAt = Infinity
     drain.stored ??= this.#checkEnoughPeersHaveData(drain, mono >= drain.deadlineAt)
-    const peers = [...this.#host.peers.values()]
+    const peers = [...this.#engine.peers.values()]
     const isDone = drain.stored !== undefined
     if (isDone && !drain.isDrained) {
       drain.isDrained = true
@@ -190,13 +188,13 @@ export class ShutdownDrain {
   }
 
   #runningPeers(): Peer[] {
-    return [...this.#host.peers.values()].filter(({ stopping }) => stopping === undefined)
+    return [...this.#engine.peers.values()].filter(({ stopping }) => stopping === undefined)
   }
 
   /** The peers to drain to: the running ones, or all if none is running. */
   #drainTargets(): Peer[] {
     const running = this.#runningPeers()
-    const peers = running.length > 0 ? running : [...this.#host.peers.values()]
+    const peers = running.length > 0 ? running : [...this.#engine.peers.values()]
     return peers.filter(({ hello }) => hello !== undefined)
   }
 
@@ -205,11 +203,12 @@ export class ShutdownDrain {
    * and every peer that sent it data is still running. It then need not wait for peers to catch up.
    */
   #hasOnlyCopiesFromPeers(): boolean {
-    return this.#areAllSourcesLinked && this.#host.isNew()
+    const isNew = !this.#engine.completeness.hasFinishedInitialSync && !this.#writes.mayHaveWritten
+    return this.#areAllSourcesLinked && isNew
   }
 
   #checkEnoughPeersHaveData(drain: DrainState, isLate: boolean): DrainState['stored'] {
-    const { dots } = this.#host.replica.context
+    const { dots } = this.#engine.replica.context
     const isCopy = this.#hasOnlyCopiesFromPeers()
     const hasAll = (peer: Peer): boolean => {
       const response = drain.requests.get(peer)?.response
@@ -241,28 +240,28 @@ export class ShutdownDrain {
         dots: Math.min(...dotCounts),
       }
     }
-    const peers = [...this.#host.peers.values()]
+    const peers = [...this.#engine.peers.values()]
     if (running.length > 0 || peers.length === 0 || !peers.every(hasAll)) return undefined
     return { outcome: 'exchanged', peers: peers.map(({ id }) => id), dots }
   }
 
   #requestConfirmation(drain: DrainState, peer: Peer): void {
     const id = this.#nextId--
-    const { dots } = this.#host.replica.context
+    const { dots } = this.#engine.replica.context
     drain.requests.set(peer, {
       id,
       dots,
       retryAt: Infinity,
       response: drain.requests.get(peer)?.response,
     })
-    const leftMs = this.#hasOnlyCopiesFromPeers() ? 0 : drain.deadlineAt - this.#host.now().mono
+    const leftMs = this.#hasOnlyCopiesFromPeers() ? 0 : drain.deadlineAt - this.#engine.now().mono
     const withinMs = Math.ceil(leftMs * PEER_TIMEOUT_FRACTION)
-    this.#host.send(peer, 'convergeAsk', { id, withinMs })
+    this.#engine.send(peer, 'convergeAsk', { id, withinMs })
   }
 
   #sendStopping(peer: Peer): void {
     if (this.#state === undefined || peer.hello === undefined) return
-    this.#host.send(peer, 'stopping', {
+    this.#engine.send(peer, 'stopping', {
       drained: this.#state.isDrained,
       leaves: this.#state.isLeavingFleet,
     })
@@ -275,14 +274,14 @@ export class ShutdownDrain {
 
   #finishDrain(drain: DrainState): void {
     this.#state = undefined
-    this.#host.emit({ type: 'drained', id: drain.id, result: this.#buildResult(drain) })
+    this.#engine.emit({ type: 'drained', id: drain.id, result: this.#buildResult(drain) })
   }
 
   #buildResult({ stored, requests }: DrainState): DrainResult {
-    const { dots } = this.#host.replica.context
+    const { dots } = this.#engine.replica.context
     if (stored !== undefined)
       return { outcome: stored.outcome, peers: stored.peers, unconfirmed: 0 }
-    const peers = [...this.#host.peers.values()]
+    const peers = [...this.#engine.peers.values()]
     for (const peer of peers) this.#recordReplicatedDotCount(peer)
     const lacking = [...requests.values()].flatMap(({ response }) => response?.lacking ?? [])
     return {

@@ -19,15 +19,16 @@
  * The number of concurrent checks is limited, and so is the number of daemons that a report lists.
  * Each level of the tree gets a fraction of its parent's timeout.
  */
+import { evictOldest } from '../base/evict-oldest.ts'
+import { syncBarrier } from '../commits/work.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import type { FleetConvergenceResult, Laggard, SyncState } from '../contract/query-results.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
-import { evictOldest } from '../base/evict-oldest.ts'
-import { TIMEOUT_MS_MAX } from './peer-convergence-check.ts'
-import type { ConvergenceHost } from './peer-convergence-check.ts'
-import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from './echo.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
-import { syncBarrier } from '../commits/work.ts'
+import type { CatchUpChecks } from './catch-up-checks.ts'
+import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from './echo.ts'
+import { TIMEOUT_MS_MAX } from './peer-convergence-check.ts'
 
 const LISTED_MEMBERS_MAX = 1024
 const LAGGARDS_MAX = 128
@@ -46,11 +47,6 @@ const LEVEL_FRACTION = 0.85
  * - `done`: the responder's subtree has finished the check, and the response carries the result.
  */
 const REPORT_TYPE = { already: 1, gathered: 2, done: 3 } as const
-
-export interface FleetConvergenceCheckHost extends ConvergenceHost {
-  self: { peer: string; name: string }
-  randomBytes(count: number): Uint8Array
-}
 
 export type FleetCheckOutcome = Omit<FleetConvergenceResult, 'asOf' | 'durationMs'>
 
@@ -88,17 +84,19 @@ interface RunningCheck {
 }
 
 export class FleetConvergenceCheck {
-  readonly #host: FleetConvergenceCheckHost
+  readonly #engine: EngineContext
+  readonly #catchUpChecks: CatchUpChecks
   /** The unfinished checks in which this daemon takes part, by request id. */
   readonly #checks = new Map<string, RunningCheck>()
   readonly #joinedIds = new Set<string>()
 
-  constructor(host: FleetConvergenceCheckHost) {
-    this.#host = host
+  constructor(engine: EngineContext, catchUpChecks: CatchUpChecks) {
+    this.#engine = engine
+    this.#catchUpChecks = catchUpChecks
   }
 
   startCheck(withinMs: number, done: (outcome: FleetCheckOutcome) => void): void {
-    const id = toBinaryString(this.#host.randomBytes(ECHO_ID_BYTES))
+    const id = toBinaryString(this.#engine.options.random.bytes(ECHO_ID_BYTES))
     const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
     const check = this.#createCheck(
       { id, parent: undefined, done },
@@ -106,7 +104,7 @@ export class FleetConvergenceCheck {
       within,
     )
     if (this.#checks.size < ECHOES_MAX) return this.#startGatheringPeerChanges(check)
-    this.#addLaggard(check, { ...this.#host.self, why: 'busy' })
+    this.#addLaggard(check, { ...this.#engine.self, why: 'busy' })
     this.#finishCheck(check)
   }
 
@@ -159,7 +157,7 @@ export class FleetConvergenceCheck {
     if (check?.parent !== peer || check.gather?.isFinished !== true) return
     if (check.isCatchUpRequested) return
     check.isCatchUpRequested = true
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     check.deadlineAt = Math.min(check.deadlineAt, mono + wire.withinMs)
     this.#catchUpWithPeer(check, peer, mono + (check.deadlineAt - mono) * LEVEL_FRACTION, () =>
       this.#afterFsync(check, () => this.#askChildrenToCatchUp(check)),
@@ -180,14 +178,14 @@ export class FleetConvergenceCheck {
   }
 
   onTick(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     for (const check of this.#checks.values()) {
       check.gather?.onTick(mono)
       check.spread?.onTick(mono)
       check.newLinks?.onTick(mono)
       if (mono < check.deadlineAt || !this.#checks.delete(check.id)) continue
       if (check.done === undefined) continue
-      this.#addLaggard(check, { ...this.#host.self, why: 'late' })
+      this.#addLaggard(check, { ...this.#engine.self, why: 'late' })
       this.#finishCheck(check)
     }
   }
@@ -207,17 +205,17 @@ export class FleetConvergenceCheck {
     gatherMs: number,
     withinMs: number,
   ): RunningCheck {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     return {
       ...origin,
       gatherDeadlineAt: mono + gatherMs,
       deadlineAt: mono + withinMs,
       isCatchUpRequested: false,
-      linkedAtStart: new Set(this.#host.peers.values()),
+      linkedAtStart: new Set(this.#engine.peers.values()),
       awaitingHello: new Set(),
       children: new Set(),
       count: 1,
-      members: [this.#host.self.peer],
+      members: [this.#engine.self.peer],
       laggards: [],
     }
   }
@@ -241,7 +239,7 @@ export class FleetConvergenceCheck {
 
   #askToJoin({ id, gatherDeadlineAt, deadlineAt, awaitingHello }: RunningCheck, peer: Peer): void {
     if (peer.hello === undefined) return void awaitingHello.add(peer)
-    this.#host.send(peer, 'tourAsk', {
+    this.#engine.send(peer, 'tourAsk', {
       tour: fromBinaryString(id),
       gatherMs: this.#childTimeoutMs(gatherDeadlineAt),
       withinMs: this.#childTimeoutMs(deadlineAt),
@@ -254,7 +252,7 @@ export class FleetConvergenceCheck {
     check.children = new Set()
     check.spread = new EchoWave(deadlineAt, {
       sendRequest: (peer) =>
-        this.#host.send(peer, 'tourSpread', { tour: fromBinaryString(id), withinMs }),
+        this.#engine.send(peer, 'tourSpread', { tour: fromBinaryString(id), withinMs }),
       abandon: (peer, why) => this.#markUnresponsive(check, peer, why),
       onFinished: () => this.#verifyNewLinks(check),
     })
@@ -267,18 +265,19 @@ export class FleetConvergenceCheck {
    * joins only now fails the check here, so it does not matter what it tells others afterwards.
    */
   #verifyNewLinks(check: RunningCheck): void {
-    const dueAt = this.#host.now().mono + this.#childTimeoutMs(check.deadlineAt)
+    const dueAt = this.#engine.now().mono + this.#childTimeoutMs(check.deadlineAt)
     check.newLinks = new EchoWave(dueAt, {
       sendRequest: (peer) => this.#askToJoin(check, peer),
       abandon: () => this.#markLinkedMeanwhile(check),
       onFinished: () => this.#finishCheck(check),
     })
-    const peers = [...this.#host.peers.values()]
+    const peers = [...this.#engine.peers.values()]
     check.newLinks.floodRequest(peers.filter((peer) => !check.linkedAtStart.has(peer)))
   }
 
   #finishCheck(check: RunningCheck): void {
-    if (this.#host.hasLoss()) this.#addLaggard(check, { ...this.#host.self, why: 'loss' })
+    if (this.#engine.loss.isRecovering)
+      this.#addLaggard(check, { ...this.#engine.self, why: 'loss' })
     const { id, parent, done, count, members, laggards } = check
     this.#checks.delete(id)
     if (parent !== undefined) this.#reportToParent(parent, id, REPORT_TYPE.done, check)
@@ -290,7 +289,7 @@ export class FleetConvergenceCheck {
    * is reported as lagging.
    */
   #catchUpWithPeer(check: RunningCheck, peer: Peer, deadlineAt: number, done: () => void): void {
-    this.#host.catchUpChecks.requestCheck(peer, deadlineAt, (outcome) => {
+    this.#catchUpChecks.requestCheck(peer, deadlineAt, (outcome) => {
       if (outcome !== 'has-all')
         this.#addLaggard(check, this.#describeOwnLagBehindPeer(peer, outcome))
       done()
@@ -300,15 +299,15 @@ export class FleetConvergenceCheck {
   /** Calls `next` once the replica's state is fsynced, unless the check has ended by then. */
   #afterFsync(check: RunningCheck, next: () => void): void {
     const done = (committed: boolean): void => {
-      if (!committed) this.#addLaggard(check, { ...this.#host.self, why: 'store-failed' })
+      if (!committed) this.#addLaggard(check, { ...this.#engine.self, why: 'store-failed' })
       if (this.#checks.get(check.id) === check) next()
     }
-    this.#host.submit(syncBarrier(done))
+    this.#engine.submit(syncBarrier(done))
   }
 
   #reportToParent(parent: Peer, id: string, step: number, result?: RunningCheck): void {
-    if (this.#host.peers.get(parent.id) !== parent) return
-    this.#host.send(parent, 'tourReport', {
+    if (this.#engine.peers.get(parent.id) !== parent) return
+    this.#engine.send(parent, 'tourReport', {
       tour: fromBinaryString(id),
       step,
       count: result?.count ?? 0,
@@ -322,7 +321,7 @@ export class FleetConvergenceCheck {
    * child's response can arrive.
    */
   #childTimeoutMs(deadlineAt: number): number {
-    return Math.ceil(Math.max(deadlineAt - this.#host.now().mono, 0) * LEVEL_FRACTION)
+    return Math.ceil(Math.max(deadlineAt - this.#engine.now().mono, 0) * LEVEL_FRACTION)
   }
 
   // Building the result: which daemons are in this daemon's subtree, and which of them lag.
@@ -335,7 +334,7 @@ export class FleetConvergenceCheck {
   }
 
   #markLinkedMeanwhile(check: RunningCheck): void {
-    this.#addLaggard(check, { ...this.#host.self, why: 'linked-meanwhile' })
+    this.#addLaggard(check, { ...this.#engine.self, why: 'linked-meanwhile' })
   }
 
   #markUnresponsive(check: RunningCheck, { id, hello }: Peer, why: SyncState): void {
@@ -352,14 +351,14 @@ export class FleetConvergenceCheck {
    * Builds the report entry for this daemon when it lags, including how far it is behind `peer`.
    */
   #describeOwnLagBehindPeer(peer: Peer, why: SyncState): Laggard {
-    const { context } = this.#host.replica
+    const { context } = this.#engine.replica
     const lacking = peer.dotsBehind(context)
     const since = peer.lagStartTime(context)
     return {
-      ...this.#host.self,
+      ...this.#engine.self,
       why,
       ...(lacking === undefined ? {} : { lacking }),
-      ...(since === undefined ? {} : { missingMs: Math.round(this.#host.now().mono - since) }),
+      ...(since === undefined ? {} : { missingMs: Math.round(this.#engine.now().mono - since) }),
     }
   }
 }

@@ -20,20 +20,17 @@
  * Every check has a timeout. The number of concurrent checks is limited, both for those that this
  * daemon starts and for those that each peer requests.
  */
+import { syncBarrier } from '../commits/work.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import type {
   ConvergenceResult,
   PeerConvergence,
   SyncStatus,
   SyncState,
 } from '../contract/query-results.ts'
-import type { CoreEffect } from '../contract/events.ts'
 import type { Peer } from '../peers/peer.ts'
+import type { LinkBodies } from '../wire/link.ts'
 import type { CatchUpChecks } from './catch-up-checks.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
-import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { syncBarrier } from '../commits/work.ts'
-import type { CommitWork } from '../commits/work.ts'
 
 /**
  * The maximum number of concurrent convergence checks. A check is cheap, because concurrent checks
@@ -69,24 +66,13 @@ const WIRE_SYNC_STATES: ReadonlySet<string> = new Set<SyncState>([
   'diverged',
 ])
 
-export interface ConvergenceHost {
-  replica: Replica
-  peers: ReadonlyMap<string, Peer>
-  catchUpChecks: CatchUpChecks
-  now(): Now
-  /**
-   * Whether data loss was detected in the local store, and has not yet been repaired from peers.
-   */
-  hasLoss(): boolean
+interface Dependencies {
   /**
    * The result of a convergence check on a read-only replica; undefined on a writable one. It is
    * `has-all` only if the replica has all of its upstream's changes, and nothing that the upstream
    * lacks (L8 reader-divergence).
    */
   readOnlySyncState(): SyncState | undefined
-  emit(effect: CoreEffect): void
-  submit(work: CommitWork): void
-  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
 }
 
 /** The results of one check for one peer. Each is undefined while it is pending. */
@@ -112,17 +98,21 @@ interface RunningCheck {
 }
 
 export class PeerConvergenceCheck {
-  readonly #host: ConvergenceHost
+  readonly #engine: EngineContext
+  readonly #catchUpChecks: CatchUpChecks
+  readonly #deps: Dependencies
   readonly #checks = new Map<number, RunningCheck>()
 
-  constructor(host: ConvergenceHost) {
-    this.#host = host
+  constructor(engine: EngineContext, catchUpChecks: CatchUpChecks, deps: Dependencies) {
+    this.#engine = engine
+    this.#catchUpChecks = catchUpChecks
+    this.#deps = deps
   }
 
   // The initiator side of a convergence check.
 
   startCheck(id: number, withinMs: number): void {
-    const { mono, wall } = this.#host.now()
+    const { mono, wall } = this.#engine.now()
     const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
     const check: RunningCheck = {
       id,
@@ -136,10 +126,10 @@ export class PeerConvergenceCheck {
     }
     if (this.#checks.size >= CHECKS_MAX) return this.#emitResult(check, 'busy')
     this.#checks.set(id, check)
-    for (const peer of this.#host.peers.values()) {
+    for (const peer of this.#engine.peers.values()) {
       const progress: PeerProgress = { peer, here: undefined, there: undefined }
       check.peers.push(progress)
-      this.#host.catchUpChecks.requestCheck(peer, check.gatherDeadlineAt, (outcome) => {
+      this.#catchUpChecks.requestCheck(peer, check.gatherDeadlineAt, (outcome) => {
         progress.here = this.#syncStatusRelativeTo(peer, outcome)
         if (outcome === 'link-lost') progress.there = { standing: 'link-lost' }
         this.#queryPeersOrFinish(check)
@@ -166,18 +156,21 @@ export class PeerConvergenceCheck {
    * failed, because the response tells the operator whether the peer is behind.
    */
   #askPeerToCatchUp(check: RunningCheck, index: number, progress: PeerProgress): void {
-    if (progress.there !== undefined || this.#host.peers.get(progress.peer.id) !== progress.peer)
+    if (progress.there !== undefined || this.#engine.peers.get(progress.peer.id) !== progress.peer)
       return
     if (progress.peer.hello === undefined) return
-    const standing = this.#host.readOnlySyncState()
+    const standing = this.#deps.readOnlySyncState()
     if (standing !== undefined) {
       // An upstream never pulls from a read-only replica, so do not ask it to catch up.
       progress.there = { standing }
       return
     }
-    const left = Math.max(check.deadlineAt - this.#host.now().mono, 0)
+    const left = Math.max(check.deadlineAt - this.#engine.now().mono, 0)
     const withinMs = Math.ceil(left * PEER_TIMEOUT_FRACTION)
-    this.#host.send(progress.peer, 'convergeAsk', { id: wireRequestId(check.id, index), withinMs })
+    this.#engine.send(progress.peer, 'convergeAsk', {
+      id: wireRequestId(check.id, index),
+      withinMs,
+    })
   }
 
   onResponse(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
@@ -204,7 +197,7 @@ export class PeerConvergenceCheck {
   }
 
   #emitResult(check: RunningCheck, refusal?: 'busy'): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     const peers = check.peers.map((progress) => this.#buildPeerResult(progress))
     const reason = refusal ?? this.#failureReason(check)
     const all = peers.every(
@@ -217,13 +210,13 @@ export class PeerConvergenceCheck {
       peers,
       ...(reason === undefined ? {} : { reason }),
     }
-    this.#host.emit({ type: 'convergence', id: check.id, result })
+    this.#engine.emit({ type: 'convergence', id: check.id, result })
   }
 
   #failureReason(check: RunningCheck): ConvergenceResult['reason'] {
     if (check.hasStoreFailed) return 'store-failed'
-    if (this.#host.hasLoss()) return 'loss'
-    const { peers } = this.#host
+    if (this.#engine.loss.isRecovering) return 'loss'
+    const { peers } = this.#engine
     const linkedThen = new Set(check.peers.map((progress) => progress.peer))
     return [...peers.values()].every((peer) => linkedThen.has(peer))
       ? undefined
@@ -231,7 +224,7 @@ export class PeerConvergenceCheck {
   }
 
   #buildPeerResult({ peer, here, there }: PeerProgress): PeerConvergence {
-    const lost = this.#host.peers.get(peer.id) !== peer
+    const lost = this.#engine.peers.get(peer.id) !== peer
     const name = peer.hello?.name
     const unasked: SyncStatus = { standing: here === undefined ? 'not-asked' : 'no-answer' }
     return {
@@ -247,8 +240,8 @@ export class PeerConvergenceCheck {
   onRequest(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
     if (peer.queuedChecks.length >= CATCH_UP_CHECKS_MAX)
       return this.#sendSyncStatus(peer, id, 'busy')
-    const deadlineAt = this.#host.now().mono + Math.min(withinMs, TIMEOUT_MS_MAX)
-    this.#host.catchUpChecks.requestCheck(peer, deadlineAt, (outcome) => {
+    const deadlineAt = this.#engine.now().mono + Math.min(withinMs, TIMEOUT_MS_MAX)
+    this.#catchUpChecks.requestCheck(peer, deadlineAt, (outcome) => {
       if (outcome !== 'has-all') return this.#sendSyncStatus(peer, id, outcome)
       this.#afterFsync((committed) =>
         this.#sendSyncStatus(peer, id, committed ? outcome : 'store-failed'),
@@ -257,14 +250,14 @@ export class PeerConvergenceCheck {
   }
 
   #sendSyncStatus(peer: Peer, id: number, syncState: SyncState): void {
-    if (this.#host.peers.get(peer.id) !== peer) return
+    if (this.#engine.peers.get(peer.id) !== peer) return
     const {
       standing: why,
       missingMs = 0,
       ...rest
     } = this.#syncStatusRelativeTo(peer, this.#adjustForLossOrDivergence(syncState))
     const proven = why === 'has-all'
-    this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
+    this.#engine.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
   }
 
   /**
@@ -272,14 +265,14 @@ export class PeerConvergenceCheck {
    * divergence can override it.
    */
   #adjustForLossOrDivergence(catchUpState: SyncState): SyncState {
-    const readOnlyState = this.#host.readOnlySyncState()
+    const readOnlyState = this.#deps.readOnlySyncState()
     if (readOnlyState === 'diverged') return readOnlyState
     if (catchUpState !== 'has-all') return catchUpState
-    return this.#host.hasLoss() ? 'loss' : (readOnlyState ?? catchUpState)
+    return this.#engine.loss.isRecovering ? 'loss' : (readOnlyState ?? catchUpState)
   }
 
   onTick(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     for (const check of this.#checks.values())
       if (check.deadlineAt <= mono) this.#finishCheck(check)
   }
@@ -292,8 +285,8 @@ export class PeerConvergenceCheck {
 
   #syncStatusRelativeTo(peer: Peer, syncState: SyncState): SyncStatus {
     if (syncState === 'has-all') return { standing: syncState, lacking: 0 }
-    const { mono } = this.#host.now()
-    const { context } = this.#host.replica
+    const { mono } = this.#engine.now()
+    const { context } = this.#engine.replica
     const lacking = peer.dotsBehind(context)
     const since = peer.lagStartTime(context)
     const silent = syncState === 'late' && peer.unansweredSince !== undefined
@@ -307,7 +300,7 @@ export class PeerConvergenceCheck {
 
   /** Calls `done` when the replica's current state is durable. */
   #afterFsync(done: (committed: boolean) => void): void {
-    this.#host.submit(syncBarrier(done))
+    this.#engine.submit(syncBarrier(done))
   }
 }
 

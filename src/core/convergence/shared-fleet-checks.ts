@@ -10,16 +10,12 @@
  * Any daemon may run the check, so nothing depends on agreement about the coordinator. A daemon
  * runs it itself if it has no next hop, or if that hop does not acknowledge (`tourTaken`).
  */
-import type { MemberList } from '../members/member-list.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
 import { CoordinatorRoute } from './coordinator-route.ts'
 import { decodeFindings, encodeLaggards } from './fleet-convergence-check.ts'
-import type {
-  FleetCheckOutcome,
-  FleetConvergenceCheck,
-  FleetConvergenceCheckHost,
-} from './fleet-convergence-check.ts'
+import type { FleetCheckOutcome, FleetConvergenceCheck } from './fleet-convergence-check.ts'
 import { TIMEOUT_MS_MAX } from './peer-convergence-check.ts'
 
 /** With this many open requests, those of peers are ignored. Leaves may use only half. */
@@ -36,13 +32,6 @@ const RETURN_MS_MAX = 250
  * waits for another check, so that an impatient client does not fail a patient one.
  */
 const TIMEOUT_RATIO_MAX = 1.5
-
-export interface SharedFleetChecksHost extends Pick<
-  FleetConvergenceCheckHost,
-  'self' | 'peers' | 'now' | 'send' | 'emit'
-> {
-  memberList: MemberList | undefined
-}
 
 interface CheckRequest {
   /** The peer that has asked; absent for a client of this daemon. */
@@ -62,7 +51,7 @@ interface ForwardedRequest {
 }
 
 export class SharedFleetChecks {
-  readonly #host: SharedFleetChecksHost
+  readonly #engine: EngineContext
   readonly #check: FleetConvergenceCheck
   readonly #route: CoordinatorRoute | undefined
   /** By the id in `tourWant`. */
@@ -73,10 +62,11 @@ export class SharedFleetChecks {
   #runningCheckCount = 0
   #openRequestCount = 0
 
-  constructor(host: SharedFleetChecksHost, check: FleetConvergenceCheck) {
-    this.#host = host
+  constructor(engine: EngineContext, check: FleetConvergenceCheck) {
+    this.#engine = engine
     this.#check = check
-    this.#route = host.memberList && new CoordinatorRoute(host.memberList)
+    const { members } = engine.options
+    this.#route = members && new CoordinatorRoute(members)
   }
 
   request(clientId: number, withinMs: number): void {
@@ -85,7 +75,7 @@ export class SharedFleetChecks {
 
   onRequest(peer: Peer, wire: LinkBodies['tourWant']): void {
     if (this.#openRequestCount >= (peer.isLeaf ? REQUESTS_MAX / 2 : REQUESTS_MAX)) return
-    this.#host.send(peer, 'tourTaken', { id: wire.id })
+    this.#engine.send(peer, 'tourTaken', { id: wire.id })
     this.#accept(peer, wire)
   }
 
@@ -112,14 +102,14 @@ export class SharedFleetChecks {
   }
 
   onTick(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     for (const [id, { request, to, takenBy }] of this.#forwarded) {
       if (mono < (takenBy ?? request.deadlineAt)) continue
       this.#forwarded.delete(id)
       if (takenBy !== undefined) this.#enqueue(request)
       else {
         const laggards = [{ peer: to.id, name: to.hello?.name ?? '', why: 'no-answer' as const }]
-        const members = [this.#host.self.peer]
+        const members = [this.#engine.self.peer]
         this.#answer([request], { converged: false, count: 1, members, laggards })
       }
     }
@@ -135,11 +125,11 @@ export class SharedFleetChecks {
   }
 
   #accept(from: Peer | undefined, { id, withinMs, hops }: LinkBodies['tourWant']): void {
-    const { mono, wall } = this.#host.now()
+    const { mono, wall } = this.#engine.now()
     const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
     const request = { from, id, asOf: wall, startedAt: mono, deadlineAt: mono + within }
     this.#openRequestCount++
-    const to = hops < HOPS_MAX ? this.#route?.nextHop(this.#host.peers.values()) : undefined
+    const to = hops < HOPS_MAX ? this.#route?.nextHop(this.#engine.peers.values()) : undefined
     if (to === undefined || to === from) {
       this.#enqueue(request)
       return this.#startDueChecks()
@@ -150,7 +140,7 @@ export class SharedFleetChecks {
       to,
       takenBy: this.#patientUntil(request),
     })
-    this.#host.send(to, 'tourWant', {
+    this.#engine.send(to, 'tourWant', {
       id: this.#lastForwardedId,
       withinMs: Math.floor(within - Math.min(within * RETURN_FRACTION, RETURN_MS_MAX)),
       hops: hops + 1,
@@ -158,7 +148,7 @@ export class SharedFleetChecks {
   }
 
   #patientUntil({ deadlineAt }: CheckRequest): number {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     return mono + (deadlineAt - mono) * PATIENCE_FRACTION
   }
 
@@ -173,7 +163,7 @@ export class SharedFleetChecks {
   }
 
   #startDueChecks(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     const leftMs = ({ deadlineAt }: CheckRequest): number => Math.max(deadlineAt - mono, 0)
     while (
       this.#queued.size > 0 &&
@@ -194,7 +184,7 @@ export class SharedFleetChecks {
 
   /** Sends one message to each peer, however many of the requests came through it. */
   #answer(requests: readonly CheckRequest[], outcome: FleetCheckOutcome): void {
-    const { self, peers } = this.#host
+    const { self, peers } = this.#engine
     const idsByPeer = new Map<Peer, number[]>()
     this.#openRequestCount -= requests.length
     for (const { from, id, asOf, startedAt } of requests) {
@@ -202,16 +192,16 @@ export class SharedFleetChecks {
         if (idsByPeer.get(from)?.push(id) === undefined) idsByPeer.set(from, [id])
         continue
       }
-      const durationMs = Math.round(this.#host.now().mono - startedAt)
+      const durationMs = Math.round(this.#engine.now().mono - startedAt)
       const members = [self.peer, ...outcome.members.filter((peer) => peer !== self.peer)]
       // A check that has failed may not have reached this daemon.
       const count = Math.max(outcome.count, members.length)
       const result = { ...outcome, asOf, durationMs, count, members }
-      this.#host.emit({ type: 'fleetConvergence', id, result })
+      this.#engine.emit({ type: 'fleetConvergence', id, result })
     }
     const laggards = encodeLaggards(outcome.laggards)
     for (const [peer, ids] of idsByPeer)
       if (peers.get(peer.id) === peer)
-        this.#host.send(peer, 'tourOutcome', { ...outcome, ids, laggards })
+        this.#engine.send(peer, 'tourOutcome', { ...outcome, ids, laggards })
   }
 }

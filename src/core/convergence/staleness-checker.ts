@@ -9,11 +9,10 @@
  * An age of 0 means that this replica has every change that the peer had at the time of the
  * request.
  */
+import type { EngineContext } from '../context/engine-context.ts'
 import type { PeerFreshness } from '../contract/query-results.ts'
-import type { CoreEffect } from '../contract/events.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { CatchUpChecks } from './catch-up-checks.ts'
-import type { Now } from '../base/now.ts'
 
 /**
  * The maximum number of clients that may wait for this replica to catch up. Further clients get the
@@ -21,19 +20,14 @@ import type { Now } from '../base/now.ts'
  */
 const WAITING_CLIENTS_MAX = 4096
 
-export interface StalenessCheckerHost {
-  peers: ReadonlyMap<string, Peer>
-  catchUpChecks: CatchUpChecks
-  now(): Now
-  emit(effect: CoreEffect): void
-}
-
 export class StalenessChecker {
-  readonly #host: StalenessCheckerHost
+  readonly #engine: EngineContext
+  readonly #catchUpChecks: CatchUpChecks
   #waitingClientCount = 0
 
-  constructor(host: StalenessCheckerHost) {
-    this.#host = host
+  constructor(engine: EngineContext, catchUpChecks: CatchUpChecks) {
+    this.#engine = engine
+    this.#catchUpChecks = catchUpChecks
   }
 
   /**
@@ -41,7 +35,7 @@ export class StalenessChecker {
    * step, which look alike: monotonic time stops during a suspend, so ages would be too small.
    */
   invalidateSyncConfirmations(): void {
-    for (const peer of this.#host.peers.values()) {
+    for (const peer of this.#engine.peers.values()) {
       peer.caughtUpAt = undefined
       if (peer.session !== undefined) peer.session.mayBeStale = true
     }
@@ -52,21 +46,21 @@ export class StalenessChecker {
    * than `staleMs` ago for some peers, first tries to catch up with them, for at most `withinMs`.
    */
   checkStaleness(id: number, staleMs: number, withinMs: number): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     if (this.#waitingClientCount >= WAITING_CLIENTS_MAX) return this.#emitStalenessResult(id, mono)
     const deadlineAt = mono + withinMs
     const asked = new Set<Peer>()
     // Repeats for the peers that were linked meanwhile, so that a new link does not fail the read.
     const catchUp = (): void => {
       const stale = this.#stalePeers(staleMs, mono).filter((peer) => !asked.has(peer))
-      if (stale.length === 0 || (asked.size > 0 && this.#host.now().mono >= deadlineAt)) {
+      if (stale.length === 0 || (asked.size > 0 && this.#engine.now().mono >= deadlineAt)) {
         this.#waitingClientCount--
         return this.#emitStalenessResult(id, mono)
       }
       let pendingCount = stale.length
       for (const peer of stale) {
         asked.add(peer)
-        this.#host.catchUpChecks.requestCheck(peer, deadlineAt, () => {
+        this.#catchUpChecks.requestCheck(peer, deadlineAt, () => {
           if (--pendingCount === 0) catchUp()
         })
       }
@@ -76,19 +70,19 @@ export class StalenessChecker {
   }
 
   #stalePeers(staleMs: number, mono: number): Peer[] {
-    return [...this.#host.peers.values()].filter(
+    return [...this.#engine.peers.values()].filter(
       ({ caughtUpAt: provenAt }) => provenAt === undefined || mono - provenAt > staleMs,
     )
   }
 
   #emitStalenessResult(id: number, requestedAt: number): void {
-    const peers = [...this.#host.peers.values()].map(
+    const peers = [...this.#engine.peers.values()].map(
       ({ id: peer, caughtUpAt: provenAt }): PeerFreshness => {
         return provenAt === undefined
           ? { peer }
           : { peer, ageMs: Math.max(0, requestedAt - provenAt) }
       },
     )
-    this.#host.emit({ type: 'freshness', id, peers })
+    this.#engine.emit({ type: 'freshness', id, peers })
   }
 }

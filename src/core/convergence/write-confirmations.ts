@@ -21,17 +21,14 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import { evictOldest } from '../base/evict-oldest.ts'
+import { syncBarrier } from '../commits/work.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import type { AwaitedWrite } from '../contract/query-results.ts'
-import type { CoreEffect } from '../contract/events.ts'
-import type { Peer } from '../peers/peer.ts'
-import type { CatchUpChecks } from './catch-up-checks.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
-import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { syncBarrier } from '../commits/work.ts'
-import type { CommitWork } from '../commits/work.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { LinkBodies } from '../wire/link.ts'
+import type { CatchUpChecks } from './catch-up-checks.ts'
 
 /** The maximum number of clients that may wait for a write. Further requests fail at once. */
 export const WAITS_MAX = 4096
@@ -66,18 +63,6 @@ const RELAY_IDS_MAX = 16_384
 const PEER_ID_LENGTH_MAX = 128
 const REQUEST_BYTES = 256
 const DOT_BYTES = 48
-
-export interface WriteConfirmationsHost {
-  self: { peer: string }
-  randomBytes(count: number): Uint8Array
-  replica: Replica
-  peers: ReadonlyMap<string, Peer>
-  catchUpChecks: CatchUpChecks
-  now(): Now
-  emit(effect: CoreEffect): void
-  submit(work: CommitWork): void
-  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
-}
 
 /** A write for which this daemon is collecting its peers' acknowledgements of durability. */
 interface ConfirmationRequest {
@@ -115,21 +100,23 @@ interface WriteWaiter {
 }
 
 export class WriteConfirmations {
-  readonly #host: WriteConfirmationsHost
+  readonly #engine: EngineContext
+  readonly #catchUpChecks: CatchUpChecks
   readonly #requests = new Map<number, ConfirmationRequest>()
   readonly #relayedRequestIds = new Set<string>()
   #relayedRequestCount = 0
   #waiters: WriteWaiter[] = []
 
-  constructor(host: WriteConfirmationsHost) {
-    this.#host = host
+  constructor(engine: EngineContext, catchUpChecks: CatchUpChecks) {
+    this.#engine = engine
+    this.#catchUpChecks = catchUpChecks
   }
 
   // Requests from local clients, and the peers' responses to them.
 
   requestConfirmations(id: number, target: AwaitedWrite, wanted: number, withinMs: number): void {
     const by = this.#deadlineAfter(withinMs)
-    const relayAt = this.#host.now().mono + RELAY_AFTER_MS
+    const relayAt = this.#engine.now().mono + RELAY_AFTER_MS
     const request = {
       id,
       target,
@@ -143,7 +130,7 @@ export class WriteConfirmations {
     if (wanted <= 0 || !this.#makeRoomForRequest() || exceedsDotLimit(target))
       return this.#finishRequest(request)
     this.#requests.set(id, request)
-    if (wanted > this.#host.peers.size) this.#askPeersToRelayRequest(request)
+    if (wanted > this.#engine.peers.size) this.#askPeersToRelayRequest(request)
     else this.#requestFromAllPeers(request)
   }
 
@@ -160,7 +147,7 @@ export class WriteConfirmations {
   }
 
   #askPeersToRelayRequest(request: ConfirmationRequest): void {
-    request.relay = toBinaryString(this.#host.randomBytes(RELAY_ID_BYTES))
+    request.relay = toBinaryString(this.#engine.options.random.bytes(RELAY_ID_BYTES))
     request.relayAt = Infinity
     this.#tryMarkRequestRelayed(request.relay)
     this.#requestFromAllPeers(request)
@@ -175,14 +162,14 @@ export class WriteConfirmations {
   }
 
   #requestFromAllPeers(request: ConfirmationRequest): void {
-    for (const peer of this.#host.peers.values()) this.#requestFromPeer(request, peer)
+    for (const peer of this.#engine.peers.values()) this.#requestFromPeer(request, peer)
   }
 
   waitForWrite(id: number, target: AwaitedWrite, withinMs: number): void {
     const waitingClientCount = this.#waiters.filter(({ peer }) => peer === undefined).length
     const done = (isApplied: boolean): void => {
       const missing = isApplied ? 0 : Math.max(this.#countUnappliedChanges(target), 1)
-      this.#host.emit({ type: 'awaited', id, missing })
+      this.#engine.emit({ type: 'awaited', id, missing })
     }
     if (this.#isWriteApplied(target)) return done(true)
     if (waitingClientCount >= WAITS_MAX) return done(false)
@@ -191,7 +178,7 @@ export class WriteConfirmations {
 
   #finishRequest({ id, on, parent }: ConfirmationRequest): void {
     this.#requests.delete(id)
-    if (parent === undefined) this.#host.emit({ type: 'confirmed', id, peers: [...on] })
+    if (parent === undefined) this.#engine.emit({ type: 'confirmed', id, peers: [...on] })
   }
 
   #requestFromPeer(
@@ -204,12 +191,12 @@ export class WriteConfirmations {
     )
       return
     const table = new ActorTable()
-    const withinMs = Math.ceil(Math.max(by - this.#host.now().mono, 0))
+    const withinMs = Math.ceil(Math.max(by - this.#engine.now().mono, 0))
     const dots = table.encodeDots(target.dots)
     const gone = table.encodeDots(target.gone)
     const { actors } = table
     const onward = relay === undefined ? {} : { relay: fromBinaryString(relay), wanted }
-    this.#host.send(peer, 'coverAsk', { id: id >>> 0, withinMs, actors, dots, gone, ...onward })
+    this.#engine.send(peer, 'coverAsk', { id: id >>> 0, withinMs, actors, dots, gone, ...onward })
   }
 
   /** Sends the pending requests to a peer whose hello has just arrived. */
@@ -220,12 +207,12 @@ export class WriteConfirmations {
 
   onResponse(peer: Peer, { id, peer: who = peer.id }: LinkBodies['coverAnswer']): void {
     const request = this.#requests.get(id) ?? this.#requests.get(id | 0)
-    if (request === undefined || request.on.has(who) || who === this.#host.self.peer) return
+    if (request === undefined || request.on.has(who) || who === this.#engine.self.peer) return
     if (who.length > PEER_ID_LENGTH_MAX || (peer.isLeaf && who !== peer.id)) return
     request.on.add(who)
     const { parent } = request
     if (parent !== undefined)
-      this.#host.send(parent.peer, 'coverAnswer', { id: parent.id, peer: who })
+      this.#engine.send(parent.peer, 'coverAnswer', { id: parent.id, peer: who })
     if (request.on.size >= request.wanted) this.#finishRequest(request)
   }
 
@@ -239,7 +226,7 @@ export class WriteConfirmations {
     if (dots === undefined || gone === undefined || exceedsDotLimit({ dots, gone })) return false
     if (this.#waiters.filter((waiter) => waiter.peer === peer).length >= PEER_REQUESTS_MAX)
       return true
-    if (peer.isLeaf && this.#pendingRequestBytes(peer) > this.#host.replica.memory.bufferBytesMax)
+    if (peer.isLeaf && this.#pendingRequestBytes(peer) > this.#engine.replica.memory.bufferBytesMax)
       return true
     const target = { dots, gone }
     const by = this.#deadlineAfter(wire.withinMs)
@@ -271,7 +258,7 @@ export class WriteConfirmations {
   #relayRequest(from: Peer, wire: LinkBodies['coverAsk'], target: AwaitedWrite, by: number): void {
     if (wire.relay?.length !== RELAY_ID_BYTES) return
     const relay = toBinaryString(wire.relay)
-    const hasOthers = [...this.#host.peers.values()].some((peer) =>
+    const hasOthers = [...this.#engine.peers.values()].some((peer) =>
       shouldForwardRequestTo(peer, from),
     )
     if (!hasOthers || !this.#tryMarkRequestRelayed(relay) || !this.#makeRoomForRequest()) return
@@ -294,10 +281,10 @@ export class WriteConfirmations {
 
   #respondWhenDurable(peer: Peer, id: number): void {
     const done = (committed: boolean): void => {
-      if (!committed || this.#host.peers.get(peer.id) !== peer) return
-      this.#host.send(peer, 'coverAnswer', { id })
+      if (!committed || this.#engine.peers.get(peer.id) !== peer) return
+      this.#engine.send(peer, 'coverAnswer', { id })
     }
-    this.#host.submit(syncBarrier(done))
+    this.#engine.submit(syncBarrier(done))
   }
 
   // Waiting for writes that have not been applied here yet.
@@ -308,7 +295,7 @@ export class WriteConfirmations {
     peer: Peer | undefined,
     done: WriteWaiter['done'],
   ): void {
-    const pullAt = this.#host.now().mono + PULL_AFTER_MS
+    const pullAt = this.#engine.now().mono + PULL_AFTER_MS
     this.#waiters.push({
       target,
       by: this.#deadlineAfter(withinMs),
@@ -332,7 +319,7 @@ export class WriteConfirmations {
   }
 
   onTick(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     this.#resolveWaiters((waiter) => waiter.by <= mono, false)
     for (const waiter of this.#waiters)
       if (waiter.pullAt <= mono) this.#pullAwaitedWrite(waiter, mono)
@@ -364,9 +351,9 @@ export class WriteConfirmations {
    */
   #pullAwaitedWrite(waiter: WriteWaiter, mono: number): void {
     waiter.pullAt = mono + Math.min(PULL_AFTER_MS * 2 ** ++waiter.pullCount, PULL_RETRY_MAX_MS)
-    for (const peer of waiter.peer === undefined ? this.#host.peers.values() : [waiter.peer]) {
+    for (const peer of waiter.peer === undefined ? this.#engine.peers.values() : [waiter.peer]) {
       if (peer.queuedChecks.length > 0 || peer.runningChecks.length > 0) continue
-      this.#host.catchUpChecks.requestCheck(peer, waiter.by, () => undefined)
+      this.#catchUpChecks.requestCheck(peer, waiter.by, () => undefined)
     }
   }
 
@@ -378,14 +365,14 @@ export class WriteConfirmations {
    * Counts what is left to apply of a write: its missing dots, and the items it has yet to remove.
    */
   #countUnappliedChanges({ dots, gone }: AwaitedWrite): number {
-    const { replica } = this.#host
+    const { replica } = this.#engine
     const uncovered = dots.filter((dot) => !replica.watermarks.covers(dot))
     const stillStored = gone.filter((dot) => replica.held(dot.actor, dot.counter) !== undefined)
     return uncovered.length + stillStored.length
   }
 
   #deadlineAfter(withinMs: number): number {
-    return this.#host.now().mono + Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
+    return this.#engine.now().mono + Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
   }
 }
 

@@ -17,24 +17,24 @@
  * Gossip is queued up to `limits.inboxBytes`, and dropped and counted above that; anti-entropy
  * fetches it later. Pull chunks are limited by the credit that the pulling side grants.
  */
-import type { DrainResult } from '../contract/query-results.ts'
-import { Change } from '../map/change.ts'
-import type { CoreEffect, CoreEvent } from '../contract/events.ts'
-import { makeUndoPrematureRemovalsCommand } from '../expiry/gc/write-commands.ts'
-import { EngineHost } from '../context/host.ts'
 import { invariant } from '../base/invariant.ts'
+import type { Now } from '../base/now.ts'
+import { syncBarrier } from '../commits/work.ts'
+import { EngineContext } from '../context/engine-context.ts'
+import type { CoreEffect, CoreEvent } from '../contract/events.ts'
+import type { DrainResult } from '../contract/query-results.ts'
+import type { EngineOptions } from '../contract/settings.ts'
 import { makeRewriteWithNewDotsCommand } from '../data-types/write/item-rewrite.ts'
+import { makeUndoPrematureRemovalsCommand } from '../expiry/gc/write-commands.ts'
+import type { PeerLinks } from '../links/peer-links.ts'
+import { Change } from '../map/change.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import { currentMapStateId } from '../map/records/records.ts'
 import type { Replica } from '../map/replica.ts'
+import { applyApprovedRemovals } from '../trust/approved-removals.ts'
 import { createEngineComponents } from './components.ts'
 import type { EngineComponents } from './components.ts'
-import type { PeerLinks } from '../links/peer-links.ts'
-import type { Now } from '../base/now.ts'
-import type { EngineOptions } from '../contract/settings.ts'
-import { applyApprovedRemovals } from '../trust/approved-removals.ts'
 import { EngineView } from './view.ts'
-import { syncBarrier } from '../commits/work.ts'
 
 /**
  * The delay past the timer's due time that counts as a stall of this process. After a stall, the
@@ -44,7 +44,7 @@ const STALL_MS_MIN = 1_000
 
 export class Engine extends EngineView {
   readonly replica: Replica
-  readonly #host: EngineHost
+  readonly #engine: EngineContext
   readonly #components: EngineComponents
   /**
    * The daemons that may write this map, including leaves. Undefined for the map `default`, and on
@@ -55,15 +55,13 @@ export class Engine extends EngineView {
   #timerDueAt = Infinity
 
   constructor(options: EngineOptions, replica: Replica, meta: ReplicaMeta, now: Now) {
-    const host = new EngineHost(now)
-    const components = createEngineComponents(options, replica, meta, host, (keys) =>
-      this.#notifyWatchers(keys),
-    )
-    super(components, host)
+    const engine = new EngineContext(options, replica, meta, now)
+    const components = createEngineComponents(engine, meta, (keys) => this.#notifyWatchers(keys))
+    super(components, engine)
     this.replica = replica
-    this.#host = host
+    this.#engine = engine
     this.#components = components
-    this.#mapWriters = components.policy.isNamedMap ? options.members : undefined
+    this.#mapWriters = engine.policy.isNamedMap ? options.members : undefined
     replica.changes.startAtState(currentMapStateId(replica, meta, options.hash))
     const [latest] = replica.changes.supersededDotsNewestFirst()
     replica.watermarks.initializeAtStartup(latest !== undefined)
@@ -80,9 +78,10 @@ export class Engine extends EngineView {
 
   /** Handles a batch of events in order, and returns their effects. Their writes share a commit. */
   handleAll(events: readonly CoreEvent[], now: Now): CoreEffect[] {
-    const { lifeCycle, links, clock, completeness, convergence, sessions } = this.#components
-    const lateMs = now.mono - Math.max(this.#host.now().mono, this.#timerDueAt)
-    this.#host.setNow(now)
+    const { clock, completeness } = this.#engine
+    const { lifeCycle, links, convergence, sessions } = this.#components
+    const lateMs = now.mono - Math.max(this.#engine.now().mono, this.#timerDueAt)
+    this.#engine.setNow(now)
     if (lateMs >= STALL_MS_MIN) links.restartTimeouts()
     if (clock.detectJumpOrSuspend(now)) {
       completeness.markLastSyncOutdated(now.wall)
@@ -92,13 +91,13 @@ export class Engine extends EngineView {
     for (const event of events) if (!links.readers.tryHandleEvent(event)) this.#dispatch(event, now)
     this.#updateIsLastMember()
     lifeCycle.afterEvents(now)
-    while (this.#host.commits.mayBeginCommit) this.#beginCommit(now)
-    return this.#host.takeEffects()
+    while (this.#engine.commits.mayBeginCommit) this.#beginCommit(now)
+    return this.#engine.takeEffects()
   }
 
   /** Monotonic time when a `tick` is due. */
   deadline(): number {
-    this.#timerDueAt = this.#components.lifeCycle.nextWakeupAt(this.#host.now())
+    this.#timerDueAt = this.#components.lifeCycle.nextWakeupAt(this.#engine.now())
     return this.#timerDueAt
   }
 
@@ -111,8 +110,8 @@ export class Engine extends EngineView {
   }
 
   #dispatch(event: CoreEvent, now: Now): void {
-    const { lifeCycle, holdBack, links, writes, completeness, convergence, reader } =
-      this.#components
+    const { completeness } = this.#engine
+    const { lifeCycle, holdBack, links, writes, convergence, reader } = this.#components
     const { pulls } = links
     switch (event.type) {
       case 'tick':
@@ -209,8 +208,9 @@ export class Engine extends EngineView {
    */
   #beginCommit(now: Now): void {
     const change = new Change(this.replica, now.wall)
-    const { writes, holdBack, format, metaWriter, policy, reader } = this.#components
-    const needsSync = this.#host.commits.beginCommit(change, () => {
+    const { policy } = this.#engine
+    const { writes, holdBack, format, metaWriter, reader } = this.#components
+    const needsSync = this.#engine.commits.beginCommit(change, () => {
       holdBack.applyReadyWrites(change)
       // A peer deletes an expiry record or counter tombstone together with the data that it hides.
       // If only the first removal has arrived, that data would reappear here. So a read-only
@@ -223,9 +223,9 @@ export class Engine extends EngineView {
         : makeUndoPrematureRemovalsCommand(change)
       return rewriteCommand && writes.prepareMaintenanceWrite(rewriteCommand)
     })
-    const sync = this.#host.unsynced.beginCommit(change, needsSync, now.mono)
+    const sync = this.#engine.unsynced.beginCommit(change, needsSync, now.mono)
     if (change.isEmpty) return this.#endCommit(true)
-    this.#host.emit({
+    this.#engine.emit({
       type: 'commit',
       batch: metaWriter.buildCommitBatch(change),
       sync,
@@ -238,24 +238,23 @@ export class Engine extends EngineView {
    * watchers.
    */
   #onCommitted(now: Now): void {
-    const { currentChange: change } = this.#host.commits
+    const { currentChange: change } = this.#engine.commits
     if (change === undefined) return
-    const { replica, lifeCycle, keyDeadlines, purge, completeness, format, reader } =
-      this.#components
-    this.#host.unsynced.onCommitted()
-    this.#components.sender.flushIfFsynced()
+    const { replica, completeness } = this.#engine
+    const { lifeCycle, keyDeadlines, purge, format, reader } = this.#components
+    this.#engine.unsynced.onCommitted()
+    this.#engine.sender.flushIfFsynced()
     const keys = change.keysChanged(
       Math.min(keyDeadlines.expiriesNotifiedUntil, purge.expiriesNotifiedUntil),
     )
     for (const name of reader?.earlyRemovals.findKeysWhoseTtlIsRemoved(change) ?? []) keys.add(name)
     const before = replica.format
-    if (!this.#components.policy.isReadOnly)
-      this.#components.collector.detectLostTtlExtensions(change)
+    if (!this.#engine.policy.isReadOnly) this.#components.collector.detectLostTtlExtensions(change)
     change.apply()
     if (replica.format > before) format.onNewerFormatItemReceived()
     replica.changes.onCommitted()
     lifeCycle.onCommitted(change, now)
-    this.#host.count('commits', 1)
+    this.#engine.count('commits', 1)
     this.#endCommit(true)
     if (keys.size > 0) this.#notifyWatchers(keys)
     completeness.markSyncedIfCaughtUp(replica.context)
@@ -263,7 +262,7 @@ export class Engine extends EngineView {
   }
 
   #notifyWatchers(keys: ReadonlySet<string>): void {
-    this.#host.emit({ type: 'changed', keys, position: this.watchPosition })
+    this.#engine.emit({ type: 'changed', keys, position: this.watchPosition })
   }
 
   /**
@@ -271,19 +270,19 @@ export class Engine extends EngineView {
    * daemon has reopened the store.
    */
   #onCommitFailed(message: string): void {
-    this.#host.commits.storeFailure = message
+    this.#engine.commits.storeFailure = message
     // No fsync will follow, so release the messages that wait for one: peers can then still pull
     // from memory (R18 sync-before-send). None of them wrongly confirms a write as stored here,
     // because a confirmation needs a successful commit.
-    this.#host.unsynced.reset()
-    this.#components.sender.flushIfFsynced()
+    this.#engine.unsynced.reset()
+    this.#engine.sender.flushIfFsynced()
     this.#components.writes.retireActor('a commit failed')
     this.#endCommit(false)
-    this.#host.commits.failWaiting()
+    this.#engine.commits.failWaiting()
   }
 
   #endCommit(committed: boolean): void {
-    const { commits, unsynced } = this.#host
+    const { commits, unsynced } = this.#engine
     const isEarly = committed && unsynced.hasUnsyncedCommits && commits.needsSync
     invariant(!isEarly, 'R18 sync-before-send', 'work is acknowledged before its fsync')
     commits.endCommit(committed)
@@ -292,10 +291,11 @@ export class Engine extends EngineView {
   }
 
   #startDrain({ id, withinMs, leaves }: Extract<CoreEvent, { type: 'drain' }>): void {
-    const { members, convergence, policy } = this.#components
+    const { policy } = this.#engine
+    const { members, convergence } = this.#components
     if (policy.isReadOnly) {
       const result: DrainResult = { outcome: 'stored', peers: [], unconfirmed: 0 }
-      return this.#host.emit({ type: 'drained', id, result })
+      return this.#engine.emit({ type: 'drained', id, result })
     }
     // Send pending member list updates now, ahead of the drain request. A peer that answers the
     // request then already knows whether this daemon is leaving the fleet.
@@ -308,23 +308,27 @@ export class Engine extends EngineView {
    * `not-needed`: its anti-entropy runs in both directions, and so repairs any difference.
    */
   #startResync(id: number, withinMs: number): void {
-    const { reader, completeness } = this.#components
+    const { completeness } = this.#engine
+    const { reader } = this.#components
     if (reader !== undefined) return reader.resync.start(id, withinMs)
     const counts = {
       itemsDropped: 0,
       itemsReceived: 0,
       isComplete: completeness.hasFinishedInitialSync,
     }
-    this.#host.emit({ type: 'resynced', id, result: { outcome: 'not-needed', ...counts } })
+    this.#engine.emit({ type: 'resynced', id, result: { outcome: 'not-needed', ...counts } })
   }
 
   /**
    * Carries out an operator's decision about the removals that were held back (R13 removal-guard).
    */
   #resolveHeldBackRemovals(decision: 'approve' | 'refuse'): void {
-    const { reportGuard, writes, policy } = this.#components
+    const { policy } = this.#engine
+    const { reportGuard, writes } = this.#components
     if (decision === 'approve')
-      return applyApprovedRemovals(reportGuard.approveQuarantinedRemovals(), this.#host.submit)
+      return applyApprovedRemovals(reportGuard.approveQuarantinedRemovals(), (work) =>
+        this.#engine.submit(work),
+      )
     if (policy.isReadOnly) return
     const items = reportGuard
       .refuseRemovalsAndGetKeysToRewrite()
@@ -338,15 +342,16 @@ export class Engine extends EngineView {
    * the mark is withdrawn if a peer turns out to have data that this replica lacks.
    */
   #bootstrapMap(id: number, { wall, mono }: Now): void {
-    const { completeness, links } = this.#components
+    const { completeness } = this.#engine
+    const { links } = this.#components
     const mayAssumeSynced = this.replica.context.dots === 0 || links.isCaughtUpWithAllPeers()
     if (mayAssumeSynced && !completeness.hasFinishedInitialSync)
       completeness.assumeFullySynced(wall, mono)
     const respond = (committed: boolean): void => {
       const isComplete = committed && completeness.hasFinishedInitialSync
-      this.#host.emit({ type: 'founded', id, isComplete })
+      this.#engine.emit({ type: 'founded', id, isComplete })
     }
-    this.#host.submit(syncBarrier(respond))
+    this.#engine.submit(syncBarrier(respond))
   }
 
   /**
@@ -358,9 +363,9 @@ export class Engine extends EngineView {
   }
 
   #setIsLastMember(isLast: boolean): void {
-    if (this.#components.policy.followsUpstream) return
-    this.#components.completeness.isLastMember = isLast
-    this.#components.clock.isLastMember = isLast
+    if (this.#engine.policy.followsUpstream) return
+    this.#engine.completeness.isLastMember = isLast
+    this.#engine.clock.isLastMember = isLast
     if (isLast) this.#components.collector.onLastMember()
   }
 

@@ -6,18 +6,11 @@
  * - the map's identity;
  * - the data format.
  */
+import type { EngineContext } from '../context/engine-context.ts'
 import type { Change } from '../map/change.ts'
 import type { RawBatch } from '../map/records/raw-batch.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import { encodeBatch, addMapIdentityChange, mapStateIdAfterBatch } from '../map/records/records.ts'
-import type { Replica } from '../map/replica.ts'
-import type { CoreEffect } from '../contract/events.ts'
-import type { Now } from '../base/now.ts'
-import type { EngineOptions } from '../contract/settings.ts'
-import type { CommitWork } from '../commits/work.ts'
-import type { ClockMonitor } from '../self/clock.ts'
-import type { CompletenessTracker } from '../self/completeness.ts'
-import type { DataLossTracker } from '../self/data-loss-tracker.ts'
 import type { MapIdentity } from '../self/map-identity.ts'
 
 /** How far the persisted time of the last full sync may lag behind the time in memory. */
@@ -28,27 +21,21 @@ const PERSIST_INTERVAL_MS = 60_000
  */
 const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 
-interface ReplicaMetaWriterHost {
-  options: EngineOptions
-  replica: Replica
-  clock: ClockMonitor
-  completeness: CompletenessTracker
-  loss: DataLossTracker
+interface Dependencies {
   identity: MapIdentity | undefined
   /** The additional metadata fields of data format 2. */
   format2(): NonNullable<ReplicaMeta['format2']>
-  now(): Now
-  submit(work: CommitWork): void
-  emit(effect: CoreEffect): void
 }
 
 export class ReplicaMetaWriter {
-  readonly #host: ReplicaMetaWriterHost
+  readonly #engine: EngineContext
+  readonly #deps: Dependencies
   readonly #meta: ReplicaMeta
 
-  constructor(meta: ReplicaMeta, host: ReplicaMetaWriterHost) {
+  constructor(engine: EngineContext, meta: ReplicaMeta, deps: Dependencies) {
     this.#meta = meta
-    this.#host = host
+    this.#engine = engine
+    this.#deps = deps
   }
 
   /** A copy of the replica's metadata in memory, which may be ahead of the store by a commit. */
@@ -58,14 +45,14 @@ export class ReplicaMetaWriter {
 
   /** Encodes the batch of a commit: the change, and the replica's metadata after it. */
   buildCommitBatch(change: Change): RawBatch {
-    const { options, replica, clock, completeness } = this.#host
-    const now = this.#host.now()
+    const { options, replica, clock, completeness } = this.#engine
+    const now = this.#engine.now()
     // At startup, `ClockMonitor` compares the clock with this time to detect that it was set back.
     // So only a trusted clock may lower the time, which corrects a value left by a fast clock.
     const latest = clock.state(now).doubt ? this.#meta.clock : 0
     this.#meta.clock = Math.max(latest, Math.floor(now.wall))
     this.#meta.completeAsOf = Math.floor(completeness.syncedAsOf)
-    if (change.format === 2) this.#meta.format2 = this.#host.format2()
+    if (change.format === 2) this.#meta.format2 = this.#deps.format2()
     else delete this.#meta.format2
     const batch = encodeBatch(change, this.#meta, options.hash)
     replica.changes.addEntryToBatch(batch, change, mapStateIdAfterBatch(batch))
@@ -74,7 +61,7 @@ export class ReplicaMetaWriter {
   }
 
   #addMapIdentityIfChanged(batch: RawBatch): void {
-    const { identity } = this.#host
+    const { identity } = this.#deps
     const before = this.#meta.identity
     const after = identity === undefined ? before : identity.latestIdentity
     if (after === before) return
@@ -89,7 +76,7 @@ export class ReplicaMetaWriter {
    */
   afterEvents(): void {
     this.#clearDataLossIfRepaired()
-    const { completeness, options } = this.#host
+    const { completeness, options } = this.#engine
     const intervalMs =
       options.members?.hasLeaves === true ? PERSIST_INTERVAL_WITH_LEAVES_MS : PERSIST_INTERVAL_MS
     const lagMs = completeness.syncedAsOf - this.#meta.completeAsOf
@@ -100,16 +87,16 @@ export class ReplicaMetaWriter {
   }
 
   #clearDataLossIfRepaired(): void {
-    if (!this.#host.loss.endRecoveryIfDone()) return
+    if (!this.#engine.loss.endRecoveryIfDone()) return
     const message = 'connected peers have sent back the lost records that they had'
-    this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
+    this.#engine.emit({ type: 'log', level: 'info', message, fields: {} })
     this.#meta.lossAt = 0
     this.requestCommit()
   }
 
   /** Queues a commit that stores only the metadata. */
   requestCommit(): void {
-    this.#host.submit({
+    this.#engine.submit({
       bytes: 0,
       needsSync: true,
       run: (change) => change.forceCommit(),

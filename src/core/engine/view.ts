@@ -3,37 +3,38 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { makeDigest } from '../anti-entropy/digest.ts'
+import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import type { ReaderState } from '../contract/query-results.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { ExpiredOnArrivalCount } from '../expiry/expired-on-arrival-stats.ts'
 import type { GarbageState } from '../expiry/gc/collector.ts'
-import type { EngineHost } from '../context/host.ts'
 import { findMissedKeys } from '../map/change-log/missed-changes.ts'
 import type { MissedKeysPage, WatchPosition } from '../map/change-log/missed-changes.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import { rangeBoundAtTime, compareBounds } from '../map/replica.ts'
-import type { EngineComponents } from './components.ts'
-import { makeDigest } from '../anti-entropy/digest.ts'
+import type { WriteOrderStatus } from '../order/write-order-monitor.ts'
 import type { ClockState } from '../self/clock.ts'
 import type { Completeness } from '../self/completeness.ts'
-import type { Now } from '../base/now.ts'
-import { buildPeerState } from './status.ts'
-import type { ReaderState } from '../contract/query-results.ts'
-import type { CoreStatus, PeerState } from './status.ts'
-import type { QuarantinedKey } from '../trust/removal-guard.ts'
 import type { UnconfirmedReportCounts } from '../trust/peer-report-guard.ts'
-import type { WriteOrderStatus } from '../order/write-order-monitor.ts'
+import type { QuarantinedKey } from '../trust/removal-guard.ts'
+import type { EngineComponents } from './components.ts'
+import { buildPeerState } from './status.ts'
+import type { CoreStatus, PeerState } from './status.ts'
 
 export class EngineView {
   readonly #components: EngineComponents
-  readonly #host: EngineHost
+  readonly #engine: EngineContext
 
-  constructor(components: EngineComponents, host: EngineHost) {
+  constructor(components: EngineComponents, engine: EngineContext) {
     this.#components = components
-    this.#host = host
+    this.#engine = engine
   }
 
   status(now: Now): CoreStatus {
-    const { replica, links, holdBack, staging } = this.#components
+    const { replica, staging } = this.#engine
+    const { links, holdBack } = this.#components
     const { context, memory } = replica
     const self = { writer: undefined, complete: false }
     const { divergence } = this
@@ -43,7 +44,7 @@ export class EngineView {
       clock: this.clock(now),
       keys: replica.keys,
       itemsExpired: this.itemsExpired(now.wall),
-      tombstones: { ...this.#components.replica.tombstones },
+      tombstones: { ...this.#engine.replica.tombstones },
       garbage: this.garbage(now.wall),
       format: this.#components.format.state(),
       digest: makeDigest(replica, self, now.wall, now.wall),
@@ -73,7 +74,8 @@ export class EngineView {
 
   /** The linked peers by their ids. */
   peers(now: Now): Map<string, PeerState> {
-    const { links, replica } = this.#components
+    const { replica } = this.#engine
+    const { links } = this.#components
     return new Map(
       Array.from(links.peers, ([id, peer]) => [
         id,
@@ -132,7 +134,7 @@ export class EngineView {
   }
 
   clock(now: Now): ClockState {
-    return this.#components.clock.state(now)
+    return this.#engine.clock.state(now)
   }
 
   /**
@@ -140,11 +142,11 @@ export class EngineView {
    * that has just set a TTL.
    */
   clockObjection(now: Now): string | undefined {
-    return this.#components.clock.skewWarning(now)
+    return this.#engine.clock.skewWarning(now)
   }
 
   counters(): Record<string, number> {
-    return this.#host.counters()
+    return this.#engine.counters()
   }
 
   /**
@@ -164,7 +166,7 @@ export class EngineView {
 
   /** Counts the stored items that have expired, plus expiry records whose values are all gone. */
   itemsExpired(wall: number): number {
-    const { replica } = this.#components
+    const { replica } = this.#engine
     const ofFormat1 = replica.sum(
       rangeBoundAtTime(1, 0),
       rangeBoundAtTime(1, Math.floor(wall) + 1),
@@ -182,7 +184,7 @@ export class EngineView {
    * recovered them.
    */
   get lossAt(): number {
-    return this.#components.loss.detectedAt
+    return this.#engine.loss.detectedAt
   }
 
   /** The replica's metadata as it is in memory. It may be one commit ahead of the store. */
@@ -192,12 +194,12 @@ export class EngineView {
 
   /** The error message of the commit that has failed; undefined while the store works. */
   get storeFailed(): string | undefined {
-    return this.#host.commits.storeFailure
+    return this.#engine.commits.storeFailure
   }
 
   /** Whether no commit is queued or in progress. */
   get idle(): boolean {
-    return this.#host.commits.isIdle
+    return this.#engine.commits.isIdle
   }
 
   /**
@@ -215,8 +217,9 @@ export class EngineView {
 
   /** The position from which a watcher can resume. */
   get watchPosition(): WatchPosition {
-    const { purge, keyDeadlines, replica } = this.#components
-    const { wall } = this.#host.now()
+    const { replica } = this.#engine
+    const { purge, keyDeadlines } = this.#components
+    const { wall } = this.#engine.now()
     const items = purge.expiryNotificationCursor
     const keys = rangeBoundAtTime(1, keyDeadlines.expiriesNotifiedUntil + 1)
     // Two cursors move towards the current time as they report expiries, one of items and one of
@@ -233,7 +236,7 @@ export class EngineView {
    */
   missedSince(position: WatchPosition): MissedKeysPage | undefined {
     return findMissedKeys(
-      this.#components.replica,
+      this.#engine.replica,
       this.#components.keyDeadlines,
       position,
       this.watchPosition,

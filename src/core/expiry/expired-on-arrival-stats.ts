@@ -2,6 +2,7 @@
  * Counts, per writer, the remote values that had already expired on arrival. No client ever sees
  * them, so nothing else reveals that a device loses data to a slow clock or a long outage.
  */
+import type { EngineContext } from '../context/engine-context.ts'
 import { isTombstone } from '../data-types/counter/item-state.ts'
 import { isExpiryRecord } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
@@ -25,19 +26,11 @@ export interface ExpiredOnArrivalCount {
 }
 
 export class ExpiredOnArrivalStats {
-  readonly #ownPeerHash: string
-  readonly #incrementMetric: (name: string, by: number) => void
-  readonly #wasComplete: () => boolean
+  readonly #engine: EngineContext
   readonly #byWriter = new Map<string, ExpiredOnArrivalCount>()
 
-  constructor(
-    peerHash: string,
-    incrementMetric: (name: string, by: number) => void,
-    wasComplete: () => boolean,
-  ) {
-    this.#wasComplete = wasComplete
-    this.#ownPeerHash = peerHash
-    this.#incrementMetric = incrementMetric
+  constructor(engine: EngineContext) {
+    this.#engine = engine
   }
 
   /**
@@ -46,10 +39,10 @@ export class ExpiredOnArrivalStats {
   onCommitted({ added, replica, wall }: Change): void {
     // Count nothing until the initial sync is complete. That sync also copies old items that
     // expired normally, and they do not indicate a problem with their writer.
-    if (!this.#wasComplete()) return
+    if (!this.#engine.completeness.hasFinishedInitialSync) return
     for (const item of added) {
       const deadline = item.expiry || (replica.incarnations.of(item)?.deadline ?? NEVER)
-      if (deadline > wall || item.actor.endsWith(this.#ownPeerHash)) continue
+      if (deadline > wall || item.actor.endsWith(this.#engine.peerHash)) continue
       if (!isExpiryRecord(item) && !isTombstone(item)) this.#countExpiredItem(item.actor, wall)
     }
   }
@@ -60,12 +53,12 @@ export class ExpiredOnArrivalStats {
   }
 
   #countExpiredItem(actor: string, at: number): void {
-    const peerHash = actor.slice(-this.#ownPeerHash.length)
+    const peerHash = actor.slice(-this.#engine.peerHash.length)
     const count = (this.#byWriter.get(peerHash)?.count ?? 0) + 1
     this.#byWriter.delete(peerHash)
     this.#byWriter.set(peerHash, { peerHash, count, at })
     if (this.#byWriter.size > TRACKED_WRITERS_MAX)
       this.#byWriter.delete(this.listByWriter().at(-1)!.peerHash)
-    this.#incrementMetric('itemsArrivedExpired', 1)
+    this.#engine.count('itemsArrivedExpired', 1)
   }
 }

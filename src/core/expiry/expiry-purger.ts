@@ -7,13 +7,14 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import { gcIntervalMs } from '../contract/pacing.ts'
+import type { CoreSettings } from '../contract/settings.ts'
 import { collectExpiredKeysBetween } from '../map/change-log/missed-changes.ts'
+import type { Item } from '../map/item.ts'
 import { rangeBoundAtTime, itemToBound, compareBounds } from '../map/replica.ts'
 import type { RangeBound, Replica } from '../map/replica.ts'
-import type { Item } from '../map/item.ts'
-import type { Now } from '../base/now.ts'
-import type { CoreSettings } from '../contract/settings.ts'
-import type { CommitWork } from '../commits/work.ts'
 
 /** Maximum items per purge pass. A pass blocks the event loop for a few milliseconds. */
 const ITEMS_PER_PASS = 250
@@ -31,12 +32,7 @@ const EXPIRY_INDEX_START = rangeBoundAtTime(1, 0)
  */
 const FIXED_TTL_GRACE_MS = 60_000
 
-interface ExpiryPurgerHost {
-  mono(): number
-  clockInDoubt(): boolean
-  /** The purge interval while the map has free memory. */
-  relaxedIntervalMs(): number
-  submit(work: CommitWork): void
+interface Dependencies {
   /**
    * Whether an expired item must not be purged yet. In data format 1, a key's TTL is a separate
    * item that hides the key's data once expired. That item must stay until the data is deleted, or
@@ -50,12 +46,11 @@ interface ExpiryPurgerHost {
    * peers again (E19 tentative-removal).
    */
   arePurgesTentative(): boolean
-  /** The wall-clock time against which expiries are compared. */
-  wallTimeForPurging(now: Now): number
 }
 
 export class ExpiryPurger {
-  readonly #host: ExpiryPurgerHost
+  readonly #engine: EngineContext
+  readonly #deps: Dependencies
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
   /**
@@ -72,17 +67,14 @@ export class ExpiryPurger {
   /** Monotonic time of the latest purge. */
   #purgedAt = -Infinity
 
-  constructor(
-    replica: Replica,
-    settings: CoreSettings['expiry'],
-    now: Now,
-    host: ExpiryPurgerHost,
-  ) {
-    this.#host = host
-    this.#replica = replica
-    this.#settings = settings
+  constructor(engine: EngineContext, deps: Dependencies) {
+    this.#engine = engine
+    this.#deps = deps
+    this.#replica = engine.replica
+    this.#settings = engine.settings.expiry
+    const now = engine.now()
     this.#notifiedBefore = expiryIndexPositionAfter(now.wall)
-    this.#nextPurgeAt = now.mono + settings.purgeInterval
+    this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
   }
 
   /** Monotonic time when the next item expires or the next purge is due. */
@@ -108,7 +100,6 @@ export class ExpiryPurger {
   }
 
   afterEvents(now: Now): void {
-    const host = this.#host
     const until = expiryIndexPositionAfter(now.wall)
     // Notify watchers of newly expired items. This runs on every event, so skip the scan if no item
     // has an expiry, or if the cursor is already at the current millisecond (`until`).
@@ -116,14 +107,14 @@ export class ExpiryPurger {
     else if (compareBounds(this.#notifiedBefore, until) !== 0) {
       const { keys, before } = collectExpiredKeysBetween(this.#replica, this.#notifiedBefore, until)
       this.#notifiedBefore = before
-      if (keys.size > 0) host.onKeysChanged(keys)
+      if (keys.size > 0) this.#deps.onKeysChanged(keys)
     }
     if (now.mono < this.#nextPurgeAt) return
     this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
-    if (host.clockInDoubt()) return
+    if (this.#engine.isClockInDoubt()) return
     if (this.#mayDeferPurge(now.mono)) return
     this.#purgedAt = now.mono
-    const wall = host.wallTimeForPurging(now)
+    const wall = this.#engine.clock.wallTimeForPurging(now)
     const purgeable = this.#listExpiredBefore(
       wall - this.#retentionAfterExpiryMs(this.#replica.hasFixed),
     )
@@ -133,9 +124,9 @@ export class ExpiryPurger {
     const next = { ...itemToBound(last), counter: last.counter + 1 }
     const isDue = ({ expiry, isFixed }: Item): boolean =>
       expiry + this.#retentionAfterExpiryMs(isFixed) < wall
-    const due = purgeable.filter((item) => isDue(item) && !host.mustKeepItem(item))
-    const isTentative = host.arePurgesTentative()
-    host.submit({
+    const due = purgeable.filter((item) => isDue(item) && !this.#deps.mustKeepItem(item))
+    const isTentative = this.#deps.arePurgesTentative()
+    this.#engine.submit({
       bytes: 0,
       needsSync: true,
       run: (change) => {
@@ -147,7 +138,7 @@ export class ExpiryPurger {
       },
       done: (committed) => {
         if (!committed || purgeable.length < ITEMS_PER_PASS) return
-        this.#nextPurgeAt = host.mono() + PAUSE_MS
+        this.#nextPurgeAt = this.#engine.now().mono + PAUSE_MS
         this.#purgeCursor = next
       },
     })
@@ -159,7 +150,7 @@ export class ExpiryPurger {
    */
   #mayDeferPurge(mono: number): boolean {
     const { bytes, memory } = this.#replica
-    const intervalMs = this.#host.relaxedIntervalMs()
+    const intervalMs = gcIntervalMs(this.#engine.options)
     if (intervalMs <= this.#settings.purgeInterval || this.#purgeCursor !== EXPIRY_INDEX_START)
       return false
     return mono < this.#purgedAt + intervalMs && bytes < memory.capacity / 2

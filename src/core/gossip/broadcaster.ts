@@ -3,49 +3,40 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { CoreEffect } from '../contract/events.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import type { Delta } from '../map/delta.ts'
 import type { Dot } from '../map/item.ts'
 import type { HoldBackQueue } from '../order/hold-back.ts'
-import type { Now } from '../base/now.ts'
-import type { CoreSettings } from '../contract/settings.ts'
-import type { CommitWork } from '../commits/work.ts'
-import type { Delta } from '../map/delta.ts'
 import { GossipOutbox } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'
 
-export interface BroadcasterHost {
-  settings: CoreSettings
-  now(): Now
+interface Dependencies {
   /**
    * Whether gossip may be sent now. Requires `PeerLinks.mayGossip`. Also false while the upgrade to
    * data format 2 may still be undone: a peer that received format 2 items would rule out an undo.
    */
   mayPublish(): boolean
-  /**
-   * The most bytes of received gossip that may wait for a commit. A named map derives this limit
-   * from its memory quota. The default map returns Infinity.
-   */
-  mapBufferBytesMax(): number
-  otherMemberCount(): number
-  holdBack: HoldBackQueue
-  submit(work: CommitWork): void
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
 }
 
 export class GossipBroadcaster {
   /** Dots that pulls omit, because gossip is probably still delivering them. */
   readonly recentDots: RecentDots
-  readonly #host: BroadcasterHost
+  readonly #engine: EngineContext
+  readonly #holdBack: HoldBackQueue
+  readonly #deps: Dependencies
   readonly #outbox: GossipOutbox
   /** Bytes of received deltas that wait for a commit. */
   #inboxBytes = 0
 
-  constructor(host: BroadcasterHost) {
-    this.#host = host
-    this.#outbox = new GossipOutbox(host.settings.gossip.inlineBytes, () => host.otherMemberCount())
-    this.recentDots = new RecentDots(host.settings.repair.pullDelay)
+  constructor(engine: EngineContext, holdBack: HoldBackQueue, deps: Dependencies) {
+    this.#engine = engine
+    this.#holdBack = holdBack
+    this.#deps = deps
+    this.#outbox = new GossipOutbox(engine.settings.gossip.inlineBytes, () =>
+      Math.max(engine.peers.size, (engine.options.members?.size ?? 0) - 1),
+    )
+    this.recentDots = new RecentDots(engine.settings.repair.pullDelay)
   }
 
   nextWakeupAt(): number {
@@ -58,8 +49,8 @@ export class GossipBroadcaster {
 
   /** Queues the deltas of a committed local write. If gossip is off, peers pull the write later. */
   add(deltas: readonly Delta[]): void {
-    if (!this.#host.mayPublish()) return
-    this.recentDots.add(dotsCoveredByDeltas(deltas), this.#host.now().mono)
+    if (!this.#deps.mayPublish()) return
+    this.recentDots.add(dotsCoveredByDeltas(deltas), this.#engine.now().mono)
     this.#outbox.add(deltas)
   }
 
@@ -67,14 +58,14 @@ export class GossipBroadcaster {
    * Publishes the queued deltas if their batching delay has passed, or they fill half a payload.
    */
   publishIfDue(): void {
-    for (const bytes of this.#outbox.flushIfDue(this.#host.now().mono)) {
-      this.#host.emit({ type: 'publish', bytes })
+    for (const bytes of this.#outbox.flushIfDue(this.#engine.now().mono)) {
+      this.#engine.emit({ type: 'publish', bytes })
     }
   }
 
   /** Empties the outbox, and returns its payloads. */
   takeUnsentPayloads(): Uint8Array[] {
-    return this.#outbox.flush(this.#host.now().mono)
+    return this.#outbox.flush(this.#engine.now().mono)
   }
 
   /**
@@ -84,24 +75,24 @@ export class GossipBroadcaster {
   receive(author: string, deltas: readonly Delta[], payloadBytes: number): void {
     const bytes = payloadBytes + deltas.length * MUTATION_OVERHEAD_BYTES
     const inboxBytesMax = Math.min(
-      this.#host.settings.limits.inboxBytes,
-      this.#host.mapBufferBytesMax(),
+      this.#engine.settings.limits.inboxBytes,
+      this.#engine.replica.memory.bufferBytesMax,
     )
     if (this.#inboxBytes > 0 && this.#inboxBytes + bytes > inboxBytesMax) {
-      this.#host.count('gossipDropped', deltas.length)
+      this.#engine.count('gossipDropped', deltas.length)
       return
     }
     this.#inboxBytes += bytes
-    this.#host.submit({
+    this.#engine.submit({
       bytes,
       needsSync: false,
-      run: (change) => this.#host.holdBack.receiveDeltas(change, author, deltas),
+      run: (change) => this.#holdBack.receiveDeltas(change, author, deltas),
       done: (committed) => {
         this.#inboxBytes -= bytes
         if (!committed) return
-        this.#host.count('deltasReceived', deltas.length)
+        this.#engine.count('deltasReceived', deltas.length)
         const inline = deltas.filter((delta) => delta.announcedBytes === 0)
-        this.recentDots.add(dotsCoveredByDeltas(inline), this.#host.now().mono)
+        this.recentDots.add(dotsCoveredByDeltas(inline), this.#engine.now().mono)
       },
     })
   }

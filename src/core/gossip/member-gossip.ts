@@ -7,13 +7,13 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { DispatchOutcome } from '../context/life-cycle.ts'
-import type { Hash } from '../map/item.ts'
-import type { Peer } from '../peers/peer.ts'
 import type { Now } from '../base/now.ts'
-import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import type { DispatchOutcome } from '../context/life-cycle.ts'
 import type { NameAndRelease, MemberEntry, MemberList } from '../members/member-list.ts'
 import { decodeRecord, isNewer } from '../members/record.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { LinkBodies, LinkMessage } from '../wire/link.ts'
 
 /** Debounces updates, because links change in bursts. */
 const SEND_AFTER_MS = 200
@@ -24,15 +24,6 @@ const MESSAGE_BYTES = 32 * 1024
 /** The size limit for a leaf's record, which holds only a name and one link. */
 const LEAF_RECORD_BYTES_MAX = 1024
 const EXPIRE_EVERY_MS = 60_000
-
-export interface MemberGossipHost {
-  peers: ReadonlyMap<string, Peer>
-  hash: Hash
-  now(): Now
-  /** Whether this daemon has never completed its initial sync. */
-  isNew(): boolean
-  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
-}
 
 interface MemberListExchange {
   /**
@@ -46,16 +37,16 @@ interface MemberListExchange {
 
 export class MemberGossip {
   readonly #list: MemberList
-  readonly #host: MemberGossipHost
+  readonly #engine: EngineContext
   readonly #exchanges = new Map<Peer, MemberListExchange>()
   #delayMs = SEND_AFTER_MS
   /** Monotonic time when the changed records are sent next. */
   #sendAt = Infinity
   #expiredAt = -Infinity
 
-  constructor(list: MemberList, host: MemberGossipHost) {
+  constructor(engine: EngineContext, list: MemberList) {
     this.#list = list
-    this.#host = host
+    this.#engine = engine
     // The list outlives a restart of the engine within the process, but the links do not. So have
     // the list recompute which members are reachable.
     list.isUnsettled = true
@@ -66,13 +57,13 @@ export class MemberGossip {
     this.#list.linked(peer.id)
     if (!peer.hasMemberList) return
     this.#exchanges.set(peer, { isSynced: false, unsent: new Set() })
-    this.#host.send(peer, 'memberDigest', { buckets: this.#computeDigest() })
+    this.#engine.send(peer, 'memberDigest', { buckets: this.#computeDigest() })
   }
 
   /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
   onLinkDown(peer: Peer, silentMs: number): void {
     if (peer.hello === undefined) return
-    const now = this.#host.now()
+    const now = this.#engine.now()
     this.#exchanges.delete(peer)
     this.#list.linkLost(
       peer.id,
@@ -108,12 +99,16 @@ export class MemberGossip {
     const known: string[] = []
     for (const { record: bytes, knownMs, silentMs } of updates) {
       if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
-      const record = decodeRecord(bytes, this.#host.hash)
+      const record = decodeRecord(bytes, this.#engine.options.hash)
       if (record === undefined || ![knownMs, silentMs].every(isValidAge)) continue
       // From a leaf daemon, accept only its own record: it may not report on other daemons
       // (N3 holder-list).
       if (peer.isLeaf && record.peer !== peer.id) continue
-      this.#list.merge(record, { knownMs, silentMs: peer.isLeaf ? 0 : silentMs }, this.#host.now())
+      this.#list.merge(
+        record,
+        { knownMs, silentMs: peer.isLeaf ? 0 : silentMs },
+        this.#engine.now(),
+      )
       const kept = this.#list.get(record.peer)?.record
       if (kept === undefined) continue
       if (!isNewer(kept, record)) known.push(record.peer)
@@ -156,8 +151,8 @@ export class MemberGossip {
    * the changed records to peers.
    */
   afterEvents(): void {
-    const now = this.#host.now()
-    const isNew = this.#host.isNew()
+    const now = this.#engine.now()
+    const isNew = !this.#engine.completeness.hasFinishedInitialSync
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
     // Mark long-unreachable members as overdue. For the map `default` (the only one without
     // `hasHolders`), `daemon/members/members.ts` does that.
@@ -180,7 +175,7 @@ export class MemberGossip {
   #updateReachability(now: Now): void {
     const synced = [...this.#exchanges].flatMap(([{ id }, { isSynced }]) => (isSynced ? [id] : []))
     const legacy = new Map<string, NameAndRelease>()
-    for (const { id, hello, hasMemberList } of this.#host.peers.values()) {
+    for (const { id, hello, hasMemberList } of this.#engine.peers.values()) {
       if (hello !== undefined && !hasMemberList) legacy.set(id, hello)
     }
     this.#list.settle({ synced, legacy }, now)
@@ -199,15 +194,15 @@ export class MemberGossip {
     // A leaf daemon sends only its own record, because the receiver would ignore any other.
     for (const entry of self.isLeaf === true ? entries.filter((one) => one === self) : entries) {
       if (bytes >= MESSAGE_BYTES) {
-        this.#host.send(peer, 'memberUpdates', { updates, endsSync: false })
+        this.#engine.send(peer, 'memberUpdates', { updates, endsSync: false })
         updates = []
         bytes = 0
       }
       const record = entry.record.bytes as Uint8Array<ArrayBuffer>
-      updates.push({ record, ...this.#list.computeMemberAges(entry, this.#host.now()) })
+      updates.push({ record, ...this.#list.computeMemberAges(entry, this.#engine.now()) })
       bytes += record.length
     }
-    this.#host.send(peer, 'memberUpdates', { updates, endsSync: isSync })
+    this.#engine.send(peer, 'memberUpdates', { updates, endsSync: isSync })
   }
 
   #computeDigest(): Uint8Array<ArrayBuffer> {

@@ -12,12 +12,12 @@
  * Leaf daemons are excluded: they forward nothing, and their upstream sends them every payload
  * (N2 map-channels).
  */
-import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
-import type { DispatchOutcome, Component } from '../context/life-cycle.ts'
 import type { Now } from '../base/now.ts'
-import type { MapPolicy } from '../contract/policy.ts'
-import type { LinkBodies, LinkMessage } from '../wire/link.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import type { DispatchOutcome, Component } from '../context/life-cycle.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { Peer } from '../peers/peer.ts'
+import type { LinkMessage } from '../wire/link.ts'
 
 export const NONCE_BYTES = 8
 /** Debounces announcements, because links change in bursts. */
@@ -25,25 +25,18 @@ const ANNOUNCE_DELAY_MS = 200
 /** The limit of neighbours in one message; more than any daemon has. */
 const NEIGHBOURS_MAX = 4096
 
-interface NeighbourHost {
-  peers: ReadonlyMap<string, Peer>
-  policy: MapPolicy
-  now(): Now
-  send(peer: Peer, type: 'neighbours', body: LinkBodies['neighbours']): void
-}
-
 export class NeighbourTracker implements Component {
-  readonly #host: NeighbourHost
+  readonly #engine: EngineContext
   /** When to send the neighbour list next, in monotonic time. Infinity if no send is pending. */
   #announceAt = Infinity
 
-  constructor(host: NeighbourHost) {
-    this.#host = host
+  constructor(engine: EngineContext) {
+    this.#engine = engine
   }
 
   /** Schedules sending this daemon's current list of neighbours to each of those neighbours. */
   scheduleAnnouncement(): void {
-    this.#announceAt = Math.min(this.#announceAt, this.#host.now().mono + ANNOUNCE_DELAY_MS)
+    this.#announceAt = Math.min(this.#announceAt, this.#engine.now().mono + ANNOUNCE_DELAY_MS)
   }
 
   onPeerHello(): void {
@@ -61,13 +54,13 @@ export class NeighbourTracker implements Component {
   onTick({ mono }: Now): void {
     if (mono < this.#announceAt) return
     this.#announceAt = Infinity
-    if (!this.#host.policy.forwardsGossip) return
-    const members = [...this.#host.peers.values()].filter(
+    if (!this.#engine.policy.forwardsGossip) return
+    const members = [...this.#engine.peers.values()].filter(
       ({ hello, isLeaf }) => hello !== undefined && !isLeaf,
     )
     const text = members.map(({ hello, isSuspect }) => (isSuspect ? '' : hello!.nonce)).join('')
     const nonces = fromBinaryString(text)
-    for (const peer of members) this.#host.send(peer, 'neighbours', { nonces })
+    for (const peer of members) this.#engine.send(peer, 'neighbours', { nonces })
   }
 
   /** Records a peer's announcement. */
@@ -91,10 +84,10 @@ export class NeighbourTracker implements Component {
    * Whether to forward gossip from `author`, because some neighbour may not receive it directly.
    */
   needsForwarding(author: string): boolean {
-    if (!this.#host.policy.forwardsGossip) return false
-    const publisher = this.#host.peers.get(author)
+    if (!this.#engine.policy.forwardsGossip) return false
+    const publisher = this.#engine.peers.get(author)
     if (publisher === undefined) return true
-    for (const peer of this.#host.peers.values()) {
+    for (const peer of this.#engine.peers.values()) {
       if (peer === publisher || peer.isLeaf) continue
       if (peer.hello === undefined || !publisher.neighbourNonces.has(peer.hello.nonce)) return true
     }

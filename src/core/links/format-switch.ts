@@ -17,17 +17,13 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import type { CoreEffect } from '../contract/events.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import { makeFormatDowngradeCommand } from '../data-types/format1/index.ts'
-import type { Command } from '../data-types/write/transaction.ts'
 import type { Format } from '../map/item.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
-import type { Replica } from '../map/replica.ts'
 import type { MemberEntry } from '../members/member-list.ts'
-import type { Now } from '../base/now.ts'
-import type { Peer } from '../peers/peer.ts'
-import type { EngineOptions } from '../contract/settings.ts'
 import type { Hello } from '../wire/messages.ts'
+import type { LocalWrites } from '../writes/local-writes.ts'
 
 /**
  * A daemon that starts with existing data waits this many anti-entropy intervals before it upgrades
@@ -45,27 +41,17 @@ export interface FormatState {
   heldBy: { peer: string; name: string }[]
 }
 
-export interface DataFormatSwitchHost {
-  options: EngineOptions
-  replica: Replica
-  now(): Now
-  emit(effect: CoreEffect): void
-  peers(): Iterable<Peer>
-  hasFinishedInitialSync(): boolean
-  /** Whether the commit queue is idle. */
-  isIdle(): boolean
+interface Dependencies {
   /** Whether the member lists of all linked peers have arrived. */
   hasPeerMemberLists(): boolean
-  /** Requests a commit, which persists the active data format in the replica's metadata. */
-  persistFormat(): void
   /** Announces the new data format to the peers, and disconnects those that do not support it. */
   onUpgraded(): void
-  /** Runs a command while client writes are blocked. */
-  runExclusively(command: Command<void>, done: () => void): void
 }
 
 export class DataFormatSwitch {
-  readonly #host: DataFormatSwitchHost
+  readonly #engine: EngineContext
+  readonly #writes: LocalWrites
+  readonly #deps: Dependencies
   /**
    * Whether peers may have received items in the active data format, which rules out a downgrade.
    * False only after a daemon without peers has provisionally upgraded to data format 2.
@@ -88,27 +74,29 @@ export class DataFormatSwitch {
   readonly #earliestUpgradeAt: number
   #blockingMembersCache = { revision: -1, by: [] as MemberEntry[] }
 
-  constructor(host: DataFormatSwitchHost, meta: ReplicaMeta) {
-    const { options, replica } = host
-    this.#host = host
+  constructor(engine: EngineContext, writes: LocalWrites, meta: ReplicaMeta, deps: Dependencies) {
+    const { options, replica } = engine
+    this.#engine = engine
+    this.#writes = writes
+    this.#deps = deps
     const isOldFormat = meta.format2 === undefined
     this.#isShared = isOldFormat || meta.format2?.isShared === true
     if (!isOldFormat) replica.format = 2
     if (this.#mustUpgrade) this.#upgradePermanently()
     const waitMs =
       replica.context.dots === 0 ? 0 : STARTUP_WAIT_INTERVALS * options.settings.repair.interval
-    this.#earliestUpgradeAt = host.now().mono + waitMs
+    this.#earliestUpgradeAt = engine.now().mono + waitMs
     this.#advertiseFormat()
     replica.whyFormat1 = () => this.#explainWhyNotUpgraded()
   }
 
   get #activeFormat(): Format {
-    return this.#host.replica.format
+    return this.#engine.replica.format
   }
 
   get #mustUpgrade(): boolean {
     const isFinal = this.#isShared && this.#activeFormat === 2
-    return !isFinal && !this.#isDowngrading && this.#host.options.isFormatFinal?.() === true
+    return !isFinal && !this.#isDowngrading && this.#engine.options.isFormatFinal?.() === true
   }
 
   /**
@@ -116,7 +104,7 @@ export class DataFormatSwitch {
    * Once a peer may have received items in data format 2, the result is always 2.
    */
   get #maxOfferedFormat(): Format {
-    return this.#isShared && this.#activeFormat === 2 ? 2 : (this.#host.options.formatMax ?? 1)
+    return this.#isShared && this.#activeFormat === 2 ? 2 : (this.#engine.options.formatMax ?? 1)
   }
 
   /**
@@ -140,7 +128,7 @@ export class DataFormatSwitch {
   buildOffer(): FormatOffer {
     const isNew =
       this.#maxOfferedFormat === 2 &&
-      !this.#host.hasFinishedInitialSync() &&
+      !this.#engine.completeness.hasFinishedInitialSync &&
       this.#membersBlockingUpgrade().length === 0
     return {
       versionMin: this.#isShared ? this.#activeFormat : 1,
@@ -179,17 +167,17 @@ export class DataFormatSwitch {
     if (
       this.#activeFormat === 2 ||
       this.#maxOfferedFormat === 1 ||
-      !this.#host.hasFinishedInitialSync()
+      !this.#engine.completeness.hasFinishedInitialSync
     )
       return
-    const { members } = this.#host.options
+    const { members } = this.#engine.options
     if (members === undefined || this.#membersBlockingUpgrade().length > 0) return
-    const peers = [...this.#host.peers()]
+    const peers = [...this.#engine.peers.values()]
     if (peers.length === 0) {
       if (!members.hasOthers && !this.#hasMetOldFormatPeer) this.#upgradeReversibly()
     } else if (
-      this.#host.now().mono >= this.#earliestUpgradeAt &&
-      this.#host.hasPeerMemberLists()
+      this.#engine.now().mono >= this.#earliestUpgradeAt &&
+      this.#deps.hasPeerMemberLists()
     ) {
       if (peers.every(({ formatMax }) => formatMax >= 2))
         this.#upgradeAndAnnounce('all members can read it')
@@ -205,7 +193,7 @@ export class DataFormatSwitch {
   }
 
   #membersBlockingUpgrade(): MemberEntry[] {
-    const { members } = this.#host.options
+    const { members } = this.#engine.options
     if (members === undefined) return []
     if (this.#blockingMembersCache.revision !== members.revision) {
       const by = members.expected().filter(({ record }) => record.format < 2)
@@ -223,31 +211,36 @@ export class DataFormatSwitch {
   }
 
   #advertiseFormat(): void {
-    this.#host.options.members?.describe({ format: this.#maxOfferedFormat })
+    this.#engine.options.members?.describe({ format: this.#maxOfferedFormat })
   }
 
   #upgradeReversibly(): void {
-    this.#host.replica.format = 2
+    this.#engine.replica.format = 2
     this.#isShared = false
-    this.#host.persistFormat()
+    this.#engine.persistMeta()
   }
 
   #upgradePermanently(): void {
-    this.#host.replica.format = 2
+    this.#engine.replica.format = 2
     this.#isShared = true
     this.#advertiseFormat()
-    this.#host.persistFormat()
+    this.#engine.persistMeta()
   }
 
   #upgradeAndAnnounce(reason: string): void {
     const level = this.#isShared ? 'info' : 'debug'
     this.#upgradePermanently()
-    this.#host.emit({ type: 'log', level, message: `switched to format 2: ${reason}`, fields: {} })
-    this.#host.onUpgraded()
+    this.#engine.emit({
+      type: 'log',
+      level,
+      message: `switched to format 2: ${reason}`,
+      fields: {},
+    })
+    this.#deps.onUpgraded()
   }
 
   #downgradeFormat(): void {
-    const { replica } = this.#host
+    const { replica } = this.#engine
     if (this.#isDowngrading) return
     this.#isDowngrading = true
     let blockingKey: string | undefined
@@ -256,7 +249,7 @@ export class DataFormatSwitch {
       if (replica.hasFormat2) {
         const message =
           'the values cannot be written again in format 1, so older daemons stay out: free memory and restart'
-        return this.#host.emit({ type: 'log', level: 'warn', message, fields: {} })
+        return this.#engine.emit({ type: 'log', level: 'warn', message, fields: {} })
       }
       this.#isDowngrading = false
       this.#isShared = true
@@ -265,15 +258,15 @@ export class DataFormatSwitch {
       // safe: no peer has the items written since the upgrade, and range reconciliation finds
       // missed deletes without the log.
       replica.removals.clear()
-      this.#host.persistFormat()
+      this.#engine.persistMeta()
       const message = 'went back to format 1, which no peer had left'
-      this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
+      this.#engine.emit({ type: 'log', level: 'info', message, fields: {} })
     }
     // If no item needs converting, downgrade synchronously, so that the peer that is connecting
     // need not wait.
-    if (!replica.hasFormat2 && this.#host.isIdle()) done()
+    if (!replica.hasFormat2 && this.#engine.commits.isIdle) done()
     else
-      this.#host.runExclusively(
+      this.#writes.runExclusively(
         makeFormatDowngradeCommand((key) => (blockingKey = key)),
         done,
       )
@@ -290,6 +283,11 @@ export class DataFormatSwitch {
     this.#blockingKey = key
     const message =
       'this daemon cannot join a fleet of format 1, which cannot hold one of its keys: upgrade the fleet, or delete its sorted sets, lists, float counters and keys of nearly 1,024 bytes'
-    this.#host.emit({ type: 'log', level: 'warn', message, fields: { code: 'NEEDS_UPGRADE', key } })
+    this.#engine.emit({
+      type: 'log',
+      level: 'warn',
+      message,
+      fields: { code: 'NEEDS_UPGRADE', key },
+    })
   }
 }

@@ -1,17 +1,16 @@
 /** The hello handshake on a link: identifies the two daemons, and rejects incompatible peers. */
+import type { EngineContext } from '../context/engine-context.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
-import type { CoreEffect } from '../contract/events.ts'
-import { IDENTITY_BYTES } from '../self/map-identity.ts'
-import type { FormatOffer } from './format-switch.ts'
-import type { MapIdentity } from '../self/map-identity.ts'
 import { NONCE_BYTES } from '../gossip/neighbours.ts'
 import { DuplicateProcessDetector } from '../peers/duplicate-process-detector.ts'
 import { sanitizeHello } from '../peers/peer.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { EngineOptions } from '../contract/settings.ts'
-import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { REFUSED_RETRY_MS } from '../peers/peer.ts'
+import { IDENTITY_BYTES } from '../self/map-identity.ts'
+import type { MapIdentity } from '../self/map-identity.ts'
+import type { LinkBodies } from '../wire/link.ts'
 import type { Hello } from '../wire/messages.ts'
+import type { DataFormatSwitch } from './format-switch.ts'
 
 /** A peer's rejection message is truncated to this many characters for the log. */
 const REASON_LENGTH_MAX = 1024
@@ -28,30 +27,16 @@ export interface HandshakeRejection {
   message: string
 }
 
-export interface HandshakeHost {
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
-  /**
-   * The data formats that this daemon supports. A data format number is also the protocol version
-   * (`links/format-switch.ts`).
-   */
-  buildOffer(): FormatOffer
-  /**
-   * Agrees on a data format with a peer. Returns false if the peer uses format 1, and this daemon
-   * must convert its data back from format 2 before it can use the link.
-   */
-  negotiateFormat(theirs: FormatOffer): boolean
-  /** The number of linked peers whose hello has arrived. */
-  handshakenPeerCount(): number
-  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
+interface Dependencies {
   disconnect(peer: Peer, reason: string, retryMs?: number): void
   closeForViolation(peer: Peer, what: string): void
 }
 
 export class HelloHandshake {
-  readonly #options: EngineOptions
   readonly #identity: MapIdentity | undefined
-  readonly #host: HandshakeHost
+  readonly #engine: EngineContext
+  readonly #format: DataFormatSwitch
+  readonly #deps: Dependencies
   readonly #nonce: Uint8Array
   readonly #duplicateDetector = new DuplicateProcessDetector()
 
@@ -59,23 +44,30 @@ export class HelloHandshake {
    * @param identity a random id that keeps unrelated maps from merging. Undefined if the cluster
    * has a shared secret (network key), which already keeps strangers out.
    */
-  constructor(options: EngineOptions, identity: MapIdentity | undefined, host: HandshakeHost) {
-    this.#options = options
+  constructor(
+    engine: EngineContext,
+    format: DataFormatSwitch,
+    identity: MapIdentity | undefined,
+    deps: Dependencies,
+  ) {
+    const { options } = engine
     this.#identity = identity
-    this.#host = host
+    this.#engine = engine
+    this.#format = format
+    this.#deps = deps
     this.#nonce = options.nonce?.slice(0, NONCE_BYTES) ?? options.random.bytes(NONCE_BYTES)
   }
 
   sendHello(peer: Peer): void {
     peer.sentMapIdentity = this.#identity?.persistedIdentity
-    this.#host.send(peer, 'hello', this.buildHello())
+    this.#engine.send(peer, 'hello', this.buildHello())
   }
 
   buildHello(): Hello {
-    const { map, name, release, members, metered, settings } = this.#options
+    const { map, name, release, members, metered, settings } = this.#engine.options
     const identity = this.#identity?.persistedIdentity
     return {
-      ...this.#host.buildOffer(),
+      ...this.#format.buildOffer(),
       map: map as Uint8Array<ArrayBuffer>,
       nonce: this.#nonce as Uint8Array<ArrayBuffer>,
       name,
@@ -114,7 +106,7 @@ export class HelloHandshake {
   /** Responds to a `greet` request once the peer's hello has arrived. */
   awaitHello(peer: Peer | undefined, requestId: number): void {
     if (peer !== undefined && peer.hello === undefined) peer.helloWaiterIds.push(requestId)
-    else this.#host.emit({ type: 'greeted', id: requestId, isLinked: peer !== undefined })
+    else this.#engine.emit({ type: 'greeted', id: requestId, isLinked: peer !== undefined })
   }
 
   /**
@@ -123,20 +115,20 @@ export class HelloHandshake {
    */
   resolveHelloWaiters(peer: Peer, isLinked: boolean): void {
     for (const id of peer.helloWaiterIds.splice(0))
-      this.#host.emit({ type: 'greeted', id, isLinked })
+      this.#engine.emit({ type: 'greeted', id, isLinked })
   }
 
   /** Validates and records a hello. Returns true if it is the peer's first, and was accepted. */
   onHello(peer: Peer, hello: Hello): boolean {
     const rejection = this.#validateHello(peer, hello)
     if (rejection !== undefined) {
-      if (rejection === 'malformed') this.#host.closeForViolation(peer, 'a malformed hello')
+      if (rejection === 'malformed') this.#deps.closeForViolation(peer, 'a malformed hello')
       else this.#reject(peer, rejection)
       return false
     }
     const isFirst = peer.hello === undefined
-    if (!this.#host.negotiateFormat(hello)) {
-      this.#host.disconnect(peer, 'this daemon first goes back to the format of that peer', 0)
+    if (!this.#format.negotiateFormat(hello)) {
+      this.#deps.disconnect(peer, 'this daemon first goes back to the format of that peer', 0)
       return false
     }
     peer.formatMax = hello.versionMax
@@ -152,22 +144,22 @@ export class HelloHandshake {
   }
 
   #reject(peer: Peer, { code, message }: HandshakeRejection): void {
-    this.#host.count('peersRefused', 1)
-    this.#host.send(peer, 'refused', { code, message, retryMs: REFUSED_RETRY_MS })
-    this.#host.disconnect(peer, `${code}: ${message}`)
+    this.#engine.count('peersRefused', 1)
+    this.#engine.send(peer, 'refused', { code, message, retryMs: REFUSED_RETRY_MS })
+    this.#deps.disconnect(peer, `${code}: ${message}`)
   }
 
   onRefused(peer: Peer, refused: LinkBodies['refused']): void {
     const reason = `${refused.code}: ${refused.message}`.slice(0, REASON_LENGTH_MAX)
     const message = `peer ${peer.id} refused this daemon: ${reason}`
     if (refused.code === 'DUPLICATE_IDENTITY' && !peer.isLeaf) {
-      this.#host.emit({ type: 'fatal', code: 'DUPLICATE_IDENTITY', message })
+      this.#engine.emit({ type: 'fatal', code: 'DUPLICATE_IDENTITY', message })
     }
-    this.#host.disconnect(peer, message)
+    this.#deps.disconnect(peer, message)
   }
 
   #validateHello(peer: Peer, hello: Hello): HandshakeRejection | 'malformed' | undefined {
-    const { map, name } = this.#options
+    const { map, name } = this.#engine.options
     const sameMap = hello.map.length === map.length && hello.map.every((byte, i) => byte === map[i])
     if (!sameMap) return { code: 'WRONG_CLUSTER', message: 'this map belongs to another fleet' }
     const wrongVersion = this.#checkVersion(hello)
@@ -187,7 +179,7 @@ export class HelloHandshake {
   #checkVersion(
     theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>,
   ): HandshakeRejection | undefined {
-    const own = { ...this.#host.buildOffer(), name: this.#options.name }
+    const own = { ...this.#format.buildOffer(), name: this.#engine.options.name }
     const [older, newer] = own.versionMax < theirs.versionMin ? [own, theirs] : [theirs, own]
     if (older.versionMax >= newer.versionMin) return undefined
     const message = `${displayName(newer.name)} has switched to format ${newer.versionMin}, and ${displayName(older.name)} offers only format ${older.versionMax}. Upgrade hearsay there, or remove its setting upgrade.format. It then joins with its data`
@@ -199,9 +191,10 @@ export class HelloHandshake {
    * enforce this limit too, but a rejection in the handshake tells both sides the reason.
    */
   #checkConnectionLimit(peer: Peer, hello: Hello): HandshakeRejection | undefined {
-    const { name, peersMax = Infinity } = this.#options
-    if (peer.dialled || peer.hello !== undefined || this.#host.handshakenPeerCount() < peersMax)
-      return undefined
+    const { name, peersMax = Infinity } = this.#engine.options
+    if (peer.dialled || peer.hello !== undefined) return undefined
+    const admitted = [...this.#engine.peers.values()].filter((one) => one.hello !== undefined)
+    if (admitted.length < peersMax) return undefined
     const message = `${displayName(name)} has no room for ${displayName(hello.name)}: it is at its limit of ${peersMax} connections. Raise connections.max on ${displayName(name)}, or add a hub`
     return { code: 'BUSY', message }
   }

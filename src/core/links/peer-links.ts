@@ -6,34 +6,36 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { MapRole } from '../../api/maps.ts'
-import { Responder } from '../anti-entropy/responder.ts'
 import { PullScheduler } from '../anti-entropy/pull/pull-scheduler.ts'
 import { TokenBucket } from '../anti-entropy/pull/token-bucket.ts'
-import { toBinaryString } from '../dots/bytes.ts'
-import type { RecentDots } from '../gossip/recent-dots.ts'
+import { Responder } from '../anti-entropy/responder.ts'
+import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import type { ComponentLifeCycle, Component } from '../context/life-cycle.ts'
+import { comparisonIntervalMs } from '../contract/pacing.ts'
+import type { NeighbourTracker } from '../gossip/neighbours.ts'
+import type { RecentDots } from '../gossip/recent-dots.ts'
 import type { Change } from '../map/change.ts'
 import type { Delta } from '../map/delta.ts'
 import { isSameActorAndEarlier } from '../map/item.ts'
-import type { Now } from '../base/now.ts'
-import { comparisonIntervalMs } from '../contract/pacing.ts'
 import { CatchUpTracker } from '../peers/catch-up.ts'
 import { countLostDots } from '../peers/gaps.ts'
-import { HelloHandshake } from './handshake.ts'
-import { LeafMessageGuard } from '../trust/leaf-guard.ts'
-import type { LinkSender } from '../context/link-sender.ts'
-import type { NeighbourTracker } from '../gossip/neighbours.ts'
 import { isNeighbourPullingSameDots } from '../peers/parallel-pulls.ts'
 import { HELLO_TIMEOUT_MS, Peer, REFUSED_RETRY_MS } from '../peers/peer.ts'
-import type { AntiEntropySchedule } from './schedule.ts'
-import type { AntiEntropySessions, SessionsHost } from './sessions.ts'
+import type { DivergenceDetector } from '../readers/divergence.ts'
 import { ReaderLinks } from '../readers/reader-links.ts'
-import type { ReaderLinksHost } from '../readers/reader-links.ts'
+import type { ResponderDependencies } from '../readers/reader-links.ts'
 import type { Completeness } from '../self/completeness.ts'
-import type { DataFormatSwitch } from './format-switch.ts'
 import type { MapIdentity } from '../self/map-identity.ts'
+import { LeafMessageGuard } from '../trust/leaf-guard.ts'
+import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
 import { decodeLinkMessage, isForInitiator } from '../wire/link.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
+import type { LocalWrites } from '../writes/local-writes.ts'
+import type { DataFormatSwitch } from './format-switch.ts'
+import { HelloHandshake } from './handshake.ts'
+import type { AntiEntropySchedule } from './schedule.ts'
+import type { AntiEntropySessions } from './sessions.ts'
 
 /**
  * The status "fully synced" expires after this many anti-entropy intervals, unless an exchange with
@@ -41,11 +43,12 @@ import type { LinkBodies, LinkMessage } from '../wire/link.ts'
  */
 const SYNC_VALID_INTERVALS = 3
 
-export interface PeerLinksHost extends SessionsHost {
-  /** The linked peers by id. Only `PeerLinks` adds and removes them. */
-  peers: Map<string, Peer>
+interface Dependencies {
   lifeCycle: ComponentLifeCycle
-  sender: LinkSender
+  writes: LocalWrites
+  trust: PeerReportGuard
+  /** Absent unless this replica is a read-only leaf. */
+  reader: { divergence: DivergenceDetector } | undefined
   schedule: AntiEntropySchedule
   sessions: AntiEntropySessions
   neighbours: NeighbourTracker
@@ -57,8 +60,6 @@ export interface PeerLinksHost extends SessionsHost {
    */
   identity: MapIdentity | undefined
   format: DataFormatSwitch
-  /** Whether the commit queue is idle. */
-  isIdle(): boolean
 }
 
 export class PeerLinks implements Component {
@@ -69,25 +70,20 @@ export class PeerLinks implements Component {
   readonly leafGuard: LeafMessageGuard
   /** The shortest interval between digest exchanges that a linked member requested in its hello. */
   #requestedIntervalMs = 0
-  readonly #host: PeerLinksHost
+  readonly #engine: EngineContext
+  readonly #deps: Dependencies
   readonly #catchUp: CatchUpTracker
 
-  constructor(host: PeerLinksHost) {
-    const { options, replica } = host
+  constructor(engine: EngineContext, deps: Dependencies) {
+    const { options, replica } = engine
     const { repair } = options.settings
-    const { send } = host.sender
-    const { mono } = host.now()
-    this.#host = host
-    this.peers = host.peers
-    this.leafGuard = new LeafMessageGuard(host)
+    const { mono } = engine.now()
+    this.#engine = engine
+    this.#deps = deps
+    this.peers = engine.peers
+    this.leafGuard = new LeafMessageGuard(engine)
     this.#catchUp = new CatchUpTracker(this.peers, replica.hearsay.hasEntries ? mono : undefined)
-    this.handshake = new HelloHandshake(options, host.identity, {
-      emit: (effect) => host.emit(effect),
-      count: (name, by) => host.count(name, by),
-      buildOffer: () => host.format.buildOffer(),
-      negotiateFormat: (theirs) => host.format.negotiateFormat(theirs),
-      handshakenPeerCount: () => this.#peersAfterHandshake().length,
-      send,
+    this.handshake = new HelloHandshake(engine, deps.format, deps.identity, {
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
       closeForViolation: (peer, what) => this.#closeForViolation(peer, what),
     })
@@ -98,14 +94,11 @@ export class PeerLinks implements Component {
       responders,
       () => this.readers.activeResponders(),
     )
-    this.readers = new ReaderLinks({
-      ...host,
-      map: options.map,
-      send,
+    this.readers = new ReaderLinks(engine, {
       responderDependencies: this.#responderDependencies(),
       buildHello: () => this.handshake.buildHello(),
-      buildDigest: (clock) => host.sessions.buildDigest(clock),
-      isProvisional: () => host.format.mayUndoUpgrade,
+      buildDigest: (clock) => deps.sessions.buildDigest(clock),
+      isProvisional: () => deps.format.mayUndoUpgrade,
     })
   }
 
@@ -116,9 +109,9 @@ export class PeerLinks implements Component {
    */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.linkCount === 0) return false
-    if (this.#host.replica.tentative.entries.size === 0) return true
+    if (this.#engine.replica.tentative.entries.size === 0) return true
     return ![...this.peers.values()].some((peer) =>
-      this.#host.sessions.tentativeRemovals.mustWithholdRemovals(peer),
+      this.#deps.sessions.tentativeRemovals.mustWithholdRemovals(peer),
     )
   }
 
@@ -128,16 +121,16 @@ export class PeerLinks implements Component {
     this.removeLink(peerId)
     if (role === 'reader') return this.readers.addLink(peerId)
     this.readers.removeLink(peerId)
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     const peer = new Peer(peerId, this.#createResponder(peerId), {
       linkedAt: mono,
-      nextDigestAt: this.#host.schedule.firstDigestExchangeAt(peerId, this.#host.policy),
+      nextDigestAt: this.#deps.schedule.firstDigestExchangeAt(peerId),
       helloDeadlineAt: mono + HELLO_TIMEOUT_MS,
     })
     peer.dialled = dialled
     peer.isLeaf = role === 'writer'
     this.peers.set(peerId, peer)
-    this.#host.lifeCycle.onLinkUp(peer)
+    this.#deps.lifeCycle.onLinkUp(peer)
     this.handshake.sendHello(peer)
   }
 
@@ -153,40 +146,40 @@ export class PeerLinks implements Component {
 
   /** Releases all state of a closed link. `silentMs`: how long the peer had been silent. */
   removeLink(peerId: string, silentMs = 0): void {
-    this.#host.sender.discardBuffered(peerId)
+    this.#engine.sender.discardBuffered(peerId)
     const peer = this.peers.get(peerId)
     if (peer === undefined) return
     this.peers.delete(peerId)
     this.handshake.resolveHelloWaiters(peer, false)
-    this.#catchUp.onPeerDisconnected(peer, this.#host.replica.context)
-    peer.session?.fail('the link was lost', this.#host.now())
-    this.#host.lifeCycle.onLinkDown(peer, silentMs)
+    this.#catchUp.onPeerDisconnected(peer, this.#engine.replica.context)
+    peer.session?.fail('the link was lost', this.#engine.now())
+    this.#deps.lifeCycle.onLinkDown(peer, silentMs)
     this.#updateRequestedInterval()
-    this.#host.clock.removePeer(peerId)
+    this.#engine.clock.removePeer(peerId)
   }
 
   /** Restarts a peer's idle timeouts when a fragment of a large message has been delivered. */
   onTransferProgress(peerId: string): void {
     const peer = this.peers.get(peerId)
-    peer?.restartTimeouts(this.#host.now().mono)
-    peer?.recordPullProgress(this.#host.now().mono)
+    peer?.restartTimeouts(this.#engine.now().mono)
+    peer?.recordPullProgress(this.#engine.now().mono)
     peer?.session?.onFragmentReceived()
   }
 
   onOutboundGossipDropped(peerId: string): void {
     const peer = this.peers.get(peerId)
-    if (peer !== undefined) this.#host.schedule.onOutboundGossipDropped(peer)
+    if (peer !== undefined) this.#deps.schedule.onOutboundGossipDropped(peer)
   }
 
   setLinkSuspect(peerId: string, isSuspect: boolean): void {
     const peer = this.peers.get(peerId)
     if (peer === undefined) return
     peer.isSuspect = isSuspect
-    this.#host.neighbours.scheduleAnnouncement()
+    this.#deps.neighbours.scheduleAnnouncement()
   }
 
   receiveMessage(peerId: string, bytes: Uint8Array): void {
-    if (this.#host.sender.isSendBufferFull(peerId))
+    if (this.#engine.sender.isSendBufferFull(peerId))
       return this.#disconnect({ id: peerId }, 'the disk does not answer')
     const peer = this.peers.get(peerId)
     if (peer === undefined) return
@@ -196,7 +189,7 @@ export class PeerLinks implements Component {
     const message = decodeLinkMessage(bytes)
     if (message === 'malformed')
       return this.#closeForViolation(peer, 'a message that cannot be decoded')
-    if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
+    if (message === 'unknown') return this.#engine.count('messagesUnknown', 1)
     if (!peer.isLeaf) return this.#dispatchMessage(peer, message, bytes)
     const handle = (): void => this.#dispatchMessage(peer, message, bytes)
     if (!this.leafGuard.handleIfWithinLimits(peer, message, bytes.length, handle))
@@ -208,18 +201,18 @@ export class PeerLinks implements Component {
     if (message.type === 'refused') return this.handshake.onRefused(peer, message.body)
     if (peer.hello === undefined)
       return this.#closeForViolation(peer, `${message.type} before hello`)
-    const outcome = this.#host.lifeCycle.onMessage(peer, message)
+    const outcome = this.#deps.lifeCycle.onMessage(peer, message)
     if (outcome === 'malformed') return this.#closeForViolation(peer, `a malformed ${message.type}`)
     if (outcome === 'done') return
     if (message.type === 'digestAsk') {
-      if (this.#host.sessions.handleDigestRequest(peer, message.body)) return
+      if (this.#deps.sessions.handleDigestRequest(peer, message.body)) return
       return this.#closeForViolation(peer, 'a malformed digest')
     }
     if (isForInitiator(message)) {
       const { session } = message.body
-      peer.recordPullProgress(this.#host.now().mono)
+      peer.recordPullProgress(this.#engine.now().mono)
       if (peer.session?.id === session)
-        peer.session.handleMessage(message, bytes.length, this.#host.now())
+        peer.session.handleMessage(message, bytes.length, this.#engine.now())
       return
     }
     peer.responder.handleMessage(message)
@@ -231,21 +224,21 @@ export class PeerLinks implements Component {
    * were too large to be sent inline.
    */
   recordGossipedDots(author: string, deltas: readonly Delta[]): void {
-    const writer = this.#host.writer()
+    const writer = this.#deps.writes.writerState
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
       if (!isSameActorAndEarlier(dot, deltas[index + 1]?.dot))
-        this.#host.trust.raiseKnownMaxCounter(dot)
+        this.#deps.trust.raiseKnownMaxCounter(dot)
       if (dot.actor === writer?.actor && dot.counter > writer.head) {
-        this.#host.retireActor('another process wrote under it')
+        this.#deps.writes.retireActor('another process wrote under it')
       }
-      if (announcedBytes > 0 && !this.#host.replica.context.covers(dot.actor, dot.counter)) {
-        this.#host.schedule.pullAnnouncedItem(author)
+      if (announcedBytes > 0 && !this.#engine.replica.context.covers(dot.actor, dot.counter)) {
+        this.#deps.schedule.pullAnnouncedItem(author)
       }
     }
   }
 
   onTick(now: Now): void {
-    const { sessionTimeout } = this.#host.options.settings.repair
+    const { sessionTimeout } = this.#engine.options.settings.repair
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
         if (now.mono >= peer.helloDeadlineAt) this.#closeForViolation(peer, 'no hello')
@@ -256,7 +249,7 @@ export class PeerLinks implements Component {
         const isStuck = now.mono - peer.session.lastActivityAt >= sessionTimeout
         if (isStuck) peer.session.fail('no progress', now)
       } else if (now.mono >= peer.nextDigestAt) {
-        this.#host.sessions.startDigestExchange(peer)
+        this.#deps.sessions.startDigestExchange(peer)
       }
     }
   }
@@ -270,13 +263,13 @@ export class PeerLinks implements Component {
    * messages that peers sent meanwhile are still unread.
    */
   restartTimeouts(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     for (const peer of this.peers.values()) {
       peer.helloDeadlineAt = mono + HELLO_TIMEOUT_MS
       peer.restartTimeouts(mono)
     }
     this.readers.restartTimeouts()
-    this.#host.sessions.recordProcessStall()
+    this.#deps.sessions.recordProcessStall()
   }
 
   nextWakeupAt(): number {
@@ -286,7 +279,7 @@ export class PeerLinks implements Component {
         deadline = Math.min(deadline, peer.helloDeadlineAt)
         continue
       }
-      const { sessionTimeout } = this.#host.options.settings.repair
+      const { sessionTimeout } = this.#engine.options.settings.repair
       const at =
         peer.session === undefined
           ? peer.nextDigestAt
@@ -297,7 +290,8 @@ export class PeerLinks implements Component {
   }
 
   completeness(now: Now): Completeness {
-    const { clock, completeness, options, policy, reader, replica } = this.#host
+    const { clock, completeness, options, policy, replica } = this.#engine
+    const { reader } = this.#deps
     const { syncedAsOf: asOf } = completeness
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
     // "Fully synced" must last until a digest exchange with some member renews it. If every linked
@@ -316,7 +310,7 @@ export class PeerLinks implements Component {
   /** The number of dots that are missing here, and that no linked peer can supply. */
   dotsLost(): number {
     const reports = Array.from(this.peers.values(), ({ gapReport }) => gapReport)
-    return countLostDots(this.#host.replica.context, reports)
+    return countLostDots(this.#engine.replica.context, reports)
   }
 
   /**
@@ -324,20 +318,20 @@ export class PeerLinks implements Component {
    * dots yet counts as ahead, until a timeout.
    */
   isCaughtUpWithAllPeers(): boolean {
-    const { mono } = this.#host.now()
-    const { context } = this.#host.replica
+    const { mono } = this.#engine.now()
+    const { context } = this.#engine.replica
     return [...this.peers.values()].every((peer) => !peer.shouldWaitForMissingDots(context, mono))
   }
 
   isCaughtUpWithAnyPeer(): boolean {
     return [...this.peers.values()].some((peer) =>
-      peer.hasLocalReplicaEverCaughtUp(this.#host.replica.context),
+      peer.hasLocalReplicaEverCaughtUp(this.#engine.replica.context),
     )
   }
 
   /** Whether peers have reported changes that have not arrived here yet. */
   isCatchingUp(): boolean {
-    return this.#catchUp.isCatchingUp(this.#host.replica.context, this.#host.now().mono)
+    return this.#catchUp.isCatchingUp(this.#engine.replica.context, this.#engine.now().mono)
   }
 
   /**
@@ -348,19 +342,19 @@ export class PeerLinks implements Component {
    */
   mustHideSecondHandRemovals(): boolean {
     return this.#catchUp.mightHaveHalfReceivedOverwrites(
-      this.#host.replica.context,
-      this.#host.now().mono,
+      this.#engine.replica.context,
+      this.#engine.now().mono,
     )
   }
 
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
     if (!this.handshake.onHello(peer, hello)) return
-    this.#host.completeness.onPeerSeen()
-    this.#host.lifeCycle.onPeerHello(peer)
+    this.#engine.completeness.onPeerSeen()
+    this.#deps.lifeCycle.onPeerHello(peer)
     this.#updateRequestedInterval()
-    const now = this.#host.now()
+    const now = this.#engine.now()
     const isDue = now.mono >= peer.nextDigestAt || peer.queuedChecks.length > 0
-    if (isDue && peer.session === undefined) this.#host.sessions.startDigestExchange(peer)
+    if (isDue && peer.session === undefined) this.#deps.sessions.startDigestExchange(peer)
   }
 
   #peersAfterHandshake(): Peer[] {
@@ -375,13 +369,13 @@ export class PeerLinks implements Component {
   }
 
   #closeForViolation(peer: Peer, what: string): void {
-    this.#host.count('protocolViolations', 1)
+    this.#engine.count('protocolViolations', 1)
     this.#disconnect(peer, `PROTOCOL_VIOLATION: ${what}`)
   }
 
   #disconnect(peer: { id: string }, reason: string, retryMs = REFUSED_RETRY_MS): void {
     this.removeLink(peer.id)
-    this.#host.emit({ type: 'disconnect', peer: peer.id, reason, retryMs })
+    this.#engine.emit({ type: 'disconnect', peer: peer.id, reason, retryMs })
   }
 
   #createResponder(id: string): Responder {
@@ -390,13 +384,13 @@ export class PeerLinks implements Component {
       ...this.#responderDependencies(),
       send: (type, body) => {
         const peer = peerOf()
-        return peer === undefined ? 0 : this.#host.sender.send(peer, type, body)
+        return peer === undefined ? 0 : this.#engine.send(peer, type, body)
       },
-      mayPull: () => this.pulls.mayStartPull(this.#host.now().mono),
+      mayPull: () => this.pulls.mayStartPull(this.#engine.now().mono),
       withholdsRemovals: () => {
         const peer = peerOf()
         return (
-          peer !== undefined && this.#host.sessions.tentativeRemovals.mustWithholdRemovals(peer)
+          peer !== undefined && this.#deps.sessions.tentativeRemovals.mustWithholdRemovals(peer)
         )
       },
       isBeingSentToNeighbour: (transfer) => {
@@ -411,20 +405,20 @@ export class PeerLinks implements Component {
   }
 
   /** The dependencies that the responders for peers and for read-only leaves have in common. */
-  #responderDependencies(): ReaderLinksHost['responderDependencies'] {
+  #responderDependencies(): ResponderDependencies {
     return {
-      replica: this.#host.replica,
-      peerHash: toBinaryString(this.#host.options.peerHash),
-      sizes: this.#host.options.sizes,
-      windowBytes: this.#host.options.settings.repair.windowBytes,
-      timeoutMs: this.#host.options.settings.repair.sessionTimeout,
-      mono: () => this.#host.now().mono,
-      recentDots: () => this.#host.recentDots.getRecentByActor(this.#host.now().mono),
-      isMetered: this.#host.options.metered === true,
-      isFullySynced: () => this.#host.complete(),
+      replica: this.#engine.replica,
+      peerHash: this.#engine.peerHash,
+      sizes: this.#engine.options.sizes,
+      windowBytes: this.#engine.options.settings.repair.windowBytes,
+      timeoutMs: this.#engine.options.settings.repair.sessionTimeout,
+      mono: () => this.#engine.now().mono,
+      recentDots: () => this.#deps.recentDots.getRecentByActor(this.#engine.now().mono),
+      isMetered: this.#engine.options.metered === true,
+      isFullySynced: () => this.#engine.completeness.hasFinishedInitialSync,
       isCatchingUp: () => this.isCatchingUp(),
       mustHideSecondHandRemovals: () => this.mustHideSecondHandRemovals(),
-      sendNextChunk: () => this.pulls.sendNextChunk(this.#host.now().mono),
+      sendNextChunk: () => this.pulls.sendNextChunk(this.#engine.now().mono),
     }
   }
 }

@@ -6,14 +6,11 @@
  * - soon after a mismatch, so that `hearsay status` does not keep showing an outdated difference.
  */
 import { backoffMs } from '../base/backoff.ts'
-import type { CausalContext } from '../dots/context.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import { comparisonIntervalMs } from '../contract/pacing.ts'
 import type { RepairResult } from '../contract/repair-result.ts'
-import type { Now } from '../base/now.ts'
-import type { MapPolicy } from '../contract/policy.ts'
-import type { EngineOptions } from '../contract/settings.ts'
 import { GapPullTimer } from '../peers/gaps.ts'
 import type { Peer } from '../peers/peer.ts'
-import { comparisonIntervalMs } from '../contract/pacing.ts'
 
 /** On a new link, how long this side waits for the other to initiate before it does so itself. */
 const INITIATE_FALLBACK_MS = 1_000
@@ -27,37 +24,29 @@ const RETRY_MAX_MS = 30_000
 const PEERS_PER_INTERVAL = 4
 
 export class AntiEntropySchedule {
-  readonly #peers: ReadonlyMap<string, Peer>
-  readonly #options: EngineOptions
-  readonly #now: () => Now
+  readonly #engine: EngineContext
   readonly #gapTimer: GapPullTimer
 
-  constructor(
-    peers: ReadonlyMap<string, Peer>,
-    context: CausalContext,
-    options: EngineOptions,
-    now: () => Now,
-  ) {
-    this.#peers = peers
-    this.#options = options
-    this.#now = now
-    this.#gapTimer = new GapPullTimer(context, options.settings.repair.gapDelay)
+  constructor(engine: EngineContext) {
+    this.#engine = engine
+    this.#gapTimer = new GapPullTimer(engine.replica.context, engine.settings.repair.gapDelay)
   }
 
   /** Monotonic time of the first digest exchange on a new link. */
-  firstDigestExchangeAt(peerId: string, { followsUpstream: followsMember }: MapPolicy): number {
-    const initiatesFirst = followsMember || this.#options.peerId < peerId
-    return this.#now().mono + (initiatesFirst ? 0 : INITIATE_FALLBACK_MS)
+  firstDigestExchangeAt(peerId: string): number {
+    const initiatesFirst =
+      this.#engine.policy.followsUpstream || this.#engine.options.peerId < peerId
+    return this.#engine.now().mono + (initiatesFirst ? 0 : INITIATE_FALLBACK_MS)
   }
 
   /** Monotonic time of the next pull for dots that are missing in gaps of the causal context. */
   nextWakeupAt(): number {
-    return this.#gapTimer.nextWakeupAt(this.#now().mono)
+    return this.#gapTimer.nextWakeupAt(this.#engine.now().mono)
   }
 
   /** Picks a peer from which to pull the dots that are missing in gaps, if such a pull is due. */
   pickPeerToFillGaps(): Peer | undefined {
-    const { mono } = this.#now()
+    const { mono } = this.#engine.now()
     if (!this.#gapTimer.isRequestDue(mono)) return undefined
     const peer = this.#randomIdlePeer()
     this.#gapTimer.recordRequest(mono)
@@ -73,7 +62,7 @@ export class AntiEntropySchedule {
    */
   pullMissingWrites(author: string | undefined): void {
     const peer =
-      (author === undefined ? undefined : this.#peers.get(author)) ?? this.#randomIdlePeer()
+      (author === undefined ? undefined : this.#engine.peers.get(author)) ?? this.#randomIdlePeer()
     if (peer === undefined) return
     peer.includeRecent = true
     this.#compareDigestsSoon(peer)
@@ -90,15 +79,15 @@ export class AntiEntropySchedule {
   }
 
   #randomIdlePeer(): Peer | undefined {
-    const idle = [...this.#peers.values()].filter(
+    const idle = [...this.#engine.peers.values()].filter(
       (peer) => peer.session === undefined && peer.hello !== undefined,
     )
-    return idle[Math.floor(this.#options.random.float() * idle.length)]
+    return idle[Math.floor(this.#engine.options.random.float() * idle.length)]
   }
 
   /** Schedules the next comparison after a session with the peer has ended. */
   onSessionEnded(peer: Peer, result: RepairResult): void {
-    const { mono } = this.#now()
+    const { mono } = this.#engine.now()
     peer.nextDigestAt = mono + this.#delayAfterSessionMs(peer, result)
     if (result.outcome === 'equal' || result.outcome === 'repaired') peer.includeRecent = false
     if (!peer.shouldCompareAgain) return
@@ -108,9 +97,9 @@ export class AntiEntropySchedule {
   }
 
   #delayAfterSessionMs(peer: Peer, result: RepairResult): number {
-    const { settings, random } = this.#options
+    const { settings, random } = this.#engine.options
     const { jitter } = settings.repair
-    const interval = comparisonIntervalMs(this.#options)
+    const interval = comparisonIntervalMs(this.#engine.options)
     if (result.outcome === 'busy' || result.outcome === 'failed') {
       const wait = backoffMs(RETRY_BASE_MS, peer.failureCount++, RETRY_MAX_MS)
       return wait * (0.5 + random.float())
@@ -118,7 +107,9 @@ export class AntiEntropySchedule {
     peer.failureCount = 0
     // The interval grows with the number of peers. Count leaves separately, so that they do not
     // delay exchanges with members: only a member can confirm that this replica is up to date.
-    const sameRolePeers = [...this.#peers.values()].filter(({ isLeaf }) => isLeaf === peer.isLeaf)
+    const sameRolePeers = [...this.#engine.peers.values()].filter(
+      ({ isLeaf }) => isLeaf === peer.isLeaf,
+    )
     const stretch = Math.max(1, sameRolePeers.length / PEERS_PER_INTERVAL)
     return (
       peer.nextComparisonDelayMs(Math.max(interval * stretch, peer.requestedIntervalMs)) *
@@ -132,7 +123,7 @@ export class AntiEntropySchedule {
    * nearly up to date, and gossip will probably deliver the rest.
    */
   resumePostponedPull(): void {
-    for (const peer of this.#peers.values()) {
+    for (const peer of this.#engine.peers.values()) {
       if (!peer.isPullPostponed) continue
       peer.isPullPostponed = false
       return this.#compareDigestsSoon(peer)
@@ -144,8 +135,8 @@ export class AntiEntropySchedule {
    * linked, and otherwise with every peer.
    */
   pullAnnouncedItem(author: string): void {
-    const peer = this.#peers.get(author)
-    for (const one of peer === undefined ? this.#peers.values() : [peer]) {
+    const peer = this.#engine.peers.get(author)
+    for (const one of peer === undefined ? this.#engine.peers.values() : [peer]) {
       one.includeRecent = true
       this.#compareDigestsSoon(one)
     }
@@ -156,7 +147,7 @@ export class AntiEntropySchedule {
    * a digest. Skips the peers that are linked to `source`, which learn of the item from there.
    */
   promptPeersToPullLargeItems(source: Peer): void {
-    for (const peer of this.#peers.values()) {
+    for (const peer of this.#engine.peers.values()) {
       const linked = peer.hello !== undefined && source.neighbourNonces.has(peer.hello.nonce)
       if (peer !== source && !linked) this.#compareDigestsSoon(peer)
     }
@@ -164,7 +155,7 @@ export class AntiEntropySchedule {
 
   #compareDigestsSoon(peer: Peer): void {
     if (peer.session === undefined) {
-      peer.nextDigestAt = Math.min(peer.nextDigestAt, this.#now().mono)
+      peer.nextDigestAt = Math.min(peer.nextDigestAt, this.#engine.now().mono)
     } else peer.shouldCompareAgain = true
   }
 }

@@ -5,35 +5,29 @@
  */
 import { decodeDigest, encodeDigest, makeDigest } from '../anti-entropy/digest.ts'
 import type { DigestComparison, Digest, LocalDigestFields } from '../anti-entropy/digest.ts'
-import { emptyRepairResult } from '../contract/repair-result.ts'
-import type { RepairResult } from '../contract/repair-result.ts'
 import type { SessionPlan, SessionHost } from '../anti-entropy/session-host.ts'
 import { RepairSession } from '../anti-entropy/session.ts'
-import { toBinaryString } from '../dots/bytes.ts'
+import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import { emptyRepairResult } from '../contract/repair-result.ts'
+import type { RepairResult } from '../contract/repair-result.ts'
+import { holdBackTimeoutMs } from '../contract/settings.ts'
+import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
-import type { WriterState } from '../dots/writer.ts'
-import type { CoreEffect } from '../contract/events.ts'
 import type { Change } from '../map/change.ts'
-import type { Replica } from '../map/replica.ts'
 import { MEMBERS_MAX } from '../members/record.ts'
-import type { Now } from '../base/now.ts'
 import type { WriteOrderMonitor } from '../order/write-order-monitor.ts'
-import type { StagingMemory } from '../anti-entropy/staging.ts'
-import type { DivergenceDetector } from '../readers/divergence.ts'
-import type { ClockMonitor } from '../self/clock.ts'
-import type { Completeness, CompletenessTracker, SyncTime } from '../self/completeness.ts'
-import { RollbackDetector } from '../self/rollback.ts'
-import type { MapPolicy } from '../contract/policy.ts'
-import { holdBackTimeoutMs } from '../contract/settings.ts'
-import type { EngineOptions } from '../contract/settings.ts'
-import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
-import type { LinkBodies, LinkType } from '../wire/link.ts'
-import type { CommitWork } from '../commits/work.ts'
 import { findContextGaps } from '../peers/gaps.ts'
 import { mayContinuePull, decidePullStart } from '../peers/parallel-pulls.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
+import type { DeferredRemovals } from '../readers/deferred-removals.ts'
+import type { DivergenceDetector } from '../readers/divergence.ts'
+import type { Completeness, SyncTime } from '../self/completeness.ts'
+import { RollbackDetector } from '../self/rollback.ts'
+import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
+import type { LinkBodies } from '../wire/link.ts'
+import type { LocalWrites } from '../writes/local-writes.ts'
 import type { AntiEntropySchedule } from './schedule.ts'
 import { TentativeRemovalChecker } from './tentative-removal-checker.ts'
 
@@ -43,44 +37,22 @@ import { TentativeRemovalChecker } from './tentative-removal-checker.ts'
  */
 const STALE_AFTER_STALL_MS = 1_000
 
-export interface SessionsHost {
-  options: EngineOptions
-  policy: MapPolicy
-  replica: Replica
-  clock: ClockMonitor
-  completeness: CompletenessTracker
+interface Dependencies {
+  writes: LocalWrites
   trust: PeerReportGuard
-  staging: StagingMemory
   /** Absent unless this replica is a read-only leaf. */
-  reader: { divergence: DivergenceDetector; earlyRemovals: { applyAll(): void } } | undefined
-  now(): Now
-  writer(): WriterState | undefined
-  /** Whether this replica has ever finished its initial sync. */
-  complete(): boolean
-  /** Wall-clock time when a loss of stored records was detected; 0 if none, or if repaired. */
-  lossAt(): number
-  emit(effect: CoreEffect): void
-  submit(work: CommitWork): void
-  /** Whether a commit has failed. If so, the store must be reopened before the next write. */
-  storeFailed(): boolean
-  count(name: string, by: number): void
-  retireActor(reason: string): void
-}
-
-interface SessionsDependencies {
-  peers: ReadonlyMap<string, Peer>
+  reader: { divergence: DivergenceDetector; earlyRemovals: DeferredRemovals } | undefined
   schedule: AntiEntropySchedule
   order: WriteOrderMonitor
   catchUpChecks: CatchUpChecks
   completeness: () => Completeness
-  send: <T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]) => number
 }
 
 export class AntiEntropySessions {
   readonly rollback: RollbackDetector
   readonly tentativeRemovals: TentativeRemovalChecker
-  readonly #host: SessionsHost
-  readonly #deps: SessionsDependencies
+  readonly #engine: EngineContext
+  readonly #deps: Dependencies
   #nextSessionId = 1
   #stalledAt = -Infinity
   /**
@@ -90,12 +62,11 @@ export class AntiEntropySessions {
    */
   readonly #abortedStagingMs = new Map<string, number>()
 
-  constructor(host: SessionsHost, deps: SessionsDependencies) {
-    this.#host = host
+  constructor(engine: EngineContext, deps: Dependencies) {
+    this.#engine = engine
     this.#deps = deps
-    this.rollback = new RollbackDetector(host.options.peerHash)
-    this.tentativeRemovals = new TentativeRemovalChecker({
-      ...host,
+    this.rollback = new RollbackDetector(engine.options.peerHash)
+    this.tentativeRemovals = new TentativeRemovalChecker(engine, {
       onRevoked: () => this.#restartAll(),
     })
   }
@@ -106,9 +77,9 @@ export class AntiEntropySessions {
    * Running sessions still assume the old context, and would miss them.
    */
   #restartAll(): void {
-    const now = this.#host.now()
-    this.#host.completeness.markLastSyncOutdated(now.wall)
-    for (const peer of this.#deps.peers.values()) {
+    const now = this.#engine.now()
+    this.#engine.completeness.markLastSyncOutdated(now.wall)
+    for (const peer of this.#engine.peers.values()) {
       peer.session?.fail('the removal of expired values was revoked', now)
       this.#deps.schedule.pullMissingWrites(peer.id)
     }
@@ -118,14 +89,14 @@ export class AntiEntropySessions {
    * Starts a session for a `repair` command. The command gets its response when the session ends.
    */
   startManualRepair(peerId: string, commandId: number): void {
-    const peer = this.#deps.peers.get(peerId)
+    const peer = this.#engine.peers.get(peerId)
     if (peer?.hello === undefined) {
       const receipt = {
         ...emptyRepairResult(),
         outcome: 'failed' as const,
         reason: 'the peer is not connected',
       }
-      return this.#host.emit({ type: 'repaired', id: commandId, peer: peerId, receipt })
+      return this.#engine.emit({ type: 'repaired', id: commandId, peer: peerId, receipt })
     }
     peer.repairCommandIds.push(commandId)
     if (peer.session === undefined) this.#initiateSession(peer, true)
@@ -151,9 +122,9 @@ export class AntiEntropySessions {
    */
   onCommitted({ removed }: Change): void {
     if (removed.size === 0) return
-    const { memory, bytes, context } = this.#host.replica
+    const { memory, bytes, context } = this.#engine.replica
     if (memory.freeBytesForLocalWrites(bytes) === 0 || !memory.hasRoomForSkippedItem(bytes)) return
-    const peer = [...this.#deps.peers.values()].find((one) => one.mayHaveUnpulledDots(context))
+    const peer = [...this.#engine.peers.values()].find((one) => one.mayHaveUnpulledDots(context))
     this.#deps.schedule.pullMissingWrites(peer?.id)
   }
 
@@ -163,14 +134,14 @@ export class AntiEntropySessions {
    * causal contexts do not pull, so the map could stay full forever.
    */
   #pruneSkippedItems(): void {
-    const { memory, bytes, context } = this.#host.replica
+    const { memory, bytes, context } = this.#engine.replica
     memory.retrySkippedItems(bytes)
     memory.skipped.prune(context)
   }
 
   /** Records that this process or its machine was paused. */
   recordProcessStall(): void {
-    this.#stalledAt = this.#host.now().mono
+    this.#stalledAt = this.#engine.now().mono
   }
 
   /**
@@ -180,10 +151,10 @@ export class AntiEntropySessions {
    */
   buildDigest(initiatorClock: number, peer?: Peer): Digest {
     return makeDigest(
-      this.#host.replica,
+      this.#engine.replica,
       this.#buildLocalDigestFields(peer),
       initiatorClock,
-      this.#host.now().wall,
+      this.#engine.now().wall,
     )
   }
 
@@ -191,10 +162,10 @@ export class AntiEntropySessions {
   handleDigestRequest(peer: Peer, wire: LinkBodies['digestAsk']): boolean {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return false
-    const now = this.#host.now()
+    const now = this.#engine.now()
     this.tentativeRemovals.checkAgainstPeerClock(peer, theirs.clock)
     const mine = this.buildDigest(theirs.clock, peer)
-    this.#deps.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
+    this.#engine.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
     // If no session with this peer is running, start a session from these two digests. That saves a
     // second exchange in the other direction.
     if (peer.session === undefined) {
@@ -202,7 +173,7 @@ export class AntiEntropySessions {
       session.mayBeStale = now.mono < this.#stalledAt + STALE_AFTER_STALL_MS
       session.startFromPeerDigest(theirs, mine, theirs.clock)
     } else if (
-      (peer.session.activePull?.isSlow(now.mono) === true || this.#host.policy.followsUpstream) &&
+      (peer.session.activePull?.isSlow(now.mono) === true || this.#engine.policy.followsUpstream) &&
       theirs.dots > (peer.dots?.seen ?? 0)
     ) {
       // The peer has new dots that the running pull does not include. Gossip may drop them on a
@@ -213,7 +184,7 @@ export class AntiEntropySessions {
   }
 
   #initiateSession(peer: Peer, isManual: boolean): void {
-    peer.unansweredSince ??= this.#host.now().mono
+    peer.unansweredSince ??= this.#engine.now().mono
     const prove = !isManual && peer.startQueuedCatchUpChecks()
     const itemsOnly = prove && peer.runningChecks.every((one) => one.itemsOnly)
     this.#createSession(peer, { isManual, isCatchUpCheck: prove, itemsOnly }).requestPeerDigest()
@@ -223,10 +194,10 @@ export class AntiEntropySessions {
     peer: Peer,
     mode: { isManual: boolean; isCatchUpCheck: boolean; itemsOnly?: boolean },
   ): RepairSession {
-    const { inlineBytes } = this.#host.options.settings.gossip
+    const { inlineBytes } = this.#engine.options.settings.gossip
     const { includeRecent } = peer
     const options = { id: this.#nextSessionId++, includeRecent, ...mode, inlineBytes }
-    const session = new RepairSession(this.#createSessionHost(peer), options, this.#host.now())
+    const session = new RepairSession(this.#createSessionHost(peer), options, this.#engine.now())
     peer.session = session
     return session
   }
@@ -237,61 +208,61 @@ export class AntiEntropySessions {
    * (R6 durable-before-visible).
    */
   #buildLocalDigestFields(peer: Peer | undefined): LocalDigestFields {
-    const complete = this.#host.complete()
-    const actor = this.#host.writer()?.actor
+    const complete = this.#engine.completeness.hasFinishedInitialSync
+    const actor = this.#deps.writes.writerState?.actor
     const head =
-      actor === undefined ? 0 : intervals.maxCounter(this.#host.replica.context.get(actor))
+      actor === undefined ? 0 : intervals.maxCounter(this.#engine.replica.context.get(actor))
     const writer = actor === undefined || head === 0 ? undefined : { actor, head }
-    const isDiverged = this.#host.reader?.divergence.isDiverged === true
-    const isLeafLink = peer?.isLeaf !== false || this.#host.policy.isWritingLeaf
+    const isDiverged = this.#deps.reader?.divergence.isDiverged === true
+    const isLeafLink = peer?.isLeaf !== false || this.#engine.policy.isWritingLeaf
     return { writer, complete, isDiverged, age: isLeafLink ? this.#localReplicaAge() : undefined }
   }
 
   #localReplicaAge(): Digest['age'] {
-    const { syncedAsOf: asOf, isOnlyMember: isAlone } = this.#host.completeness
+    const { syncedAsOf: asOf, isOnlyMember: isAlone } = this.#engine.completeness
     const { state } = this.#deps.completeness()
     if (state === 'syncing' || (state === 'complete' && isAlone)) return undefined
     return {
-      ms: Math.max(0, Math.ceil(this.#host.now().wall - asOf)),
+      ms: Math.max(0, Math.ceil(this.#engine.now().wall - asOf)),
       isStale: state !== 'complete',
     }
   }
 
   #createSessionHost(peer: Peer): SessionHost {
-    const { replica, completeness, trust, options, reader } = this.#host
-    const { peers, order, send } = this.#deps
-    const startedAt = this.#host.now()
+    const { replica, completeness, options, peers } = this.#engine
+    const { trust, reader, order } = this.#deps
+    const startedAt = this.#engine.now()
     const gaps = findContextGaps(replica.context)
     return {
       replica,
       sizes: options.sizes,
       hash: options.hash,
-      peerHash: toBinaryString(options.peerHash),
-      staging: this.#host.staging,
+      peerHash: this.#engine.peerHash,
+      staging: this.#engine.staging,
       bufferingBudgetMs: this.#stagingTimeLeftMs(peer),
       get divergenceListener() {
         return peer.complete ? reader?.divergence : undefined
       },
       localDigestFields: () => this.#buildLocalDigestFields(peer),
-      mono: () => this.#host.now().mono,
-      send: (type, body) => send(peer, type, body),
-      submit: (work) => this.#host.submit(work),
+      mono: () => this.#engine.now().mono,
+      send: (type, body) => this.#engine.send(peer, type, body),
+      submit: (work) => this.#engine.submit(work),
       onDigestsCompared: (theirs, comparison) =>
         this.#onDigestsCompared(peer, theirs, comparison, startedAt),
       decidePullStart: (isUrgent) => {
-        const { mono } = this.#host.now()
+        const { mono } = this.#engine.now()
         const start = decidePullStart(peer, peers.values(), isUrgent, mono)
         if (isUrgent || start === 'later') return start
-        return !this.#host.storeFailed() &&
+        return this.#engine.commits.storeFailure === undefined &&
           replica.memory.mayPull(replica.bytes, mono, peer.canOmitSkippedItems)
           ? start
           : 'later'
       },
-      mayResumePull: () => mayContinuePull(peer, peers.values(), this.#host.now().mono),
+      mayResumePull: () => mayContinuePull(peer, peers.values(), this.#engine.now().mono),
       onMissingDotsKnown: (part, wholeContext) => {
         this.#detectRollback(peer, replica.tentative.excludeUndonePurges(part))
         if (part.size > 0) this.#onPeerIsAhead(peer, startedAt)
-        const { mono } = this.#host.now()
+        const { mono } = this.#engine.now()
         peer.recordMissingDots(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
         const asOf = this.#syncedAsOfAfterPull(peer, startedAt)
@@ -310,15 +281,17 @@ export class AntiEntropySessions {
       mayRebuildWatermarks: () => order.mayRebuildWatermarksFromPeer(peer),
       mayAdoptWatermarks: () => order.mayAdoptWatermarksOfPeer(peer),
       onWatermarksRebuilt: () => order.logIfWriteOrderUnverified(peer),
-      mayReconcileRanges: () => peer.mayReconcileRanges(this.#host.now().mono),
-      onRangeReconciliationStart: () => peer.recordReconciliationStart(this.#host.now().mono),
-      countRejectedItems: (count) => this.#host.count('itemsRefused', count),
+      mayReconcileRanges: () => peer.mayReconcileRanges(this.#engine.now().mono),
+      onRangeReconciliationStart: () => peer.recordReconciliationStart(this.#engine.now().mono),
+      countRejectedItems: (count) => this.#engine.count('itemsRefused', count),
       ...trust.createReportChecksForPeer(peer.id),
       // During its initial sync, a read-only leaf accepts implausibly high counters, because it has
       // no second peer to confirm them (R15 far-range). A wrong counter harms only this leaf, which
       // later detects that it has diverged.
-      ...(this.#host.policy.followsUpstream &&
-        !this.#host.complete() && { filterImplausibleRange: (range) => range }),
+      ...(this.#engine.policy.followsUpstream &&
+        !this.#engine.completeness.hasFinishedInitialSync && {
+          filterImplausibleRange: (range) => range,
+        }),
       onFinished: (receipt) => this.#onSessionEnded(peer, receipt),
     }
   }
@@ -332,9 +305,10 @@ export class AntiEntropySessions {
     comparison: DigestComparison,
     startedAt: Now,
   ): SessionPlan {
-    const { replica, completeness, trust, options, reader } = this.#host
+    const { replica, completeness, options } = this.#engine
+    const { trust, reader } = this.#deps
     const { contextsEqual, fingerprintsEqual } = comparison
-    const now = this.#host.now()
+    const now = this.#engine.now()
     this.#recordPeerDigest(peer, theirs, now)
     if (fingerprintsEqual) trust.onPeerInSync(peer.id)
     reader?.divergence.onDigestsCompared(comparison, theirs)
@@ -360,7 +334,7 @@ export class AntiEntropySessions {
    * they ended the assumption, a restart could leave a new map without any complete replica.
    */
   #onPeerIsAhead(peer: Peer, { wall }: Now): void {
-    if (!peer.isLeaf || peer.complete) this.#host.completeness.stopAssumingFullySynced(wall)
+    if (!peer.isLeaf || peer.complete) this.#engine.completeness.stopAssumingFullySynced(wall)
   }
 
   /**
@@ -377,11 +351,16 @@ export class AntiEntropySessions {
     { complete, isLeaf, age, session }: Peer,
     startedAt: Now,
   ): SyncTime | undefined {
-    const isSuspected = this.#host.reader?.divergence.isSuspected === true
-    if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
+    const isSuspected = this.#deps.reader?.divergence.isSuspected === true
+    if (!complete || ((isLeaf || isSuspected) && this.#engine.completeness.hasFinishedInitialSync))
+      return undefined
     // Even with all of this peer's dots, this replica may have skipped items from another peer.
-    if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
-    const wall = Math.max(1, Math.min(startedAt.wall, this.#host.now().wall) - (age?.ms ?? 0))
+    if (
+      this.#engine.replica.memory.isSkippingItems &&
+      this.#engine.completeness.hasFinishedInitialSync
+    )
+      return undefined
+    const wall = Math.max(1, Math.min(startedAt.wall, this.#engine.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.mayBeStale !== true
     return isRecent ? { wall, mono: startedAt.mono } : { wall }
   }
@@ -391,11 +370,11 @@ export class AntiEntropySessions {
    * loss detected at startup (R8 loss-detection), which is already reported.
    */
   #detectRollback(peer: Peer, missingDots: DotsByActor): void {
-    if (this.#host.lossAt() > 0 || this.#host.policy.isReadOnly) return
-    const { wall } = this.#host.now()
-    if (!this.rollback.detect(missingDots, this.#host.writer()?.actor, wall)) return
-    this.#host.count('storeRolledBack', 1)
-    this.#host.emit({
+    if (this.#engine.loss.isRecovering || this.#engine.policy.isReadOnly) return
+    const { wall } = this.#engine.now()
+    if (!this.rollback.detect(missingDots, this.#deps.writes.writerState?.actor, wall)) return
+    this.#engine.count('storeRolledBack', 1)
+    this.#engine.emit({
       type: 'log',
       level: 'error',
       message:
@@ -409,27 +388,29 @@ export class AntiEntropySessions {
   }
 
   #recordPeerDigest(peer: Peer, theirs: Digest, now: Now): void {
-    const { clock } = this.#host
+    const { clock } = this.#engine
     const offset = theirs.clock - now.wall
     this.tentativeRemovals.checkAgainstPeerClock(peer, theirs.clock)
     if (peer.isLeaf) clock.recordUntrustedPeerOffset(peer.id, offset)
     else clock.recordPeerOffset(peer.id, offset)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer
-    this.#host.trust.raiseKnownMaxCounter({ actor, counter: head })
-    if (actor === this.#host.writer()?.actor) this.#host.retireActor('a peer writes under it')
+    this.#deps.trust.raiseKnownMaxCounter({ actor, counter: head })
+    if (actor === this.#deps.writes.writerState?.actor)
+      this.#deps.writes.retireActor('a peer writes under it')
   }
 
   #onSessionEnded(peer: Peer, receipt: RepairResult): void {
-    const { peers, schedule, catchUpChecks } = this.#deps
+    const { peers } = this.#engine
+    const { schedule, catchUpChecks } = this.#deps
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.promptPeersToPullLargeItems(peer)
     peer.foundOnlyDeferredRemovals = session?.foundOnlyDeferredRemovals === true
-    peer.isDiverging = this.#host.reader?.divergence.isSuspected === true
+    peer.isDiverging = this.#deps.reader?.divergence.isSuspected === true
     if (session?.fruitlessReconciliation !== undefined)
       peer.fullReplicaPause.recordReconciliationWithoutRepairs(
         session.fruitlessReconciliation.isConclusive,
-        this.#host.now().mono,
+        this.#engine.now().mono,
       )
     peer.session = undefined
     this.#recordAbortedPullTime(peer.id, session?.discardBufferedChunks() ?? 0)
@@ -438,7 +419,7 @@ export class AntiEntropySessions {
     schedule.onSessionEnded(peer, receipt)
     peer.isPullPostponed = receipt.outcome === 'postponed'
     if (session?.receivedChanges === true) {
-      for (const other of peers.values()) other.session?.abortPullIfRedundant(this.#host.now())
+      for (const other of peers.values()) other.session?.abortPullIfRedundant(this.#engine.now())
     }
     const wasInterrupted = session?.activePull !== undefined && !peer.isPullPostponed
     if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
@@ -450,7 +431,7 @@ export class AntiEntropySessions {
     if (session?.isManual !== true && peers.get(peer.id) === peer)
       return this.#initiateSession(peer, true)
     for (const id of peer.repairCommandIds.splice(0)) {
-      this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
+      this.#engine.emit({ type: 'repaired', id, peer: peer.id, receipt })
     }
     this.#startSessionIfChecksQueued(peer, receipt)
   }
@@ -462,7 +443,7 @@ export class AntiEntropySessions {
    */
   #startSessionIfChecksQueued(peer: Peer, receipt: RepairResult): void {
     const hasSucceeded = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
-    const linked = this.#deps.peers.get(peer.id) === peer
+    const linked = this.#engine.peers.get(peer.id) === peer
     if (hasSucceeded && linked && peer.queuedChecks.length > 0 && peer.session === undefined) {
       this.#initiateSession(peer, false)
     }
@@ -474,8 +455,8 @@ export class AntiEntropySessions {
    * should be visible.
    */
   #stagingTimeLeftMs({ id }: Peer): number {
-    if (!this.#host.complete()) return -1
-    return holdBackTimeoutMs(this.#host.options.settings) - (this.#abortedStagingMs.get(id) ?? 0)
+    if (!this.#engine.completeness.hasFinishedInitialSync) return -1
+    return holdBackTimeoutMs(this.#engine.options.settings) - (this.#abortedStagingMs.get(id) ?? 0)
   }
 
   #recordAbortedPullTime(peerId: string, stagedMs: number): void {
@@ -485,11 +466,11 @@ export class AntiEntropySessions {
   }
 
   #updateSessionMetrics(receipt: RepairResult): void {
-    this.#host.count(`sessions.${receipt.outcome}`, 1)
-    this.#host.count('repairItemsReceived', receipt.itemsReceived)
-    this.#host.count('repairItemsRemoved', receipt.itemsRemoved)
-    this.#host.count('repairMessageBytes', receipt.messageBytes)
-    this.#host.count('repairKeysByRangeStep', receipt.keysByRangeStep)
+    this.#engine.count(`sessions.${receipt.outcome}`, 1)
+    this.#engine.count('repairItemsReceived', receipt.itemsReceived)
+    this.#engine.count('repairItemsRemoved', receipt.itemsRemoved)
+    this.#engine.count('repairMessageBytes', receipt.messageBytes)
+    this.#engine.count('repairKeysByRangeStep', receipt.keysByRangeStep)
   }
 
   /**
@@ -502,6 +483,6 @@ export class AntiEntropySessions {
     const level = receipt.outcome === 'repaired' ? 'info' : 'debug'
     const { outcome, ...figures } = receipt
     const fields = { peer: peer.id, ...figures }
-    this.#host.emit({ type: 'log', level, message: `repair: ${outcome}`, fields })
+    this.#engine.emit({ type: 'log', level, message: `repair: ${outcome}`, fields })
   }
 }

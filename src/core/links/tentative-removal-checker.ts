@@ -11,24 +11,15 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import type { EngineContext } from '../context/engine-context.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
-import type { CoreEffect } from '../contract/events.ts'
 import type { Change } from '../map/change.ts'
-import type { Replica } from '../map/replica.ts'
 import { decodePurgedDots } from '../map/tentative-removal-log.ts'
 import type { TentativeRemovalEntry } from '../map/tentative-removal-log.ts'
-import type { Now } from '../base/now.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { EngineOptions } from '../contract/settings.ts'
-import type { CommitWork } from '../commits/work.ts'
 
-interface CheckerHost {
-  options: EngineOptions
-  replica: Replica
-  now(): Now
-  submit(work: CommitWork): void
-  emit(effect: CoreEffect): void
+interface Dependencies {
   /** Called after a premature purge was undone, so that its items can be pulled again. */
   onRevoked(): void
 }
@@ -44,7 +35,8 @@ interface CheckerHost {
 type PurgeDecision = 'keep' | 'drop' | 'revoke' | 'close'
 
 export class TentativeRemovalChecker {
-  readonly #host: CheckerHost
+  readonly #engine: EngineContext
+  readonly #deps: Dependencies
   /** Each peer's wall clock as an offset from the local monotonic clock, which does not jump. */
   readonly #peerClockOffsets = new WeakMap<Peer, number>()
   /**
@@ -55,12 +47,13 @@ export class TentativeRemovalChecker {
   readonly #peersInSync = new Set<string>()
   #isCommitting = false
 
-  constructor(host: CheckerHost) {
-    this.#host = host
+  constructor(engine: EngineContext, deps: Dependencies) {
+    this.#engine = engine
+    this.#deps = deps
   }
 
   get #purgeLogEntries(): TentativeRemovalEntry[] {
-    return [...this.#host.replica.tentative.entries.values()]
+    return [...this.#engine.replica.tentative.entries.values()]
   }
 
   /**
@@ -79,7 +72,7 @@ export class TentativeRemovalChecker {
    * undone.
    */
   checkAgainstPeerClock(peer: Peer, clock: number): void {
-    this.#peerClockOffsets.set(peer, clock - this.#host.now().mono)
+    this.#peerClockOffsets.set(peer, clock - this.#engine.now().mono)
     this.#commitDecisions(peer, (entry) => this.#decideByPeerClock(entry, peer))
   }
 
@@ -91,7 +84,7 @@ export class TentativeRemovalChecker {
    */
   onCausalContextsEqual(peer: Peer): void {
     if (!this.#purgeLogEntries.some(({ isRevoked }) => isRevoked)) return
-    const { options, replica } = this.#host
+    const { options, replica } = this.#engine
     this.#peersInSync.add(peer.id).add(options.peerId)
     const expected = options.members?.expected() ?? []
     const areAllInSync = expected.every(({ record }) => this.#peersInSync.has(record.peer))
@@ -103,8 +96,8 @@ export class TentativeRemovalChecker {
 
   #decideByPeerClock({ isRevoked, expiredBy }: TentativeRemovalEntry, peer: Peer): PurgeDecision {
     if (isRevoked) return 'keep'
-    const clock = this.#host.now().mono + (this.#peerClockOffsets.get(peer) ?? -Infinity)
-    return expiredBy <= clock + this.#host.options.settings.expiry.skew ? 'drop' : 'revoke'
+    const clock = this.#engine.now().mono + (this.#peerClockOffsets.get(peer) ?? -Infinity)
+    return expiredBy <= clock + this.#engine.options.settings.expiry.skew ? 'drop' : 'revoke'
   }
 
   /**
@@ -117,7 +110,7 @@ export class TentativeRemovalChecker {
       return
     this.#isCommitting = true
     let revokedCount = 0
-    this.#host.submit({
+    this.#engine.submit({
       bytes: 0,
       needsSync: true,
       run: (change) => void (revokedCount = applyPurgeDecisions(change, decide)),
@@ -130,14 +123,14 @@ export class TentativeRemovalChecker {
 
   #reportUndoneRemovals(peer: Peer, count: number): void {
     this.#peersInSync.clear()
-    this.#host.emit({
+    this.#engine.emit({
       type: 'log',
       level: 'warn',
       message:
         'this daemon has freed values that have not expired by the clock of a peer: one of the two clocks is or was wrong. Peers send back what they have. Values that no peer had received are lost',
       fields: { code: 'EXPIRY_REVOKED', count, peer: peer.id },
     })
-    this.#host.onRevoked()
+    this.#deps.onRevoked()
   }
 }
 

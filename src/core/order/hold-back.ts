@@ -16,21 +16,17 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
+import { MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import { holdBackTimeoutMs } from '../contract/settings.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { Dot } from '../dots/dot.ts'
-import type { CoreEffect } from '../contract/events.ts'
 import type { Change } from '../map/change.ts'
 import { applyDelta, applyDeltas } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
-import { holdBackTimeoutMs } from '../contract/settings.ts'
-import type { CoreSettings } from '../contract/settings.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
-import type { CommitWork } from '../commits/work.ts'
-import type { StagingMemory } from '../anti-entropy/staging.ts'
 import { isActorInOrder } from '../map/watermarks/watermarks.ts'
 import type { WriteSpan } from '../map/watermarks/watermarks.ts'
+import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
 
 /**
  * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is
@@ -49,25 +45,12 @@ const SUPERSEDED_DOT_BYTES = 48
 /** The estimated memory overhead of one actor's queue, in bytes. */
 const QUEUE_BYTES = 1024
 
-export interface HoldBackQueueHost {
-  settings: CoreSettings
-  replica: Replica
-  staging: StagingMemory
-  now(): Now
+interface Dependencies {
   /**
    * Starts a pull from `author`, the daemon that made the missing writes. If `author` is undefined
    * or not connected, pulls from any peer.
    */
   pullMissingWrites(author: string | undefined): void
-  /**
-   * Lets the mass-deletion guard accept one more removal per missed mutation (R13 removal-guard).
-   * If delta B supersedes A and arrives first, A is missed: only its dot is known, not what it
-   * removed. A negative count undoes the increase when A arrives after all.
-   */
-  adjustMassDeletionLimit(missedMutationCount: number): void
-  submit(work: CommitWork): void
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
 }
 
 interface HeldBackWrite {
@@ -120,12 +103,16 @@ interface ActorQueue {
 }
 
 export class HoldBackQueue {
-  readonly #host: HoldBackQueueHost
+  readonly #engine: EngineContext
+  readonly #reportGuard: PeerReportGuard
+  readonly #deps: Dependencies
   readonly #queues = new Map<ActorId, ActorQueue>()
   #bytes = 0
 
-  constructor(host: HoldBackQueueHost) {
-    this.#host = host
+  constructor(engine: EngineContext, reportGuard: PeerReportGuard, deps: Dependencies) {
+    this.#engine = engine
+    this.#reportGuard = reportGuard
+    this.#deps = deps
   }
 
   /** The number of writes whose deltas have all arrived, but that wait for earlier writes. */
@@ -166,24 +153,24 @@ export class HoldBackQueue {
    */
   holdBackMessage(id: number, author: string, dot: Dot): void {
     // Go through the commit queue, so that the message cannot overtake earlier gossip.
-    this.#host.submit({
+    this.#engine.submit({
       bytes: 0,
       needsSync: false,
       run: (change) => {
         const queue = this.#getOrCreateQueue(change, author, dot)
-        queue.messages.set(id, { counter: dot.counter, since: this.#host.now().mono })
+        queue.messages.set(id, { counter: dot.counter, since: this.#engine.now().mono })
         this.recordPeerAlive(author)
       },
       done: (committed) => {
-        if (!committed) this.#host.emit({ type: 'awaited', id, missing: 1 })
+        if (!committed) this.#engine.emit({ type: 'awaited', id, missing: 1 })
       },
     })
   }
 
   #holdBackDelta(change: Change, author: string, delta: Delta, span: WriteSpan): void {
     const { dot, item, supersedes } = delta
-    const isFull = this.#queues.size * QUEUE_BYTES > STAGING_SHARE * this.#host.staging.bytesMax
-    if (isFull && !this.#queues.has(dot.actor)) return this.#host.count('gossipDropped', 1)
+    const isFull = this.#queues.size * QUEUE_BYTES > STAGING_SHARE * this.#engine.staging.bytesMax
+    if (isFull && !this.#queues.has(dot.actor)) return this.#engine.count('gossipDropped', 1)
     const queue = this.#getOrCreateQueue(change, author, { actor: dot.actor, counter: span.last })
     if (delta.announcedBytes > 0) return
     const write = queue.writes.get(span.first) ?? { span, deltas: new Map(), bytes: 0 }
@@ -194,7 +181,7 @@ export class HoldBackQueue {
     write.deltas.set(dot.counter, delta)
     const bytes = MUTATION_OVERHEAD_BYTES + SUPERSEDED_DOT_BYTES * supersedes.length
     this.#addBufferedBytes(queue, write, bytes + (item?.envelopeBytes ?? 0))
-    if (hasAllDeltas(write)) queue.hidden.set(write, this.#host.now().mono)
+    if (hasAllDeltas(write)) queue.hidden.set(write, this.#engine.now().mono)
     // A large write spans many payloads. Postpone the pull while its deltas keep arriving.
     if (span.first === queue.applied + 1) this.#restartPullTimer(queue)
   }
@@ -204,7 +191,7 @@ export class HoldBackQueue {
     if (queue === undefined) {
       const { applied } = change.watermarks.forActor(actor)
       const waiting = { writes: new Map(), hidden: new Map(), messages: new Map(), bytes: 0 }
-      const times = { heardAt: this.#host.now().mono, isOverdue: false, pullAt: 0, pulls: 0 }
+      const times = { heardAt: this.#engine.now().mono, isOverdue: false, pullAt: 0, pulls: 0 }
       queue = { author, maxKnownCounter: 0, applied, ...waiting, ...times }
       this.#restartPullTimer(queue)
       this.#queues.set(actor, queue)
@@ -214,7 +201,7 @@ export class HoldBackQueue {
   }
 
   #restartPullTimer(queue: ActorQueue): void {
-    queue.pullAt = this.#host.now().mono + this.#host.settings.repair.gapDelay
+    queue.pullAt = this.#engine.now().mono + this.#engine.settings.repair.gapDelay
     queue.pulls = 0
   }
 
@@ -291,7 +278,9 @@ export class HoldBackQueue {
   }
 
   #adjustMassDeletionLimit(missedMutationCount: number): void {
-    if (missedMutationCount !== 0) this.#host.adjustMassDeletionLimit(missedMutationCount)
+    // If delta B supersedes A and arrives first, A is missed: only its dot is known, not what it
+    // removed. So the guard accepts one more removal (R13 removal-guard), until A arrives after all.
+    if (missedMutationCount !== 0) this.#reportGuard.adjustMassDeletionLimit(missedMutationCount)
   }
 
   /**
@@ -299,13 +288,13 @@ export class HoldBackQueue {
    * writer cannot crowd out the others.
    */
   #enforceMemoryLimit(): void {
-    const bytesMax = STAGING_SHARE * this.#host.staging.bytesMax
+    const bytesMax = STAGING_SHARE * this.#engine.staging.bytesMax
     if (this.#bytes <= bytesMax) return
     const largestFirst = [...this.#queues.values()].sort((a, b) => b.bytes - a.bytes)
     for (const queue of largestFirst) {
       for (const write of queue.writes.values()) {
         if (this.#bytes <= bytesMax) return
-        if (queue.hidden.has(write)) this.#host.count('gossipDropped', write.deltas.size)
+        if (queue.hidden.has(write)) this.#engine.count('gossipDropped', write.deltas.size)
         this.#removeWrite(queue, write)
       }
     }
@@ -315,7 +304,7 @@ export class HoldBackQueue {
     write.bytes += bytes
     queue.bytes += bytes
     this.#bytes += bytes
-    this.#host.staging.bytes += bytes
+    this.#engine.staging.bytes += bytes
   }
 
   #removeWrite(queue: ActorQueue, write: HeldBackWrite): void {
@@ -329,14 +318,14 @@ export class HoldBackQueue {
    * queues that have nothing left to wait for. Runs after every commit, even one without changes.
    */
   releaseReadyPubSubMessages(): void {
-    const { watermarks } = this.#host.replica
+    const { watermarks } = this.#engine.replica
     for (const [actor, queue] of this.#queues) {
       const { applied, exposed } = watermarks.forActor(actor)
       const { isVerified } = watermarks.state
       for (const [id, { counter }] of queue.messages) {
         if (isVerified && counter > exposed) continue
         queue.messages.delete(id)
-        this.#host.emit({ type: 'awaited', id, missing: 0 })
+        this.#engine.emit({ type: 'awaited', id, missing: 0 })
       }
       const isOver = isVerified ? applied >= queue.maxKnownCounter : queue.hidden.size === 0
       if (isOver) this.#closeQueue(actor, queue)
@@ -346,7 +335,7 @@ export class HoldBackQueue {
   #closeQueue(actor: ActorId, queue: ActorQueue): void {
     this.#queues.delete(actor)
     for (const write of queue.writes.values()) this.#removeWrite(queue, write)
-    for (const id of queue.messages.keys()) this.#host.emit({ type: 'awaited', id, missing: 1 })
+    for (const id of queue.messages.keys()) this.#engine.emit({ type: 'awaited', id, missing: 1 })
   }
 
   /**
@@ -355,10 +344,11 @@ export class HoldBackQueue {
    * dead peer, clients could see the gap forever.
    */
   recordPeerAlive(peer: string): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     for (const queue of this.#queues.values()) {
       if (queue.author !== peer) continue
-      if (mono - queue.heardAt >= holdBackTimeoutMs(this.#host.settings)) queue.returnedAt ??= mono
+      if (mono - queue.heardAt >= holdBackTimeoutMs(this.#engine.settings))
+        queue.returnedAt ??= mono
       queue.heardAt = mono
       if (mono >= this.#holdBackDeadline(queue)) this.#scheduleOutOfOrderApply(queue)
     }
@@ -376,7 +366,7 @@ export class HoldBackQueue {
     returnedAt = -Infinity,
     isOverdue,
   }: ActorQueue): number {
-    const waitMs = holdBackTimeoutMs(this.#host.settings)
+    const waitMs = holdBackTimeoutMs(this.#engine.settings)
     const [write = Infinity] = hidden.values()
     const [message] = messages.values()
     const at = Math.max(returnedAt, Math.min(write, message?.since ?? Infinity)) + waitMs
@@ -386,11 +376,11 @@ export class HoldBackQueue {
   /** Triggers a commit that applies a queue's timed-out writes out of order. */
   #scheduleOutOfOrderApply(queue: ActorQueue): void {
     queue.isOverdue = true
-    this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => undefined })
+    this.#engine.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => undefined })
   }
 
   onTick(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     for (const [actor, queue] of this.#queues) {
       if (mono >= queue.heardAt + SILENT_MS_MAX) this.#abandonQueue(actor, queue)
       else if (mono >= this.#holdBackDeadline(queue)) this.#scheduleOutOfOrderApply(queue)
@@ -412,8 +402,8 @@ export class HoldBackQueue {
    * bad, so attempts alternate between the author and other peers.
    */
   #requestPull(queue: ActorQueue, mono: number): void {
-    this.#host.pullMissingWrites(queue.pulls % 2 === 0 ? queue.author : undefined)
-    const { gapDelay } = this.#host.settings.repair
+    this.#deps.pullMissingWrites(queue.pulls % 2 === 0 ? queue.author : undefined)
+    const { gapDelay } = this.#engine.settings.repair
     queue.pullAt = mono + Math.min(gapDelay * 2 ** ++queue.pulls, PULL_RETRY_MS_MAX)
   }
 
@@ -421,11 +411,11 @@ export class HoldBackQueue {
     const writes = queue.hidden.size
     this.#closeQueue(actor, queue)
     if (writes === 0) return
-    this.#host.count('writesAbandoned', writes)
+    this.#engine.count('writesAbandoned', writes)
     const message =
       'a daemon fell silent before all of its writes had arrived, and no peer has the missing ones. Its later writes are not shown without them. All of them come when it returns, and are lost if its disk is'
     const fields = { code: 'WRITES_INCOMPLETE', peer: queue.author, writes }
-    this.#host.emit({ type: 'log', level: 'warn', message, fields })
+    this.#engine.emit({ type: 'log', level: 'warn', message, fields })
   }
 }
 

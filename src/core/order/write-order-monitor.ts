@@ -5,20 +5,16 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
+import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import { toBinaryString, toHex } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { peerHashOfActor } from '../dots/dot.ts'
-import type { CoreEffect } from '../contract/events.ts'
 import type { Change } from '../map/change.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
-import { PERSISTENT_DIFFERENCE_MS } from '../peers/peer.ts'
-import type { Peer } from '../peers/peer.ts'
-import type { MapPolicy } from '../contract/policy.ts'
-import type { EngineOptions } from '../contract/settings.ts'
-import type { CommitWork } from '../commits/work.ts'
 import { guessWatermarks } from '../map/watermarks/watermarks.ts'
 import type { OrderGuarantee } from '../map/watermarks/watermarks.ts'
+import { PERSISTENT_DIFFERENCE_MS } from '../peers/peer.ts'
+import type { Peer } from '../peers/peer.ts'
 
 export interface NamedMember {
   peer: string
@@ -42,21 +38,8 @@ export interface WriteOrderStatus {
   forMs: number
 }
 
-export interface WriteOrderMonitorHost {
-  options: EngineOptions
-  policy: MapPolicy
-  replica: Replica
-  peers: ReadonlyMap<string, Peer>
-  /** Whether this daemon is the only member of the fleet. */
-  isAlone(): boolean
-  now(): Now
-  submit(work: CommitWork): void
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
-}
-
 export class WriteOrderMonitor {
-  readonly #host: WriteOrderMonitorHost
+  readonly #engine: EngineContext
   #membersWithoutOrdering: NamedMember[] = []
   /**
    * The revision of the member list when `#membersWithoutOrdering` was computed; -1 if a link has
@@ -72,8 +55,8 @@ export class WriteOrderMonitor {
   #orderLostAt: number | undefined
   #isCommitting = false
 
-  constructor(host: WriteOrderMonitorHost) {
-    this.#host = host
+  constructor(engine: EngineContext) {
+    this.#engine = engine
   }
 
   onPeerHello(): void {
@@ -96,7 +79,7 @@ export class WriteOrderMonitor {
     isVerified: boolean,
     actorsAhead: Iterable<ActorId>,
   ): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     peer.watermarks = { askedAt: peer.session?.startedAt ?? -Infinity, isVerified }
     for (const actor of actorsAhead)
       if (this.#noProgressSince.has(actor)) this.#noProgressSince.set(actor, mono)
@@ -108,29 +91,29 @@ export class WriteOrderMonitor {
    * do if all linked peers are unverified: otherwise an upgraded fleet could never get verified.
    */
   mayRebuildWatermarksFromPeer(peer: Peer): boolean {
-    if (this.#host.replica.watermarks.isOrderingOff || !peer.complete) return false
+    if (this.#engine.replica.watermarks.isOrderingOff || !peer.complete) return false
     if (peer.watermarks?.isVerified === true) return true
-    if (this.#host.policy.followsUpstream) return false
-    return [...this.#host.peers.values()].every(
+    if (this.#engine.policy.followsUpstream) return false
+    return [...this.#engine.peers.values()].every(
       ({ watermarks }) => watermarks?.isVerified === false,
     )
   }
 
   /** Not at once: a Pub/Sub message that has overtaken its write leaves no trace in the data. */
   mayAdoptWatermarksOfPeer({ complete, isLeaf }: Peer): boolean {
-    const lostForMs = this.#host.now().mono - (this.#orderLostAt ?? Infinity)
+    const lostForMs = this.#engine.now().mono - (this.#orderLostAt ?? Infinity)
     return complete && !isLeaf && lostForMs >= PERSISTENT_DIFFERENCE_MS
   }
 
   logIfWriteOrderUnverified(peer?: Peer): void {
     if (peer?.watermarks?.isVerified === true) return
     const message = 'no peer can vouch for the order of earlier writes. Order is kept from now on'
-    this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
+    this.#engine.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
   }
 
   /** Tracks whether write order is guaranteed, and commits any watermark change that is due. */
   afterEvents(): void {
-    const { watermarks } = this.#host.replica
+    const { watermarks } = this.#engine.replica
     this.#checkMembersSupportOrdering()
     if (watermarks.isOrderGuaranteed && this.#orderLostAt === undefined) return
     this.#updateOutOfOrderTimers()
@@ -140,7 +123,7 @@ export class WriteOrderMonitor {
       if (isVerified)
         this.#submitWatermarkChange((change) => change.watermarks.markWriteOrderUnknown())
     } else if (isVerified) this.#abandonLostWrites()
-    else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
+    else if (this.#engine.peers.size === 0 && this.#engine.isAlone()) {
       this.#submitWatermarkChange((change) =>
         change.watermarks.markWriteOrderKnown(guessWatermarks(change.replica.context)),
       )
@@ -149,7 +132,7 @@ export class WriteOrderMonitor {
   }
 
   #checkMembersSupportOrdering(): void {
-    const { options, peers, replica } = this.#host
+    const { options, peers, replica } = this.#engine
     const revision = options.members?.revision ?? 0
     if (revision === this.#memberListRevision) return
     this.#memberListRevision = revision
@@ -167,10 +150,10 @@ export class WriteOrderMonitor {
   }
 
   #updateOutOfOrderTimers(): void {
-    const { isOrderGuaranteed, isOrderingOff, outOfOrderActors } = this.#host.replica.watermarks
-    const { mono } = this.#host.now()
+    const { isOrderGuaranteed, isOrderingOff, outOfOrderActors } = this.#engine.replica.watermarks
+    const { mono } = this.#engine.now()
     if (!isOrderGuaranteed && !isOrderingOff && this.#orderLostAt === undefined)
-      this.#host.count('orderLost', 1)
+      this.#engine.count('orderLost', 1)
     this.#orderLostAt = isOrderGuaranteed ? undefined : (this.#orderLostAt ?? mono)
     for (const actor of outOfOrderActors)
       if (!this.#noProgressSince.has(actor)) this.#noProgressSince.set(actor, mono)
@@ -188,12 +171,12 @@ export class WriteOrderMonitor {
    *   daemon could still return with the writes.
    */
   #abandonLostWrites(): void {
-    if (this.#host.policy.followsUpstream) return
-    const { mono } = this.#host.now()
+    if (this.#engine.policy.followsUpstream) return
+    const { mono } = this.#engine.now()
     for (const [actor, since] of this.#noProgressSince) {
       if (mono - since < PERSISTENT_DIFFERENCE_MS) continue
-      const peers = [...this.#host.peers.values()]
-      if (peers.length === 0 && !this.#host.isAlone()) return
+      const peers = [...this.#engine.peers.values()]
+      if (peers.length === 0 && !this.#engine.isAlone()) return
       if (peers.some(({ watermarks }) => (watermarks?.askedAt ?? -Infinity) <= since)) continue
       if (this.#mayWriterReconnect(actor)) this.#noProgressSince.set(actor, mono)
       else return this.#skipMissingWrites(actor)
@@ -201,21 +184,21 @@ export class WriteOrderMonitor {
   }
 
   #mayWriterReconnect(actor: ActorId): boolean {
-    const expected = this.#host.options.members?.expected() ?? []
+    const expected = this.#engine.options.members?.expected() ?? []
     return expected.some(
       ({ record: { peer } }) =>
-        !this.#host.peers.has(peer) && this.#peerHashOf(peer) === peerHashOfActor(actor),
+        !this.#engine.peers.has(peer) && this.#peerHashOf(peer) === peerHashOfActor(actor),
     )
   }
 
   #skipMissingWrites(actor: ActorId): void {
-    const { applied, exposed } = this.#host.replica.watermarks.forActor(actor)
+    const { applied, exposed } = this.#engine.replica.watermarks.forActor(actor)
     this.#submitWatermarkChange((change) => change.watermarks.markAppliedUpTo(actor, exposed))
-    this.#host.count('orderWrittenOff', 1)
+    this.#engine.count('orderWrittenOff', 1)
     const message =
       'some writes were lost with the only disk that had them, and later writes of the same daemon are shown without them. This daemon no longer waits for them'
     const fields = { code: 'ORDER_BROKEN', actor: toHex(actor), from: applied + 1, to: exposed }
-    this.#host.emit({ type: 'log', level: 'error', message, fields })
+    this.#engine.emit({ type: 'log', level: 'error', message, fields })
   }
 
   /**
@@ -225,16 +208,16 @@ export class WriteOrderMonitor {
   #submitWatermarkChange(run: (change: Change) => void): void {
     this.#isCommitting = true
     const done = (committed: boolean): void => void (this.#isCommitting = !committed)
-    this.#host.submit({ bytes: 0, needsSync: true, run, done })
+    this.#engine.submit({ bytes: 0, needsSync: true, run, done })
   }
 
   #peerHashOf(peer: string): string | undefined {
-    const hash = this.#host.options.peerHashOf?.(peer)
+    const hash = this.#engine.options.peerHashOf?.(peer)
     return hash && toBinaryString(hash)
   }
 
   status({ mono }: Now): WriteOrderStatus {
-    const { verdict: state, outOfOrderActors } = this.#host.replica.watermarks
+    const { verdict: state, outOfOrderActors } = this.#engine.replica.watermarks
     const forMs = Math.round(mono - (this.#orderLostAt ?? mono))
     if (state === 'off')
       return { state, members: [...this.#membersWithoutOrdering], isPartial: false, forMs }
@@ -253,9 +236,9 @@ export class WriteOrderMonitor {
 
   #peerNamesById(): Map<string, string> {
     const known = new Map<string, string>()
-    for (const { record } of this.#host.options.members?.entries() ?? [])
+    for (const { record } of this.#engine.options.members?.entries() ?? [])
       known.set(record.peer, record.name)
-    for (const { id, hello } of this.#host.peers.values()) known.set(id, hello?.name ?? '')
+    for (const { id, hello } of this.#engine.peers.values()) known.set(id, hello?.name ?? '')
     return known
   }
 }

@@ -13,25 +13,24 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import { userKeyOf } from '../data-types/keys/subkeys.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import { findTombstonesRemovedTooEarly } from '../data-types/counter/tombstone-commands.ts'
+import { userKeyOf } from '../data-types/keys/subkeys.ts'
 import { findExpiryRecordsRemovedTooEarly } from '../expiry/gc/write-commands.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
-import type { Replica } from '../map/replica.ts'
-import type { CommitWork } from '../commits/work.ts'
 
 export class DeferredRemovals {
   readonly #retained: Set<Item>
-  readonly #submit: (work: CommitWork) => void
+  readonly #engine: EngineContext
   /** The items whose removal is deferred, by the user key that they belong to. */
   readonly #retainedByUserKey = new Map<string, Item[]>()
   /** The items that the current commit finally removes. Their removal is not deferred again. */
   #beingRemoved = new Set<Item>()
 
-  constructor({ kept }: Replica, submit: (work: CommitWork) => void) {
-    this.#retained = kept
-    this.#submit = submit
+  constructor(engine: EngineContext) {
+    this.#retained = engine.replica.kept
+    this.#engine = engine
   }
 
   /**
@@ -93,7 +92,7 @@ export class DeferredRemovals {
   applyAll(): void {
     if (this.#retained.size === 0) return
     const items = [...this.#retained]
-    this.#submit({
+    this.#engine.submit({
       bytes: 0,
       needsSync: true,
       run: (change) => {

@@ -14,13 +14,13 @@
  * Rules: docs/internals/maps.md#readers
  */
 import type { DigestComparison, Digest } from '../anti-entropy/digest.ts'
+import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
 import { intervalsOfActor } from '../dots/context.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
-import type { CoreEffect } from '../contract/events.ts'
-import type { Now } from '../base/now.ts'
 
 /**
  * A read-only leaf suspects divergence once it has differed from its upstream for this long, which
@@ -97,7 +97,7 @@ export class DivergenceDetector {
    * this leaf has removed it or stores other content under the same dot (R14 dot-conflict).
    */
   readonly unmatched = new DifferingDots()
-  readonly #host: { now(): Now; emit(effect: CoreEffect): void }
+  readonly #engine: EngineContext
   #wasDiverged = false
   /**
    * Whether the upstream may lag behind the cluster: its latest digest says that it is partitioned,
@@ -105,8 +105,8 @@ export class DivergenceDetector {
    */
   #upstreamMayLag = false
 
-  constructor(host: { now(): Now; emit(effect: CoreEffect): void }) {
-    this.#host = host
+  constructor(engine: EngineContext) {
+    this.#engine = engine
   }
 
   get isSuspected(): boolean {
@@ -144,14 +144,14 @@ export class DivergenceDetector {
   }
 
   recordDotsAhead(dotsUpstreamLacks: DotsByActor): void {
-    this.localOnly.recordSessionResult(dotsUpstreamLacks, this.#host.now(), this.#upstreamMayLag)
+    this.localOnly.recordSessionResult(dotsUpstreamLacks, this.#engine.now(), this.#upstreamMayLag)
     this.#logIfDiverged()
   }
 
   recordUnmatchedDots(upstreamItemDots: readonly Dot[], isExhaustive: boolean): void {
     this.unmatched.recordSessionResult(
       groupRangesByActor(upstreamItemDots.map(dotToRange)),
-      this.#host.now(),
+      this.#engine.now(),
       this.#upstreamMayLag,
       isExhaustive,
     )
@@ -167,7 +167,7 @@ export class DivergenceDetector {
     if (this.isDiverged === this.#wasDiverged) return
     this.#wasDiverged = this.isDiverged
     if (!this.isDiverged) return
-    this.#host.emit({
+    this.#engine.emit({
       type: 'log',
       level: 'error',
       message:

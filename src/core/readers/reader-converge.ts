@@ -5,23 +5,16 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
+import type { EngineContext } from '../context/engine-context.ts'
 import type { ReaderSyncState } from '../contract/query-results.ts'
+import type { ReaderState } from '../contract/query-results.ts'
 import {
   PEER_TIMEOUT_FRACTION,
   CHECKS_MAX,
   decodeSyncStatus,
   TIMEOUT_MS_MAX,
 } from '../convergence/peer-convergence-check.ts'
-import type { CoreEffect } from '../contract/events.ts'
-import type { Now } from '../base/now.ts'
-import type { ReaderState } from '../contract/query-results.ts'
 import type { LinkBodies } from '../wire/link.ts'
-
-interface ReaderConvergeHost {
-  now(): Now
-  send(peer: { id: string }, type: 'convergeAsk', body: LinkBodies['convergeAsk']): void
-  emit(effect: CoreEffect): void
-}
 
 interface Query {
   id: number
@@ -33,11 +26,11 @@ interface Query {
 }
 
 export class ReaderConvergenceCheck {
-  readonly #host: ReaderConvergeHost
+  readonly #engine: EngineContext
   readonly #queries = new Set<Query>()
 
-  constructor(host: ReaderConvergeHost) {
-    this.#host = host
+  constructor(engine: EngineContext) {
+    this.#engine = engine
   }
 
   startCheck(requestId: number, withinMs: number, readers: readonly ReaderState[]): void {
@@ -45,11 +38,11 @@ export class ReaderConvergenceCheck {
     const standing = this.#queries.size < CHECKS_MAX ? 'no-answer' : 'not-asked'
     const rows = readers.map(({ peer, name }): ReaderSyncState => ({ peer, name, standing }))
     const open = new Map(standing === 'not-asked' ? [] : rows.map((row) => [row.peer, row]))
-    const query = { id: requestId, by: this.#host.now().mono + within, rows, open }
+    const query = { id: requestId, by: this.#engine.now().mono + within, rows, open }
     if (open.size === 0) return this.#finishQuery(query)
     this.#queries.add(query)
     const request = { id: requestId >>> 0, withinMs: Math.ceil(within * PEER_TIMEOUT_FRACTION) }
-    for (const peer of open.keys()) this.#host.send({ id: peer }, 'convergeAsk', request)
+    for (const peer of open.keys()) this.#engine.send({ id: peer }, 'convergeAsk', request)
   }
 
   onResponse(peer: string, wire: LinkBodies['convergeAnswer']): void {
@@ -64,7 +57,7 @@ export class ReaderConvergenceCheck {
   }
 
   onTick(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     for (const query of this.#queries) if (query.by <= mono) this.#finishQuery(query)
   }
 
@@ -90,6 +83,6 @@ export class ReaderConvergenceCheck {
     this.#queries.delete(query)
     const converged = query.rows.every(({ standing }) => standing === 'has-all')
     const result = { converged, readers: query.rows }
-    this.#host.emit({ type: 'readerConvergence', id: query.id, result })
+    this.#engine.emit({ type: 'readerConvergence', id: query.id, result })
   }
 }

@@ -10,18 +10,18 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import { Responder } from '../anti-entropy/responder.ts'
-import type { ResponderHost } from '../anti-entropy/responder.ts'
 import { decodeDigest, encodeDigest } from '../anti-entropy/digest.ts'
 import type { Digest } from '../anti-entropy/digest.ts'
+import { Responder } from '../anti-entropy/responder.ts'
+import type { ResponderHost } from '../anti-entropy/responder.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import type { CoreEvent } from '../contract/events.ts'
+import type { ReaderState } from '../contract/query-results.ts'
 import { sameBytes } from '../dots/bytes.ts'
-import type { CoreEffect, CoreEvent } from '../contract/events.ts'
 import type { Change } from '../map/change.ts'
-import type { Now } from '../base/now.ts'
 import { HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from '../peers/peer.ts'
 import { sanitizeHello } from '../peers/peer.ts'
 import type { Hello } from '../peers/peer.ts'
-import type { ReaderState } from '../contract/query-results.ts'
 import { decodeLinkMessage } from '../wire/link.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import { ReaderConvergenceCheck } from './reader-converge.ts'
@@ -59,29 +59,26 @@ const REMOVALS_PER_SESSION_MIN = 4096
 /** How often the hello and session timeouts are checked, while any timeout is running. */
 const TIMEOUT_CHECK_MS = 1_000
 
-export interface ReaderLinksHost {
-  map: Uint8Array
-  now(): Now
+interface Dependencies {
   buildHello(): LinkBodies['hello']
   /**
    * Builds this replica's digest. Items count as expired according to `clock`, the wall-clock time
    * of the side that requests the comparison.
    */
   buildDigest(clock: number): Digest
-  /** The arguments of `new Responder` that are the same for every leaf. */
-  responderDependencies: Omit<
-    ResponderHost,
-    'send' | 'mayPull' | 'isBeingSentToNeighbour' | 'violation'
-  >
+  responderDependencies: ResponderDependencies
   /**
    * Whether this daemon's upgrade of the data format could still be undone. If so, leaves are not
    * served, because a downgrade converts only the local items, not a leaf's copies.
    */
   isProvisional(): boolean
-  send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
 }
+
+/** The arguments of `new Responder` that are the same for every leaf. */
+export type ResponderDependencies = Omit<
+  ResponderHost,
+  'send' | 'mayPull' | 'isBeingSentToNeighbour' | 'violation'
+>
 
 /** The link to one read-only leaf. Times are monotonic, except `lastDigest.at`. */
 interface ReaderLink {
@@ -103,7 +100,8 @@ interface ReaderLink {
 
 export class ReaderLinks {
   readonly converge: ReaderConvergenceCheck
-  readonly #host: ReaderLinksHost
+  readonly #engine: EngineContext
+  readonly #deps: Dependencies
   readonly #linksById = new Map<string, ReaderLink>()
   readonly #awaitingHello = new Set<ReaderLink>()
   /** The leaves that have an open anti-entropy session. */
@@ -114,9 +112,10 @@ export class ReaderLinks {
   /** The size of the response that is being built. */
   #responseBytes = 0
 
-  constructor(host: ReaderLinksHost) {
-    this.#host = host
-    this.converge = new ReaderConvergenceCheck(host)
+  constructor(engine: EngineContext, deps: Dependencies) {
+    this.#engine = engine
+    this.#deps = deps
+    this.converge = new ReaderConvergenceCheck(engine)
   }
 
   get linkCount(): number {
@@ -143,11 +142,11 @@ export class ReaderLinks {
 
   addLink(id: string): void {
     this.removeLink(id)
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     const reader: ReaderLink = {
       id,
       responder: new Responder({
-        ...this.#host.responderDependencies,
+        ...this.#deps.responderDependencies,
         isReader: true,
         send: (type, body) => this.#send(reader, type, body),
         mayPull: () => this.#tryAcquirePullSlot(reader),
@@ -164,7 +163,7 @@ export class ReaderLinks {
     this.#linksById.set(id, reader)
     this.#awaitingHello.add(reader)
     this.#scheduleTimeoutCheck()
-    this.#send(reader, 'hello', this.#host.buildHello())
+    this.#send(reader, 'hello', this.#deps.buildHello())
   }
 
   removeLink(id: string): void {
@@ -209,7 +208,7 @@ export class ReaderLinks {
   }
 
   onTick(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     if (mono >= this.#timeoutCheckAt) this.#checkTimeouts(mono)
     this.converge.onTick()
     // Serve one request per tick, so that read-only leaves cannot starve clients and peers.
@@ -227,7 +226,7 @@ export class ReaderLinks {
 
   /** Restarts the timeouts after this process has stalled, which is not the leaves' fault. */
   restartTimeouts(): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     for (const reader of this.#awaitingHello) reader.helloDeadlineAt = mono + HELLO_TIMEOUT_MS
     for (const { responder } of this.#inSession) responder.restartTimeouts()
   }
@@ -238,7 +237,7 @@ export class ReaderLinks {
     const message = bytes.length > MESSAGE_BYTES_MAX ? 'malformed' : decodeLinkMessage(bytes)
     if (message === 'malformed')
       return this.#closeForViolation(reader, 'a message that cannot be decoded')
-    if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
+    if (message === 'unknown') return this.#engine.count('messagesUnknown', 1)
     const { type, body } = message
     if (type === 'hello') return this.#onHello(reader, body)
     if (type === 'refused') return this.#disconnect(reader, `it refuses: ${body.code.slice(0, 64)}`)
@@ -249,7 +248,7 @@ export class ReaderLinks {
     }
     // A read-only leaf may make only the requests in `REQUEST_COOLDOWN_MS`. Ignore anything else.
     if (REQUEST_COOLDOWN_MS[type] === undefined) return
-    if (this.#host.now().mono >= reader.cooldownEndsAt)
+    if (this.#engine.now().mono >= reader.cooldownEndsAt)
       this.#handleRequest(reader, message, bytes.length)
     else this.#delayedRequests.set(reader, { message, bytes: bytes.length })
   }
@@ -259,14 +258,15 @@ export class ReaderLinks {
    * from the leaf, and never adapts its own format. So the leaf alone checks compatibility.
    */
   #onHello(reader: ReaderLink, hello: LinkBodies['hello']): void {
-    if (!sameBytes(hello.map, this.#host.map)) return this.#closeForViolation(reader, 'another map')
+    if (!sameBytes(hello.map, this.#engine.options.map))
+      return this.#closeForViolation(reader, 'another map')
     reader.hello = sanitizeHello({ ...hello, nonce: new Uint8Array(0) })
     this.#awaitingHello.delete(reader)
   }
 
   #handleRequest(reader: ReaderLink, message: LinkMessage, bytes: number): void {
     this.#delayedRequests.delete(reader)
-    if (this.#host.isProvisional()) {
+    if (this.#deps.isProvisional()) {
       return this.#disconnect(reader, 'the format of this map is not final yet', TIMEOUT_CHECK_MS)
     }
     this.#responseBytes = 0
@@ -274,15 +274,15 @@ export class ReaderLinks {
     else this.#onSessionRequest(reader, message)
     const cooldownMs =
       REQUEST_COOLDOWN_MS[message.type]! + (bytes + this.#responseBytes) / BYTES_PER_COOLDOWN_MS
-    reader.cooldownEndsAt = this.#host.now().mono + cooldownMs
+    reader.cooldownEndsAt = this.#engine.now().mono + cooldownMs
   }
 
   #onDigest(reader: ReaderLink, wire: LinkBodies['digestAsk']): void {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return this.#closeForViolation(reader, 'a malformed digest')
-    const mine = this.#host.buildDigest(theirs.clock)
+    const mine = this.#deps.buildDigest(theirs.clock)
     reader.lastDigest = {
-      at: this.#host.now().wall,
+      at: this.#engine.now().wall,
       dotsBehind: Math.max(0, mine.dots - theirs.dots),
       isDiverged: wire.isDiverged === true,
     }
@@ -308,7 +308,11 @@ export class ReaderLinks {
   #onOutboundGossipDropped(reader: ReaderLink): void {
     reader.responder.hasSkippedGossip = true
     if (reader.hello === undefined) return
-    this.#send(reader, 'digestAsk', encodeDigest(this.#host.buildDigest(this.#host.now().wall), 0))
+    this.#send(
+      reader,
+      'digestAsk',
+      encodeDigest(this.#deps.buildDigest(this.#engine.now().wall), 0),
+    )
   }
 
   // Limits on concurrent pulls, and timeouts.
@@ -318,7 +322,7 @@ export class ReaderLinks {
    * that long initial syncs do not starve other leaves.
    */
   #tryAcquirePullSlot(reader: ReaderLink): boolean {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     reader.pullStartedAt = mono
     const pulling = [...this.#inSession].filter(({ responder }) => responder.countsTowardsPullLimit)
     if (pulling.length < PULLS_MAX) return true
@@ -334,7 +338,10 @@ export class ReaderLinks {
   }
 
   #scheduleTimeoutCheck(): void {
-    this.#timeoutCheckAt = Math.min(this.#timeoutCheckAt, this.#host.now().mono + TIMEOUT_CHECK_MS)
+    this.#timeoutCheckAt = Math.min(
+      this.#timeoutCheckAt,
+      this.#engine.now().mono + TIMEOUT_CHECK_MS,
+    )
   }
 
   #checkTimeouts(mono: number): void {
@@ -348,7 +355,7 @@ export class ReaderLinks {
   }
 
   #send<T extends LinkType>(reader: ReaderLink, type: T, body: LinkBodies[T]): number {
-    const bytes = this.#host.send(reader, type, body)
+    const bytes = this.#engine.send(reader, type, body)
     // Response bytes lengthen the cooldown before the leaf's next request. Chunks do not count,
     // because they have their own rate limit.
     if (type !== 'chunk') this.#responseBytes += bytes
@@ -356,12 +363,12 @@ export class ReaderLinks {
   }
 
   #closeForViolation(reader: ReaderLink, what: string): void {
-    this.#host.count('protocolViolations', 1)
+    this.#engine.count('protocolViolations', 1)
     this.#disconnect(reader, `PROTOCOL_VIOLATION: ${what}`)
   }
 
   #disconnect({ id }: ReaderLink, reason: string, retryMs = REFUSED_RETRY_MS): void {
     this.removeLink(id)
-    this.#host.emit({ type: 'disconnect', peer: id, reason, retryMs })
+    this.#engine.emit({ type: 'disconnect', peer: id, reason, retryMs })
   }
 }

@@ -11,28 +11,13 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
+import type { EngineContext } from '../context/engine-context.ts'
 import type { ResyncResult } from '../contract/query-results.ts'
-import type { CoreEffect } from '../contract/events.ts'
+import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
-import type { CompletenessTracker } from '../self/completeness.ts'
-import type { CommitWork } from '../commits/work.ts'
 import type { DivergenceDetector } from './divergence.ts'
-
-export interface ResyncHost {
-  replica: Replica
-  divergence: DivergenceDetector
-  completeness: CompletenessTracker
-  peers: ReadonlyMap<string, Peer>
-  catchUpChecks: CatchUpChecks
-  now(): Now
-  submit(work: CommitWork): void
-  emit(effect: CoreEffect): void
-}
 
 interface ResyncRun {
   id: number
@@ -46,15 +31,19 @@ interface ResyncRun {
 }
 
 export class ReaderResync {
-  readonly #host: ResyncHost
+  readonly #engine: EngineContext
+  readonly #divergence: DivergenceDetector
+  readonly #catchUpChecks: CatchUpChecks
   #run: ResyncRun | undefined
 
-  constructor(host: ResyncHost) {
-    this.#host = host
+  constructor(engine: EngineContext, divergence: DivergenceDetector, catchUpChecks: CatchUpChecks) {
+    this.#engine = engine
+    this.#divergence = divergence
+    this.#catchUpChecks = catchUpChecks
   }
 
   start(id: number, withinMs: number): void {
-    const by = this.#host.now().mono + withinMs
+    const by = this.#engine.now().mono + withinMs
     const run = { id, by, saving: undefined, file: undefined, itemsDropped: 0, itemsReceived: 0 }
     if (this.#run !== undefined) return this.#finishRun(run, 'busy')
     this.#run = run
@@ -87,15 +76,16 @@ export class ReaderResync {
    * undefined if no session completed in time.
    */
   #syncWithUpstream({ by }: ResyncRun, done: (upstream: Peer | undefined) => void): void {
-    const [upstream] = this.#host.peers.values()
+    const [upstream] = this.#engine.peers.values()
     if (upstream === undefined) return done(undefined)
-    this.#host.catchUpChecks.requestCheck(upstream, by, (outcome) =>
+    this.#catchUpChecks.requestCheck(upstream, by, (outcome) =>
       done(outcome === 'late' || outcome === 'link-lost' ? undefined : upstream),
     )
   }
 
   #saveAndDropDivergedItems(run: ResyncRun): void {
-    const { replica, divergence } = this.#host
+    const { replica } = this.#engine
+    const divergence = this.#divergence
     const [localOnly, unmatched] = [divergence.localOnly.latest, divergence.unmatched.latest]
     if (localOnly.size + unmatched.size + replica.watermarks.outOfOrderActors.length === 0) {
       return this.#finishRun(run, 'not-needed')
@@ -103,12 +93,12 @@ export class ReaderResync {
     const items = [...new Set([...replica.heldOf(localOnly), ...replica.heldOf(unmatched)])]
     if (items.length === 0) return this.#dropItems(run, items)
     run.saving = items
-    this.#host.emit({ type: 'dropping', items })
+    this.#engine.emit({ type: 'dropping', items })
   }
 
   #dropItems(run: ResyncRun, items: readonly Item[]): void {
     this.#abortSessions()
-    this.#host.submit({
+    this.#engine.submit({
       bytes: 0,
       needsSync: true,
       run: (change) => {
@@ -118,14 +108,14 @@ export class ReaderResync {
         for (const item of stored) change.remove(item)
         run.itemsDropped = stored.length
         change.resetContextToStoredDots()
-        this.#host.completeness.reset()
+        this.#engine.completeness.reset()
       },
       done: (committed) => {
         if (!committed) return this.#finishRun(run, 'not-saved')
         run.itemsReceived = 0
         this.#abortSessions()
-        this.#host.completeness.reset()
-        this.#host.divergence.clear()
+        this.#engine.completeness.reset()
+        this.#divergence.clear()
         this.#syncWithUpstream(run, () => this.#finishRun(run, 'resynced'))
       },
     })
@@ -133,19 +123,19 @@ export class ReaderResync {
 
   /** Aborts running sessions, because resetting the causal context invalidates their results. */
   #abortSessions(): void {
-    for (const peer of this.#host.peers.values()) peer.session?.fail('resync', this.#host.now())
+    for (const peer of this.#engine.peers.values()) peer.session?.fail('resync', this.#engine.now())
   }
 
   #finishRun(run: ResyncRun, outcome: ResyncResult['outcome']): void {
     const { id, file, itemsDropped, itemsReceived } = run
     if (this.#run === run) this.#run = undefined
     const isComplete =
-      this.#host.completeness.hasFinishedInitialSync && !this.#host.divergence.isSuspected
+      this.#engine.completeness.hasFinishedInitialSync && !this.#divergence.isSuspected
     const result = { outcome, itemsDropped, itemsReceived, isComplete, ...(file && { file }) }
     if (outcome === 'resynced') {
       const message = 'resync: this copy has dropped what the members lack'
-      this.#host.emit({ type: 'log', level: 'info', message, fields: result })
+      this.#engine.emit({ type: 'log', level: 'info', message, fields: result })
     }
-    this.#host.emit({ type: 'resynced', id, result })
+    this.#engine.emit({ type: 'resynced', id, result })
   }
 }

@@ -39,6 +39,10 @@ export class DataLossTracker {
     return this.#detectedAt
   }
 
+  get isRecovering(): boolean {
+    return this.#detectedAt > 0
+  }
+
   /** Ends recovery if peers have resent the store's lost records. True only on that transition. */
   endRecoveryIfDone(): boolean {
     if (this.#detectedAt === 0 || !this.#isRecoveryDone()) return false

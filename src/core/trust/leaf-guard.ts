@@ -9,19 +9,16 @@
  *
  * Rules: docs/internals/maps.md#writers
  */
+import { countChunkKeys } from '../anti-entropy/pull/single-value-keys.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import { toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { INTERVAL_BYTES, ACTOR_ENTRY_BYTES } from '../dots/context.ts'
-import { countChunkKeys } from '../anti-entropy/pull/single-value-keys.ts'
-import type { CoreEffect } from '../contract/events.ts'
 import type { Delta } from '../map/delta.ts'
 import { ENCODED_ITEM_BYTES_MAX } from '../map/item.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
+import type { Peer } from '../peers/peer.ts'
 import { isForInitiator } from '../wire/link.ts'
 import type { LinkMessage, LinkType } from '../wire/link.ts'
-import type { CommitWork } from '../commits/work.ts'
-import type { Peer } from '../peers/peer.ts'
 
 /**
  * The size limit for messages other than anti-entropy. The largest valid one lists 4,096 members.
@@ -48,18 +45,8 @@ const IN_FLIGHT_SLACK_BYTES = 2 * 1024 * 1024
 /** An encoded range is three numbers of at least one byte each. */
 const RANGE_BYTES_MIN = 3
 
-export interface LeafGuardHost {
-  replica: Replica
-  now(): Now
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
-  submit(work: CommitWork): void
-  /** Whether the commit queue is idle. */
-  isIdle(): boolean
-}
-
 export class LeafMessageGuard {
-  readonly #host: LeafGuardHost
+  readonly #engine: EngineContext
   /**
    * By leaf id, the bytes of received messages that are still waiting in the commit queue. The
    * count survives a reconnect.
@@ -71,13 +58,13 @@ export class LeafMessageGuard {
    */
   readonly #sessionCosts = new WeakMap<object, { bytes: number; growth: number }>()
 
-  constructor(host: LeafGuardHost) {
-    this.#host = host
+  constructor(engine: EngineContext) {
+    this.#engine = engine
   }
 
   /** Checks the size limits before decoding. Returns the reason to close the link, if any. */
   findSizeViolation(leaf: Peer, messageBytes: number): string | undefined {
-    const largest = Math.min(this.#host.replica.memory.bufferBytesMax, ENCODED_ITEM_BYTES_MAX)
+    const largest = Math.min(this.#engine.replica.memory.bufferBytesMax, ENCODED_ITEM_BYTES_MAX)
     if (messageBytes > largest + IN_FLIGHT_SLACK_BYTES)
       return 'a message that is larger than its map'
     const uncommittedBytes = this.#uncommittedBytes.get(leaf.id) ?? 0
@@ -104,7 +91,8 @@ export class LeafMessageGuard {
     }
     if (!this.#tryChargeSessionBytes(leaf, message, cost)) return true
     handle()
-    if (!this.#host.isIdle()) this.#reserveBytesUntilCommit(leaf.id, cost.bytes + cost.growth)
+    if (!this.#engine.commits.isIdle)
+      this.#reserveBytesUntilCommit(leaf.id, cost.bytes + cost.growth)
     return true
   }
 
@@ -113,13 +101,13 @@ export class LeafMessageGuard {
    * context has no room for it.
    */
   estimateContextGrowth(author: string, deltas: readonly Delta[]): number | undefined {
-    const { context } = this.#host.replica
+    const { context } = this.#engine.replica
     const dots = deltas.flatMap(({ dot, supersedes }) => [dot, ...supersedes])
     const unseen = dots.filter(({ actor, counter }) => !context.covers(actor, counter))
     const growth =
       INTERVAL_BYTES * unseen.length + this.#bytesOfNewActors(unseen.map((dot) => dot.actor))
     if (this.#hasRoomInContext(author, growth)) return growth
-    this.#host.count('gossipDropped', deltas.length)
+    this.#engine.count('gossipDropped', deltas.length)
     return undefined
   }
 
@@ -139,19 +127,19 @@ export class LeafMessageGuard {
     const { bytes = 0, growth = 0 } = this.#sessionCosts.get(session) ?? {}
     const sum = { bytes: bytes + cost.bytes, growth: growth + cost.growth }
     this.#sessionCosts.set(session, sum)
-    const isWithin = sum.bytes <= this.#host.replica.memory.bufferBytesMax + IN_FLIGHT_SLACK_BYTES
+    const isWithin = sum.bytes <= this.#engine.replica.memory.bufferBytesMax + IN_FLIGHT_SLACK_BYTES
     if (isWithin && (cost.growth === 0 || this.#hasRoomInContext(leaf.id, sum.growth))) return true
-    session.fail('it brings more than the map can hold', this.#host.now())
+    session.fail('it brings more than the map can hold', this.#engine.now())
     return false
   }
 
   #hasRoomInContext(leafId: string, growthBytes: number): boolean {
-    const { context, memory } = this.#host.replica
+    const { context, memory } = this.#engine.replica
     if (context.bytes + growthBytes <= memory.bufferBytesMax) return true
     const message =
       'changes of a leaf were refused, because the list of all changes that this map has seen would outgrow the size of the map. Give the map a larger size, or remove the leaf'
     const fields = { code: 'MEMORY_FULL', peer: leafId, actors: context.actors }
-    this.#host.emit({ type: 'log', level: 'warn', message, fields })
+    this.#engine.emit({ type: 'log', level: 'warn', message, fields })
     return false
   }
 
@@ -172,7 +160,7 @@ export class LeafMessageGuard {
   }
 
   #bytesOfNewActors(actors: readonly ActorId[]): number {
-    const { context } = this.#host.replica
+    const { context } = this.#engine.replica
     const unknown = [...new Set(actors)].filter((actor) => context.get(actor).length === 0)
     return ACTOR_ENTRY_BYTES * unknown.length
   }
@@ -184,7 +172,12 @@ export class LeafMessageGuard {
       else this.#uncommittedBytes.delete(leafId)
     }
     add(bytes)
-    this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => add(-bytes) })
+    this.#engine.submit({
+      bytes: 0,
+      needsSync: false,
+      run: () => undefined,
+      done: () => add(-bytes),
+    })
   }
 }
 

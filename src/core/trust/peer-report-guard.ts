@@ -6,29 +6,17 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { PeerReportChecks } from '../anti-entropy/session-host.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import { toHex } from '../dots/bytes.ts'
-import type { CoreEffect } from '../contract/events.ts'
-import { DotRangeGuard } from './dot-range-guard.ts'
+import type { DotRange } from '../dots/codec.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
+import { DotRangeGuard } from './dot-range-guard.ts'
 import { RemovalGuard } from './removal-guard.ts'
 import type { ReportedRemoval, QuarantinedKey } from './removal-guard.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
-import type { CoreSettings } from '../contract/settings.ts'
-import type { DotRange } from '../dots/codec.ts'
 
 /** Rate-limits the log, so that a lasting problem is not reported at every comparison. */
 const LOG_INTERVAL_MS = 10 * 60_000
-
-export interface PeerReportGuardHost {
-  replica: Replica
-  settings: CoreSettings
-  now(): Now
-  hasFinishedInitialSync(): boolean
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
-}
 
 export interface UnconfirmedReportCounts {
   /**
@@ -40,21 +28,21 @@ export interface UnconfirmedReportCounts {
 }
 
 export class PeerReportGuard {
-  readonly #host: PeerReportGuardHost
+  readonly #engine: EngineContext
   readonly #removalGuard: RemovalGuard
   readonly #rangeGuard = new DotRangeGuard()
   readonly #loggedAtByCode = new Map<string, number>()
   #isLimitRaisedByInitialSync = false
 
-  constructor(host: PeerReportGuardHost) {
-    this.#host = host
-    this.#removalGuard = new RemovalGuard(host.replica, host.settings.repair, host.now().mono)
+  constructor(engine: EngineContext) {
+    this.#engine = engine
+    this.#removalGuard = new RemovalGuard(engine.replica, engine.settings.repair, engine.now().mono)
   }
 
   countUnconfirmedReports(): UnconfirmedReportCounts {
     return {
       removals: this.#removalGuard.quarantinedKeyCount,
-      actors: this.#rangeGuard.countSuspectActors(this.#host.replica.context),
+      actors: this.#rangeGuard.countSuspectActors(this.#engine.replica.context),
     }
   }
 
@@ -67,7 +55,7 @@ export class PeerReportGuard {
     this.#removalGuard.onItemsRemoved(removed)
     if (
       !this.#isLimitRaisedByInitialSync ||
-      this.#host.replica.watermarks.outOfOrderActors.length > 0
+      this.#engine.replica.watermarks.outOfOrderActors.length > 0
     )
       return
     this.#isLimitRaisedByInitialSync = false
@@ -103,7 +91,7 @@ export class PeerReportGuard {
 
   #decideWhetherToApplyRemoval(report: ReportedRemoval): 'hold' | 'heard' | 'confirmed' {
     const { peer } = report
-    const verdict = this.#removalGuard.evaluateReportedRemoval(report, this.#host.now().mono)
+    const verdict = this.#removalGuard.evaluateReportedRemoval(report, this.#engine.now().mono)
     if (verdict === 'confirmed') return 'confirmed'
     if (verdict === 'fits') {
       this.#incrementCounter('removalsUnproven', 1)
@@ -132,11 +120,11 @@ export class PeerReportGuard {
    * deletion pass. So `onCommitted` resets the limit after that sync.
    */
   adjustMassDeletionLimit(mutationCount: number): void {
-    if (!this.#host.hasFinishedInitialSync()) {
-      if (!this.#host.replica.watermarks.state.isVerified) return
+    if (!this.#engine.completeness.hasFinishedInitialSync) {
+      if (!this.#engine.replica.watermarks.state.isVerified) return
       this.#isLimitRaisedByInitialSync = true
     }
-    this.#removalGuard.adjustMassDeletionLimit(mutationCount, this.#host.now().mono)
+    this.#removalGuard.adjustMassDeletionLimit(mutationCount, this.#engine.now().mono)
   }
 
   #filterImplausibleRange(
@@ -148,7 +136,7 @@ export class PeerReportGuard {
       range,
       localMaxCounter,
       peer,
-      this.#host.now().mono,
+      this.#engine.now().mono,
     )
     const actor = toHex(range.actor)
     if (verdict.overdue) {
@@ -169,7 +157,7 @@ export class PeerReportGuard {
   #reportDotConflict(peer: string, kept: Item, lost: Item): void {
     this.#incrementCounter('dotConflicts', 1)
     const dot = `${toHex(kept.actor)}:${kept.counter}`
-    this.#host.emit({ type: 'twin', peer, kept, lost })
+    this.#engine.emit({ type: 'twin', peer, kept, lost })
     this.#logRateLimited('error', 'DOT_CONFLICT', { peer, dot }, [
       'a change has two different contents: a running daemon was cloned, or restored from a memory snapshot. One content is',
       'kept everywhere; the other one is in conflicts.jsonl',
@@ -178,7 +166,7 @@ export class PeerReportGuard {
 
   /** Handles an operator's approval of a quarantined mass removal. Returns the items to remove. */
   approveQuarantinedRemovals(): QuarantinedKey[] {
-    return this.#removalGuard.approveQuarantinedRemovals(this.#host.now().mono)
+    return this.#removalGuard.approveQuarantinedRemovals(this.#engine.now().mono)
   }
 
   /**
@@ -191,7 +179,7 @@ export class PeerReportGuard {
   }
 
   #incrementCounter(name: string, by: number): void {
-    this.#host.count(name, by)
+    this.#engine.count(name, by)
   }
 
   #logRateLimited(
@@ -200,11 +188,11 @@ export class PeerReportGuard {
     fields: Record<string, unknown>,
     messageParts: string[],
   ): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     const last = this.#loggedAtByCode.get(code)
     if (last !== undefined && mono - last < LOG_INTERVAL_MS) return
     this.#loggedAtByCode.set(code, mono)
-    this.#host.emit({
+    this.#engine.emit({
       type: 'log',
       level,
       message: messageParts.join(' '),

@@ -12,24 +12,25 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { isSubkey, userKeyOf, parseSubkey, sumOverTypes } from '../data-types/keys/subkeys.ts'
-import type { Command } from '../data-types/write/transaction.ts'
-import { keyTtlOf } from '../data-types/keys/ttl-subkey.ts'
-import { visibleKeyType, createCommittedView } from '../data-types/read/reading.ts'
-import { peerHashOfActor } from '../dots/dot.ts'
-import { compactInternalKey } from '../data-types/write/compaction.ts'
-import { iterateKeyAndSubkeys } from '../data-types/keys/subkey-items.ts'
+import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
 import {
   shouldCleanUpExpiredKeyTtl,
   removeOrphanTtl,
   cleanUpExpiredKeyTtl,
 } from '../data-types/format1/index.ts'
+import { iterateKeyAndSubkeys } from '../data-types/keys/subkey-items.ts'
+import { isSubkey, userKeyOf, parseSubkey, sumOverTypes } from '../data-types/keys/subkeys.ts'
+import { keyTtlOf } from '../data-types/keys/ttl-subkey.ts'
+import { visibleKeyType, createCommittedView } from '../data-types/read/reading.ts'
+import { compactInternalKey } from '../data-types/write/compaction.ts'
+import type { Command } from '../data-types/write/transaction.ts'
+import { peerHashOfActor } from '../dots/dot.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import { rangeBoundAtTime, itemToBound } from '../map/replica.ts'
-import type { RangeBound, Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
-import type { Random } from '../contract/settings.ts'
+import type { RangeBound } from '../map/replica.ts'
+import type { LocalWrites } from './local-writes.ts'
 
 const SCAN_INTERVAL_MS = 60 * 60_000
 /** Items per scan step, and the pause between steps. */
@@ -44,14 +45,6 @@ const TIMESTAMP_RETRY_MS = 60_000
 const TIMESTAMP_QUEUE_KEYS_MAX = 65_536
 const TIMESTAMP_QUEUE_BYTES_MAX = 2 * 1024 * 1024
 
-interface CompactionSchedulerHost {
-  replica: Replica
-  random: Random
-  /** The actor id suffix that identifies this daemon. */
-  peer: string
-  submit(command: Command<unknown>): void
-}
-
 /** The cursor of a scan over one key's elements, which looks for items to compact. */
 interface KeyScan {
   key: string
@@ -62,7 +55,8 @@ interface KeyScan {
 }
 
 export class CompactionScheduler {
-  readonly #host: CompactionSchedulerHost
+  readonly #engine: EngineContext
+  readonly #writes: LocalWrites
   /**
    * Monotonic time of the periodic scan's next step. Undefined while the map has only plain
    * strings, which need no compaction.
@@ -86,12 +80,14 @@ export class CompactionScheduler {
   #countersToTimestampBytes = 0
   #nextTimestampingAt: number
 
-  constructor(host: CompactionSchedulerHost, { mono }: Now) {
-    this.#host = host
+  constructor(engine: EngineContext, writes: LocalWrites) {
+    const { mono } = engine.now()
+    this.#engine = engine
+    this.#writes = writes
     this.#nextTimestampingAt = mono
     // In data format 1, extending a key's TTL requires a rewrite of its elements. The restart may
     // have interrupted that, so scan soon to finish it before the elements expire.
-    if (host.replica.hasKinds) this.#periodicScanAt = mono + this.#addJitter(SCAN_DELAY_MS)
+    if (engine.replica.hasKinds) this.#periodicScanAt = mono + this.#addJitter(SCAN_DELAY_MS)
   }
 
   nextWakeupAt(): number {
@@ -137,7 +133,7 @@ export class CompactionScheduler {
    * removed. Only data format 1 stores a TTL in this way, as a subkey beside the elements.
    */
   #enqueueScanIfKeyIsEmpty(key: string, mono: number): void {
-    const counts = this.#host.replica.subkeyCounts.of(key)
+    const counts = this.#engine.replica.subkeyCounts.of(key)
     if (counts !== undefined && counts.t > 0 && sumOverTypes(counts) === 0)
       this.#enqueueKeyScan(key, mono)
   }
@@ -146,11 +142,13 @@ export class CompactionScheduler {
     // Fast path: this method runs on every event.
     if (now.mono < this.nextWakeupAt()) return
     const fromKeyScans = this.#findQueuedKeysToCompact(now)
-    if (fromKeyScans.length > 0) this.#host.submit(makeCompactCommand(fromKeyScans))
+    if (fromKeyScans.length > 0)
+      this.#writes.submitMaintenanceWrite(makeCompactCommand(fromKeyScans))
     this.#backfillCounterTimestamps(now)
     if (this.#periodicScanAt === undefined || now.mono < this.#periodicScanAt) return
     const fromPeriodicScan = this.#findExpiringKeysToCompact(now)
-    if (fromPeriodicScan.length > 0) this.#host.submit(makeCompactCommand(fromPeriodicScan))
+    if (fromPeriodicScan.length > 0)
+      this.#writes.submitMaintenanceWrite(makeCompactCommand(fromPeriodicScan))
     this.#periodicScanAt =
       now.mono +
       (this.#periodicScanCursor === undefined ? this.#addJitter(SCAN_INTERVAL_MS) : SCAN_PAUSE_MS)
@@ -162,7 +160,7 @@ export class CompactionScheduler {
    */
   #findQueuedKeysToCompact({ mono, wall }: Now): string[] {
     const internalKeys: string[] = []
-    const view = createCommittedView(this.#host.replica)
+    const view = createCommittedView(this.#engine.replica)
     let left = SCAN_ITEMS
     for (;;) {
       const scan = (this.#currentKeyScan ??= this.#dequeueKeyScan(mono))
@@ -180,7 +178,7 @@ export class CompactionScheduler {
       this.#currentKeyScan = undefined
       const { key } = scan
       if (this.#isEmptyKeyWithLeftoverTtl(key, wall))
-        this.#host.submit((txn) => removeOrphanTtl(txn, key))
+        this.#writes.submitMaintenanceWrite((txn) => removeOrphanTtl(txn, key))
     }
   }
 
@@ -189,7 +187,7 @@ export class CompactionScheduler {
    * that TTL says "never expire", as after PERSIST.
    */
   #isEmptyKeyWithLeftoverTtl(key: string, wall: number): boolean {
-    const view = createCommittedView(this.#host.replica)
+    const view = createCommittedView(this.#engine.replica)
     return keyTtlOf(view, key)?.until === 0 && visibleKeyType(view, key, wall) === undefined
   }
 
@@ -228,7 +226,7 @@ export class CompactionScheduler {
       return
     this.#nextTimestampingAt = mono + this.#addJitter(TIMESTAMP_RETRY_MS)
     let compact: Command<void> | undefined
-    this.#host.submit((txn) => {
+    this.#writes.submitMaintenanceWrite((txn) => {
       if (compact === undefined && (txn.clockInDoubt || this.#countersToTimestamp === undefined))
         return
       compact ??= makeCompactCommand([...(this.#countersToTimestamp ?? [])])
@@ -238,7 +236,7 @@ export class CompactionScheduler {
   }
 
   #isWrittenByThisDaemon({ actor }: Item): boolean {
-    return peerHashOfActor(actor) === this.#host.peer
+    return peerHashOfActor(actor) === this.#engine.peerHash
   }
 
   /**
@@ -248,7 +246,7 @@ export class CompactionScheduler {
   #findExpiringKeysToCompact({ wall }: Now): string[] {
     const internalKeys = new Set<string>()
     let left = SCAN_ITEMS
-    for (const item of this.#host.replica.fromBound(
+    for (const item of this.#engine.replica.fromBound(
       this.#periodicScanCursor ?? rangeBoundAtTime(1, Math.floor(wall)),
     )) {
       if (left-- === 0) {
@@ -267,7 +265,7 @@ export class CompactionScheduler {
    */
   #ownItemExpiresBeforeKey(item: Item): boolean {
     if (!this.#isWrittenByThisDaemon(item) || parseSubkey(item.key)?.tag === 't') return false
-    const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), userKeyOf(item.key))
+    const keyTtl = keyTtlOf(createCommittedView(this.#engine.replica), userKeyOf(item.key))
     return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)
   }
 
@@ -279,11 +277,11 @@ export class CompactionScheduler {
     const subkey = isSubkey(item.key) ? parseSubkey(item.key) : undefined
     if (subkey?.tag !== 't') return false
     const { key } = subkey
-    if (!shouldCleanUpExpiredKeyTtl(createCommittedView(this.#host.replica), key, item, wall))
+    if (!shouldCleanUpExpiredKeyTtl(createCommittedView(this.#engine.replica), key, item, wall))
       return false
     if (!this.#keysBeingCleanedUp.has(key)) {
       this.#keysBeingCleanedUp.add(key)
-      this.#host.submit((txn) => {
+      this.#writes.submitMaintenanceWrite((txn) => {
         cleanUpExpiredKeyTtl(txn, key, item)
         this.#keysBeingCleanedUp.delete(key)
       })
@@ -292,7 +290,7 @@ export class CompactionScheduler {
   }
 
   #addJitter(ms: number): number {
-    return ms * (0.5 + this.#host.random.float())
+    return ms * (0.5 + this.#engine.options.random.float())
   }
 }
 

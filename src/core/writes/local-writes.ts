@@ -11,26 +11,23 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { toBinaryString, toHex } from '../dots/bytes.ts'
-import type { WriterState } from '../dots/writer.ts'
-import type { CommandOutcome, CoreEffect, WriteOutcome } from '../contract/events.ts'
-import type { Delta } from '../map/delta.ts'
 import { invariant } from '../base/invariant.ts'
+import { syncBarrier, MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
+import type { CommitWork } from '../commits/work.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import type { CommandOutcome, WriteOutcome } from '../contract/events.ts'
 import { runCommandStep } from '../data-types/write/command-step.ts'
 import type { CommandStepResult } from '../data-types/write/command-step.ts'
 import { OperationBatch } from '../data-types/write/operation-batch.ts'
 import type { LocalMutation } from '../data-types/write/put-delete.ts'
 import type { Command, MutationDots, WriteRequest } from '../data-types/write/transaction.ts'
-import type { Change } from '../map/change.ts'
-import { READ_ONLY } from '../map/write-rejection.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Now } from '../base/now.ts'
-import type { MapPolicy } from '../contract/policy.ts'
-import type { EngineOptions } from '../contract/settings.ts'
-import { syncBarrier, MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
-import type { CommitWork } from '../commits/work.ts'
-import { WriteLocks } from './write-locks.ts'
+import { toBinaryString, toHex } from '../dots/bytes.ts'
 import type { Dot } from '../dots/dot.ts'
+import type { WriterState } from '../dots/writer.ts'
+import type { Change } from '../map/change.ts'
+import type { Delta } from '../map/delta.ts'
+import { READ_ONLY } from '../map/write-rejection.ts'
+import { WriteLocks } from './write-locks.ts'
 
 /**
  * An actor id has 8 random bytes and 8 bytes that identify the peer. Anti-entropy compares causal
@@ -43,19 +40,9 @@ const NO_ACTOR = '\0'.repeat(16)
 
 type WriteRefusal = Extract<WriteOutcome, { ok: false }>['refusal']
 
-interface LocalWritesHost {
-  options: EngineOptions
-  policy: MapPolicy
-  replica: Replica
-  now(): Now
-  clockInDoubt(): boolean
+interface Dependencies {
   /** The latest wall-clock time of any commit. */
   latestCommitAt(): number
-  storeFailure(): string | undefined
-  submit(work: CommitWork): void
-  submitFirst(works: readonly CommitWork[]): void
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
   /**
    * Whether a write of this size must wait for free memory, until `resumePausedWrites` is called.
    */
@@ -79,7 +66,8 @@ type StepResult = CommandStepResult<unknown> | 'locked'
 export class LocalWrites {
   /** Whether this process may have created a dot, under any actor. */
   mayHaveWritten = false
-  readonly #host: LocalWritesHost
+  readonly #engine: EngineContext
+  readonly #deps: Dependencies
   readonly #fixedPrefixes: readonly string[]
   readonly #locks = new WriteLocks<LocalWrite>()
   /** Client writes that wait for memory or for an exclusive command, in arrival order. */
@@ -90,9 +78,10 @@ export class LocalWrites {
   #queuedWriteCount = 0
   #isExclusive = false
 
-  constructor(host: LocalWritesHost) {
-    this.#host = host
-    const { fixedPrefixes = [] } = host.options.settings.expiry
+  constructor(engine: EngineContext, deps: Dependencies) {
+    this.#engine = engine
+    this.#deps = deps
+    const { fixedPrefixes = [] } = engine.settings.expiry
     this.#fixedPrefixes = fixedPrefixes.map((one) => toBinaryString(new TextEncoder().encode(one)))
   }
 
@@ -101,11 +90,16 @@ export class LocalWrites {
     return this.#writerState
   }
 
+  /** The latest dot of this run's actor. */
+  get lastDot(): Dot | undefined {
+    return this.#writerState && { actor: this.#writerState.actor, counter: this.#writerState.head }
+  }
+
   /**
    * A read-only replica creates no dots, neither for clients nor internally (L6 no-reader-dots).
    */
   get #isReadOnly(): boolean {
-    return this.#host.policy.isReadOnly
+    return this.#engine.policy.isReadOnly
   }
 
   /** The total size of the writes that wait for memory or for the disk. */
@@ -115,7 +109,7 @@ export class LocalWrites {
 
   /** Queues a client's write command. Its result is emitted later, under the same `id`. */
   submitCommand(id: number, request: WriteRequest): void {
-    this.#admitWrite(request, (outcome) => this.#host.emit({ type: 'commanded', id, outcome }))
+    this.#admitWrite(request, (outcome) => this.#engine.emit({ type: 'commanded', id, outcome }))
   }
 
   /**
@@ -124,9 +118,9 @@ export class LocalWrites {
    */
   submitMutations(id: number, mutations: readonly LocalMutation[], stream?: object): void {
     const respond = (outcome: WriteOutcome): void =>
-      this.#host.emit({ type: 'written', id, outcome })
+      this.#engine.emit({ type: 'written', id, outcome })
     const operations = new OperationBatch(mutations)
-    const refusal = operations.validate(this.#host.options.settings.limits)
+    const refusal = operations.validate(this.#engine.options.settings.limits)
     if (refusal !== undefined) return respond({ ok: false, refusal })
     this.#admitWrite(operations.toWriteRequest(stream), (done) =>
       respond(done.ok ? { ok: true, results: operations.results(done) } : done),
@@ -139,7 +133,7 @@ export class LocalWrites {
    */
   submitMaintenanceWrite<T>(command: Command<T>, done?: (value: T | undefined) => void): void {
     if (this.#isReadOnly) done?.(undefined)
-    else if (this.#host.storeFailure() === undefined)
+    else if (this.#engine.commits.storeFailure === undefined)
       this.#submit(toMaintenanceWrite(command, done))
   }
 
@@ -163,7 +157,7 @@ export class LocalWrites {
     // Otherwise a write that spans several commits would interleave with the command.
     const begin = (): void =>
       this.#queuedWriteCount > 0
-        ? this.#host.submit(syncBarrier((ok) => (ok ? begin() : end())))
+        ? this.#engine.submit(syncBarrier((ok) => (ok ? begin() : end())))
         : this.submitMaintenanceWrite(command, end)
     begin()
   }
@@ -185,8 +179,8 @@ export class LocalWrites {
     if (this.#writerState === undefined) return
     const fields = { actor: toHex(this.#writerState.actor), reason }
     this.#writerState = undefined
-    this.#host.count('actorsRetired', 1)
-    this.#host.emit({ type: 'log', level: 'warn', message: 'actor retired', fields })
+    this.#engine.count('actorsRetired', 1)
+    this.#engine.emit({ type: 'log', level: 'warn', message: 'actor retired', fields })
   }
 
   /** Admission control: rejects a client's write, holds it back, or submits it. */
@@ -201,7 +195,7 @@ export class LocalWrites {
     const mustWait =
       this.#isExclusive ||
       this.#pausedWrites.length > 0 ||
-      this.#host.mustWaitForMemory(this.#queuedBytes + bytes)
+      this.#deps.mustWaitForMemory(this.#queuedBytes + bytes)
     if (!mustWait) return this.#submit(write)
     this.#queuedBytes += bytes
     this.#pausedWrites.push(write)
@@ -212,8 +206,8 @@ export class LocalWrites {
     // A read-only replica rejects writes. But an atomic request may contain only reads, so admit it
     // here. It is rejected later if it tries to write.
     if (this.#isReadOnly && !isAtomic) return READ_ONLY
-    const { limits } = this.#host.options.settings
-    const failure = this.#host.storeFailure()
+    const { limits } = this.#engine.options.settings
+    const failure = this.#engine.commits.storeFailure
     if (failure !== undefined) {
       return {
         code: 'STORE_FAILED',
@@ -222,19 +216,19 @@ export class LocalWrites {
     }
     const queued = this.#queuedBytes
     if (queued === 0 || queued + bytes <= limits.writeQueueBytes) return undefined
-    this.#host.count('writesRefused', 1)
+    this.#engine.count('writesRefused', 1)
     const message = `more than ${limits.writeQueueBytes} bytes of writes are waiting for the disk (limits.writeQueueBytes): try again`
     return { code: 'OVERLOADED', message }
   }
 
   /** The error for a write whose commit has failed. */
   #commitFailedError(): WriteRefusal {
-    const message = `the store failed (${this.#host.storeFailure() ?? 'unknown'}); whether this write is on disk is not known`
+    const message = `the store failed (${this.#engine.commits.storeFailure ?? 'unknown'}); whether this write is on disk is not known`
     return { code: 'STORE_FAILED', message }
   }
 
   #submit(write: LocalWrite): void {
-    this.#host.submit(this.#createCommitQueueEntry(write))
+    this.#engine.submit(this.#createCommitQueueEntry(write))
   }
 
   /** Creates the commit queue entry that runs a write, or continues it. Counts it as queued. */
@@ -262,14 +256,14 @@ export class LocalWrites {
    */
   #runInTransaction(write: LocalWrite, change: Change): StepResult {
     if (this.#locks.queueIfLocked(write)) return 'locked'
-    const { hash, settings } = this.#host.options
-    const { wall } = this.#host.now()
+    const { hash, settings } = this.#engine.options
+    const { wall } = this.#engine.now()
     const host = {
       change,
       writer: this.#getOrCreateWriterState(change),
       wall,
-      clockInDoubt: this.#host.clockInDoubt(),
-      latestWall: Math.max(wall, this.#host.latestCommitAt()),
+      clockInDoubt: this.#engine.isClockInDoubt(),
+      latestWall: Math.max(wall, this.#deps.latestCommitAt()),
       hash,
       limits: settings.limits,
       fixedPrefixes: this.#fixedPrefixes,
@@ -298,7 +292,7 @@ export class LocalWrites {
     }
     const { dots, removed } = (write.mutated = accumulateWriteDots(write.mutated, step))
     if (step.isDone) {
-      this.#host.count('writes', 1)
+      this.#engine.count('writes', 1)
       this.#finishWrite(write, { ok: true, value: step.value, dots, removed })
     } else this.#submit(write)
     this.#broadcast(step.deltas)
@@ -310,7 +304,7 @@ export class LocalWrites {
   #finishWrite(write: LocalWrite, outcome: CommandOutcome): void {
     const waiting = this.#locks.release(write)
     if (waiting !== undefined)
-      this.#host.submitFirst(waiting.map((next) => this.#createCommitQueueEntry(next)))
+      this.#engine.commits.submitFirst(waiting.map((next) => this.#createCommitQueueEntry(next)))
     write.finish(outcome)
   }
 
@@ -329,13 +323,13 @@ export class LocalWrites {
   }
 
   #startNewActor(): WriterState {
-    const { random, peerHash } = this.#host.options
+    const { random, peerHash } = this.#engine.options
     const id = new Uint8Array(16)
     id.set(random.bytes(ACTOR_SALT_BYTES))
     id.set(peerHash, ACTOR_SALT_BYTES)
     const actor = toBinaryString(id)
     invariant(
-      this.#host.replica.context.get(actor).length === 0,
+      this.#engine.replica.context.get(actor).length === 0,
       'R7 actor-per-run',
       'an actor restarts',
     )
@@ -343,11 +337,11 @@ export class LocalWrites {
   }
 
   #broadcast(deltas: readonly Delta[]): void {
-    const { context } = this.#host.replica
+    const { context } = this.#engine.replica
     const committed = deltas.every(({ dot }) => context.covers(dot.actor, dot.counter))
     invariant(committed, 'R6 durable-before-visible', 'a mutation leaves before it is durable')
     invariant(!this.#isReadOnly || deltas.length === 0, 'L6 no-reader-dots', 'a reader has written')
-    this.#host.broadcast(deltas)
+    this.#deps.broadcast(deltas)
   }
 }
 

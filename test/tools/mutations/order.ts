@@ -123,7 +123,7 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O8 early',
     what: 'a write passes before `order.wait` is over',
     file: 'order/hold-back.js',
-    find: `const waitMs = holdBackTimeoutMs(this.#host.settings);`,
+    find: `const waitMs = holdBackTimeoutMs(this.#engine.settings);`,
     replace: `const waitMs = 0;`,
   },
   {

@@ -124,7 +124,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'a pull removes what nothing shows to be removed but a context',
     file: 'anti-entropy/pull/pull-phase.js',
     find: `checkMassDeletionGuard: () => 'ask',`,
-    replace: `checkMassDeletionGuard: (items, isFirstHand) => this.#channel.host.checkMassDeletionGuard(items, isFirstHand),`,
+    replace: `checkMassDeletionGuard: (items, isFirstHand) => this.#peerView.checkMassDeletionGuard(items, isFirstHand),`,
   },
   {
     name: 'R5 shown',
@@ -165,14 +165,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     find: `result = this.#runInTransaction(write, change);`,
     replace: `result = this.#runInTransaction(write, change);
                 if (result.deltas !== undefined)
-                    this.#host.broadcast(result.deltas);`,
+                    this.#deps.broadcast(result.deltas);`,
     also: [
       {
         file: 'gossip/broadcaster.js',
         find: `        this.#outbox.add(deltas);`,
         replace: `        this.#outbox.add(deltas);
         for (const bytes of this.takeUnsentPayloads())
-            this.#host.emit({ type: 'publish', bytes });`,
+            this.#engine.emit({ type: 'publish', bytes });`,
       },
     ],
   },
@@ -190,7 +190,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     file: 'writes/local-writes.js',
     find: `        return { actor, head: 0 };`,
     replace: `        const same = 's'.repeat(8) + actor.slice(8);
-        const seen = this.#host.replica.context.get(same);
+        const seen = this.#engine.replica.context.get(same);
         return { actor: same, head: seen.at(-1) ?? 0 };`,
   },
   {
@@ -233,7 +233,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['leases', 'format 1', 'jump of ten years'],
     what: 'expired items are purged also while the clock is in doubt',
     file: 'expiry/expiry-purger.js',
-    find: `        if (host.clockInDoubt())
+    find: `        if (this.#engine.isClockInDoubt())
             return;`,
     replace: ``,
   },
@@ -432,7 +432,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'repair in vain',
     what: 'a daemon whose store has failed goes on pulling',
     file: 'links/sessions.js',
-    find: `!this.#host.storeFailed() &&`,
+    find: `this.#engine.commits.storeFailure === undefined &&`,
     replace: ``,
   },
 ]

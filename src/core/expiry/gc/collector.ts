@@ -10,31 +10,23 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import type { EngineContext } from '../../context/engine-context.ts'
+import type { DispatchOutcome } from '../../context/life-cycle.ts'
+import { gcIntervalMs } from '../../contract/pacing.ts'
+import type { CatchUpChecks } from '../../convergence/catch-up-checks.ts'
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
+import type { GarbageSize } from '../../data-types/incarnations/key-incarnation-index.ts'
+import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
 import { sameBytes, toBinaryString } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
-import type { DispatchOutcome } from '../../context/life-cycle.ts'
 import type { Change } from '../../map/change.ts'
 import type { GcHistory } from '../../map/records/record-layout.ts'
 import { rangeBoundAtTime } from '../../map/replica.ts'
-import { gcIntervalMs } from '../../contract/pacing.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { MapPolicy } from '../../contract/policy.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
-import type { GarbageSize } from '../../data-types/incarnations/key-incarnation-index.ts'
-import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
+import type { LocalWrites } from '../../writes/local-writes.ts'
 import { ExpiryConfirmations, isExpiryConfirmed } from './confirmations.ts'
-import { makeDeleteKeyIncarnationsCommand } from './write-commands.ts'
-import { GarbageEvictor } from './eviction.ts'
-import type { EvictionScope, GarbageEvictorHost } from './eviction.ts'
-import { IsolatedGroup } from './isolated-group.ts'
-import { LostTtlExtensionDetector } from './lost-ttl-extensions.ts'
-import { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
-import { MemberWatcher } from './member-changes.ts'
-import { ReconnectRound } from './reconnect-round.ts'
-import { GcRoundProtocol } from './round.ts'
-import type { GcRoundHost } from './round.ts'
 import {
   lastDotCountersBeforeIsolation,
   GARBAGE_HIGH_FRACTION,
@@ -43,6 +35,15 @@ import {
   findGarbage,
 } from './deletion-rules.ts'
 import type { GcRoundAttendance, GcCandidate } from './deletion-rules.ts'
+import { GarbageEvictor } from './eviction.ts'
+import type { EvictionScope } from './eviction.ts'
+import { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
+import { IsolatedGroup } from './isolated-group.ts'
+import { LostTtlExtensionDetector } from './lost-ttl-extensions.ts'
+import { MemberWatcher } from './member-changes.ts'
+import { ReconnectRound } from './reconnect-round.ts'
+import { GcRoundProtocol } from './round.ts'
+import { makeDeleteKeyIncarnationsCommand } from './write-commands.ts'
 
 /** The minimum pause between two GC rounds. A daemon without peers uses the shorter one below. */
 const ROUND_PAUSE_MS = 1_000
@@ -62,15 +63,6 @@ const HOT_KEY_EXPIRED_ELEMENTS = 1_000
  */
 const NO_ROUND_ID = '\0'.repeat(ECHO_ID_BYTES)
 
-export interface GarbageCollectorHost
-  extends GarbageEvictorHost, Pick<GcRoundHost, 'peers' | 'catchUpChecks' | 'submit' | 'send'> {
-  policy: MapPolicy
-  /** The latest dot of this run's actor. */
-  lastDot(): Dot | undefined
-  /** Requests a commit, which persists the garbage collector's state. */
-  persistGcState(): void
-}
-
 export interface GarbageState extends GarbageSize {
   /**
    * The absent members whose confirmation is still missing for the oldest expired key. Empty if
@@ -81,7 +73,8 @@ export interface GarbageState extends GarbageSize {
 
 export class GarbageCollector {
   readonly history: GcHistory
-  readonly #host: GarbageCollectorHost
+  readonly #engine: EngineContext
+  readonly #writes: LocalWrites
   readonly #rounds: GcRoundProtocol
   readonly #isolatedGroup: IsolatedGroup
   readonly #lostExtensions: LostTtlExtensionDetector
@@ -118,46 +111,46 @@ export class GarbageCollector {
    */
   #lastClockJump: { jumps: number; last: Dot | undefined } = { jumps: 0, last: undefined }
 
-  constructor(host: GarbageCollectorHost, history: GcHistory) {
-    const { options, replica } = host
-    this.#host = host
+  constructor(
+    engine: EngineContext,
+    writes: LocalWrites,
+    catchUpChecks: CatchUpChecks,
+    history: GcHistory,
+  ) {
+    const { options, replica } = engine
+    this.#engine = engine
+    this.#writes = writes
     this.history = history
     // A backup lacks later TTL extensions, so a restored daemon may delete keys that are still live
     // on its peers. Raise the `ForcedGcHighWaterMark`, stored in `forcedAt`, to the time of the
     // restore, so that the peers log such losses (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.membersBlockingGc = () =>
-      this.garbageState(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
+      this.garbageState(engine.now().wall).waitsFor.map(({ peer, name }) => name || peer)
     this.#isolatedGroup = new IsolatedGroup(options.peerId, NO_ROUND_ID)
-    this.#lostExtensions = new LostTtlExtensionDetector(host)
-    this.#forcedGcMark = new ForcedGcHighWaterMark(
-      { ...host, persistMark: () => this.#persistGcHistory() },
-      history,
-    )
-    this.#evictor = new GarbageEvictor(
-      { ...host, isAwaitingPeerClockCheck: () => this.isAwaitingPeerClockCheck },
-      this.#forcedGcMark,
-    )
+    this.#lostExtensions = new LostTtlExtensionDetector(engine)
+    this.#forcedGcMark = new ForcedGcHighWaterMark(engine, history)
+    this.#evictor = new GarbageEvictor(engine, writes, this.#forcedGcMark, {
+      isAwaitingPeerClockCheck: () => this.isAwaitingPeerClockCheck,
+    })
     this.#memberWatcher = options.members && new MemberWatcher(options.members)
-    this.#reconnectRound = new ReconnectRound(host)
-    this.#rounds = new GcRoundProtocol({
-      ...host,
+    this.#reconnectRound = new ReconnectRound(engine)
+    this.#rounds = new GcRoundProtocol(engine, catchUpChecks, {
       describeSelfAsParticipant: () => this.#describeSelfAsParticipant(),
-      isSkippingItems: () => replica.memory.isSkippingItemsExceptTtlChanges,
       minRoundIntervalMs: (peer) => this.#minRoundIntervalMs([peer]),
       onJoinedRemoteRound: () => this.#deferToOtherCollector(),
       onIsolatedGroupFormed: (round, members, since) => {
         if (members.includes(options.peerId))
-          this.#isolatedGroup.setMembers(round, members, since, host.lastDot())
+          this.#isolatedGroup.setMembers(round, members, since, writes.lastDot)
       },
     })
   }
 
   garbageState(wall: number): GarbageState {
-    const { incarnations } = this.#host.replica
+    const { incarnations } = this.#engine.replica
     const oldest = incarnations.iterateGarbage(wall).next().value
     const waitsFor = []
-    for (const { isReachable, record } of this.#host.options.members?.expected() ?? []) {
+    for (const { isReachable, record } of this.#engine.options.members?.expected() ?? []) {
       const { peer, name } = record
       if (oldest === undefined || (isReachable && !this.#absentMembers.has(peer))) continue
       const confirmation = this.#confirmations.latestFrom(peer)
@@ -173,7 +166,7 @@ export class GarbageCollector {
    * (E19 tentative-removal).
    */
   get isAwaitingPeerClockCheck(): boolean {
-    const { clock, options, policy } = this.#host
+    const { clock, options, policy } = this.#engine
     if (clock.isConfirmedByPeers || policy.followsUpstream) return false
     return options.hasPeers || this.history.hadFleet || this.#memberIds().size > 1
   }
@@ -189,14 +182,14 @@ export class GarbageCollector {
 
   /** The last member of a named map may still have writing leaves. */
   onLastMember(): void {
-    if (!this.#host.policy.isNamedMap) this.#setHadOtherMembers(false)
+    if (!this.#engine.policy.isNamedMap) this.#setHadOtherMembers(false)
   }
 
   onLinkDown(peer: Peer): void {
-    this.#isolatedGroup.onLinkDown(peer.id, this.#host.now().mono)
-    const { peers, options } = this.#host
+    this.#isolatedGroup.onLinkDown(peer.id, this.#engine.now().mono)
+    const { peers, options } = this.#engine
     if (peers.size === 0)
-      this.#isolatedGroup.setMembers(NO_ROUND_ID, [options.peerId], Infinity, this.#host.lastDot())
+      this.#isolatedGroup.setMembers(NO_ROUND_ID, [options.peerId], Infinity, this.#writes.lastDot)
     this.#rounds.onLinkDown(peer)
   }
 
@@ -217,11 +210,7 @@ export class GarbageCollector {
   #setHadOtherMembers(hadFleet: boolean): void {
     if (this.history.hadFleet === hadFleet) return
     this.history.hadFleet = hadFleet
-    this.#persistGcHistory()
-  }
-
-  #persistGcHistory(): void {
-    if (this.#host.replica.format > 1) this.#host.persistGcState()
+    if (this.#engine.replica.format > 1) this.#engine.persistMeta()
   }
 
   /**
@@ -237,7 +226,7 @@ export class GarbageCollector {
    * to slow its commands down.
    */
   onCommitted(change: Change): void {
-    const { replica } = this.#host
+    const { replica } = this.#engine
     const { incarnations, memory } = replica
     if (!incarnations.hasDeadlinesOrGarbage || this.#wantsOnDemandRound || this.#isRoundRunning)
       return
@@ -245,7 +234,7 @@ export class GarbageCollector {
     if (bytes === 0) return
     this.#wantsOnDemandRound =
       bytes - this.#garbageLeftBytes > GARBAGE_HIGH_FRACTION * memory.capacity
-    const actor = this.#host.lastDot()?.actor
+    const actor = this.#writes.lastDot?.actor
     for (const item of change.added) {
       if (this.#wantsOnDemandRound || item.actor !== actor) continue
       this.#wantsOnDemandRound = this.#hasTooManyExpiredItems(
@@ -257,7 +246,7 @@ export class GarbageCollector {
 
   #hasTooManyExpiredItems(key: string | undefined, wall: number): boolean {
     if (key === undefined) return false
-    const { replica } = this.#host
+    const { replica } = this.#engine
     const strings = replica.isAlone({ key }) ? [] : replica.siblings(key)
     const expired = strings.filter(
       (item) => (replica.incarnations.of(item)?.deadline ?? Infinity) <= wall,
@@ -301,16 +290,16 @@ export class GarbageCollector {
 
   /** Starts a GC round if one is due, and otherwise evicts if memory is short. */
   afterEvents(): void {
-    const { replica, clock, options } = this.#host
-    const { mono, wall } = this.#host.now()
+    const { replica, clock, options } = this.#engine
+    const { mono, wall } = this.#engine.now()
     this.#rounds.onTick()
     if (clock.jumpCount !== this.#lastClockJump.jumps)
-      this.#lastClockJump = { jumps: clock.jumpCount, last: this.#host.lastDot() }
+      this.#lastClockJump = { jumps: clock.jumpCount, last: this.#writes.lastDot }
     this.#handleMemberChanges()
     this.#evictor.tombstoneEvictor.afterEvents()
     // If memory is short, evict without asking the other members: when writes have waited too long
     // for a GC round, or during the initial sync, when no round runs.
-    if (mono >= this.#evictor.nextWakeupAt() || !this.#host.isComplete())
+    if (mono >= this.#evictor.nextWakeupAt() || !this.#engine.completeness.hasFinishedInitialSync)
       this.#evictIfMemoryIsShort()
     if (this.#isRoundRunning) return
     const interval = gcIntervalMs(options)
@@ -337,7 +326,7 @@ export class GarbageCollector {
     const isDue =
       findGarbage(replica, wall).next().done !== true ||
       this.#memberListRevision !== options.members?.revision
-    if (isDue && options.members !== undefined && this.#host.isComplete())
+    if (isDue && options.members !== undefined && this.#engine.completeness.hasFinishedInitialSync)
       this.#startGcRound(!isScheduled)
     else this.#evictIfMemoryIsShort()
   }
@@ -345,13 +334,13 @@ export class GarbageCollector {
   #handleMemberChanges(): void {
     const changes = this.#memberWatcher?.takeChanges()
     if (changes === undefined) return
-    const { replica, options, peers } = this.#host
-    const { mono, wall } = this.#host.now()
+    const { replica, options, peers } = this.#engine
+    const { mono, wall } = this.#engine.now()
     if (changes.hasRemovedMember) this.#confirmations.markMemberListChanged()
     // A forgotten member may return with a TTL extension for a key that GC has deleted without it.
     // Raise `#forcedGcMark`, so that the member logs the loss (E17 lost-extension-alarm). A writing
     // leaf skips this: it stores no member list, and would forget the same members on each restart.
-    if (changes.hasForgottenMember && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
+    if (changes.hasForgottenMember && replica.format > 1 && !this.#engine.policy.isWritingLeaf) {
       // The mark must cover the timestamp of every stored value. That normally means now, but a
       // fast clock may have given the newest value a timestamp in the future.
       const itemCount = replica.rank(rangeBoundAtTime(1, 0))
@@ -372,7 +361,7 @@ export class GarbageCollector {
   }
 
   #isAnyMemberUnreachable(): boolean {
-    return this.#host.options.members?.expected().some(({ isReachable }) => !isReachable) === true
+    return this.#engine.options.members?.expected().some(({ isReachable }) => !isReachable) === true
   }
 
   /**
@@ -383,12 +372,12 @@ export class GarbageCollector {
   #evictIfMemoryIsShort(): void {
     if (this.#evictor.hasWaitingWrites)
       this.#evictor.evictThenResumeWrites(this.#allowedEvictionScope())
-    else if (this.#host.replica.memory.isSkippingItems)
+    else if (this.#engine.replica.memory.isSkippingItems)
       this.#evictor.makeRoomForPeerItems(this.#allowedEvictionScope())
   }
 
   #allowedEvictionScope(): EvictionScope {
-    const { clock, peers, options } = this.#host
+    const { clock, peers, options } = this.#engine
     // Only expired keys are evicted, but a fast clock makes live keys look expired. So if linked
     // peers could confirm the clock and have not done so, evict no key.
     if (peers.size > 0 && !clock.isConfirmedByPeers) return 'none'
@@ -397,8 +386,8 @@ export class GarbageCollector {
 
   /** Backs off because another daemon is running GC rounds. This daemon takes over if they stop. */
   #deferToOtherCollector(): void {
-    const { options, replica } = this.#host
-    const { mono, wall } = this.#host.now()
+    const { options, replica } = this.#engine
+    const { mono, wall } = this.#engine.now()
     const interval = Math.max(gcIntervalMs(options), this.#minRoundIntervalMs())
     this.#periodicRoundAt = mono + interval * (2 + options.random.float())
     this.#overlapsOtherRound ||= this.#isRoundRunning
@@ -415,22 +404,22 @@ export class GarbageCollector {
    * is the longest anti-entropy interval of any metered daemon, among this daemon and `peers`. 0 if
    * none is metered.
    */
-  #minRoundIntervalMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
-    const { metered, settings } = this.#host.options
+  #minRoundIntervalMs(peers: Iterable<Peer> = this.#engine.peers.values()): number {
+    const { metered, settings } = this.#engine.options
     const ofPeers = Array.from(peers, ({ requestedIntervalMs: idleMs }) => idleMs)
     return Math.max(metered === true ? settings.repair.interval : 0, ...ofPeers)
   }
 
   #describeSelfAsParticipant(): Participant {
-    const { options, replica } = this.#host
+    const { options, replica } = this.#engine
     const { capacity, isSkippingItems } = replica.memory
     const isFull =
       isSkippingItems || this.#evictor.hasWaitingWrites || replica.bytes >= FULL_FRACTION * capacity
     return {
       peer: options.peerId,
-      clock: Math.max(0, Math.floor(this.#host.now().wall)),
+      clock: Math.max(0, Math.floor(this.#engine.now().wall)),
       members: this.#hashMemberIds(this.#memberIds()),
-      ...this.#isolatedGroup.describeForGcReport(this.#host.lastDot()?.actor),
+      ...this.#isolatedGroup.describeForGcReport(this.#writes.lastDot?.actor),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
       idleMs: this.#minRoundIntervalMs(),
@@ -442,18 +431,18 @@ export class GarbageCollector {
    * daemon.
    */
   #memberIds(): Set<string> {
-    const { options, peers } = this.#host
+    const { options, peers } = this.#engine
     const expected = options.members?.expected().map(({ record }) => record.peer) ?? []
     return new Set([options.peerId, ...expected, ...peers.keys()])
   }
 
   #hashMemberIds(peers: ReadonlySet<string>): Uint8Array<ArrayBuffer> {
     const text = [...peers].sort().join('\n')
-    return Uint8Array.from(this.#host.options.hash(new TextEncoder().encode(text)).subarray(0, 8))
+    return Uint8Array.from(this.#engine.options.hash(new TextEncoder().encode(text)).subarray(0, 8))
   }
 
   #startGcRound(maySkipMeteredLinks: boolean): void {
-    const { replica, options, clock } = this.#host
+    const { replica, options, clock } = this.#engine
     const id = toBinaryString(options.random.bytes(ECHO_ID_BYTES))
     const { version } = replica.incarnations
     const { jumpCount: jumps } = clock
@@ -478,7 +467,7 @@ export class GarbageCollector {
       )
       if (safe.length + forced.length === 0) return this.#finishGcRound(0, idleMs, hasAllMembers)
       this.#forcedGcMark.raiseToCover(forced)
-      this.#host.submitCommand(
+      this.#writes.submitMaintenanceWrite(
         makeDeleteKeyIncarnationsCommand([...safe, ...forced], version),
         (count) => this.#finishGcRound(count ?? 0, idleMs, hasAllMembers),
       )
@@ -529,11 +518,11 @@ export class GarbageCollector {
    * which has no member list.
    */
   #mayHaveUnknownMembers(): boolean {
-    const { members, hasPeers } = this.#host.options
+    const { members, hasPeers } = this.#engine.options
     const others = [...members!.entries()].filter((entry) => entry !== members!.self)
     const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
     if (members!.silent().length > 0) return true
-    if (this.#host.policy.isNamedMap) return !haveLeft
+    if (this.#engine.policy.isNamedMap) return !haveLeft
     if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
     this.#setHadOtherMembers(false)
     return false
@@ -548,8 +537,8 @@ export class GarbageCollector {
     present: readonly Participant[],
     hasAllMembers: boolean,
   ): GcCandidate[] {
-    const { replica, clock } = this.#host
-    const now = this.#host.now()
+    const { replica, clock } = this.#engine
+    const now = this.#engine.now()
 
     // A wrong clock can make live keys look expired. So if the clock is in doubt and no peer can
     // check it, collect only keys that this daemon created after the last clock jump. Their
@@ -568,16 +557,16 @@ export class GarbageCollector {
   #wasWrittenAfterClockJump({ actor, counter }: Dot): boolean {
     const { last } = this.#lastClockJump
     return (
-      actor === this.#host.lastDot()?.actor && (actor !== last?.actor || counter > last.counter)
+      actor === this.#writes.lastDot?.actor && (actor !== last?.actor || counter > last.counter)
     )
   }
 
   #finishGcRound(deleted: number, idleMs: number, hasAllMembers: boolean): void {
-    const { options, replica, peers } = this.#host
-    const { mono, wall } = this.#host.now()
+    const { options, replica, peers } = this.#engine
+    const { mono, wall } = this.#engine.now()
     const { purgeInterval } = options.settings.expiry
-    this.#host.count('collectionRounds', 1)
-    this.#host.count('itemsCollected', deleted)
+    this.#engine.count('collectionRounds', 1)
+    this.#engine.count('itemsCollected', deleted)
     this.#isRoundRunning = false
     this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
     // Add jitter if another daemon's GC round overlapped this one. Overlapping rounds can put the

@@ -8,6 +8,9 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import type { EngineContext } from '../../context/engine-context.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
+import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
 import type { Command } from '../../data-types/write/transaction.ts'
 import { toBinaryString } from '../../dots/bytes.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
@@ -15,15 +18,11 @@ import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { rangeBoundAtTime } from '../../map/replica.ts'
 import type { Replica } from '../../map/replica.ts'
-import type { ClockMonitor } from '../../self/clock.ts'
-import type { EngineOptions } from '../../contract/settings.ts'
-import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
-import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
-import { makeDeleteKeyIncarnationsCommand, makeDeleteItemsCommand } from './write-commands.ts'
+import type { LocalWrites } from '../../writes/local-writes.ts'
+import { FRACTION_TO_FREE, findGarbage } from './deletion-rules.ts'
 import type { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
 import { TombstoneEvictor } from './tombstone-evictor.ts'
-import type { TombstoneEvictorHost } from './tombstone-evictor.ts'
-import { FRACTION_TO_FREE, findGarbage } from './deletion-rules.ts'
+import { makeDeleteKeyIncarnationsCommand, makeDeleteItemsCommand } from './write-commands.ts'
 
 /** How long writes that do not fit wait for garbage collection, before eviction starts. */
 const WRITES_WAIT_MS = 5_000
@@ -35,16 +34,7 @@ const BACKOFF_MS_MIN = 2_000
 /** The maximum number of members that one log line lists. */
 const LOGGED_MEMBERS_MAX = 20
 
-export interface GarbageEvictorHost extends TombstoneEvictorHost {
-  options: EngineOptions
-  clock: ClockMonitor
-  /** Resumes the writes that waited for memory. */
-  resumeWrites(): void
-  /** The total size of the queued local writes. */
-  queuedBytes(): number
-}
-
-interface EvictorHostWithClockCheck extends GarbageEvictorHost {
+interface Dependencies {
   /**
    * Whether no peer has confirmed the local clock yet. Items may then only seem expired, so
    * evictions must stay revocable (E19 tentative-removal).
@@ -56,7 +46,9 @@ interface EvictorHostWithClockCheck extends GarbageEvictorHost {
 export type EvictionScope = 'none' | 'own' | 'all'
 
 export class GarbageEvictor {
-  readonly #host: EvictorHostWithClockCheck
+  readonly #engine: EngineContext
+  readonly #writes: LocalWrites
+  readonly #deps: Dependencies
   readonly #forcedGcMark: ForcedGcHighWaterMark
   readonly tombstoneEvictor: TombstoneEvictor
   /** The monotonic deadline of the writes that wait for memory; undefined if there are none. */
@@ -67,10 +59,17 @@ export class GarbageEvictor {
   #retryForPeersAt = -Infinity
   #isEvicting = false
 
-  constructor(host: EvictorHostWithClockCheck, forcedGcMark: ForcedGcHighWaterMark) {
-    this.#host = host
+  constructor(
+    engine: EngineContext,
+    writes: LocalWrites,
+    forcedGcMark: ForcedGcHighWaterMark,
+    deps: Dependencies,
+  ) {
+    this.#engine = engine
+    this.#writes = writes
+    this.#deps = deps
     this.#forcedGcMark = forcedGcMark
-    this.tombstoneEvictor = new TombstoneEvictor(host)
+    this.tombstoneEvictor = new TombstoneEvictor(engine, writes)
   }
 
   get hasWaitingWrites(): boolean {
@@ -86,8 +85,8 @@ export class GarbageEvictor {
    * free.
    */
   shouldDelayWrite(bytes: number): boolean {
-    const { replica } = this.#host
-    const { mono, wall } = this.#host.now()
+    const { replica } = this.#engine
+    const { mono, wall } = this.#engine.now()
     if (!this.#lacksRoom(bytes) || mono < this.#backoffUntil) return false
     const hasFixed =
       replica.hasFixed &&
@@ -103,7 +102,7 @@ export class GarbageEvictor {
    * tombstones, and expired strings whose TTL cannot be extended.
    */
   makeRoomForPeerItems(scope: EvictionScope): void {
-    if (this.#host.now().mono < this.#retryForPeersAt) return
+    if (this.#engine.now().mono < this.#retryForPeersAt) return
     this.evictThenResumeWrites(scope, { deleted: 0, mayEvictIncarnations: false })
   }
 
@@ -138,8 +137,8 @@ export class GarbageEvictor {
    * values from peers that this replica is skipping.
    */
   #needsMemory(): boolean {
-    if (this.hasWaitingWrites) return this.#lacksRoom(this.#host.queuedBytes())
-    return this.#host.replica.memory.isSkippingItems && this.#bytesToFree() > 0
+    if (this.hasWaitingWrites) return this.#lacksRoom(this.#writes.queuedBytes)
+    return this.#engine.replica.memory.isSkippingItems && this.#bytesToFree() > 0
   }
 
   /**
@@ -148,7 +147,7 @@ export class GarbageEvictor {
    * lower bound, up to 2.5 % of the capacity.
    */
   #lacksRoom(requestBytes: number): boolean {
-    const { bytes, memory } = this.#host.replica
+    const { bytes, memory } = this.#engine.replica
     const reserve = Math.min(
       memory.lastRejectedWriteBytes,
       (FRACTION_TO_FREE / 2) * memory.capacity,
@@ -157,12 +156,12 @@ export class GarbageEvictor {
   }
 
   #bytesToFree(): number {
-    const { bytes, memory } = this.#host.replica
-    return bytes + this.#host.queuedBytes() - (1 - FRACTION_TO_FREE) * memory.capacity
+    const { bytes, memory } = this.#engine.replica
+    return bytes + this.#writes.queuedBytes - (1 - FRACTION_TO_FREE) * memory.capacity
   }
 
   #requiredCreatorPeerHash(scope: EvictionScope): string | undefined {
-    return scope === 'own' ? toBinaryString(this.#host.options.peerHash) : undefined
+    return scope === 'own' ? toBinaryString(this.#engine.options.peerHash) : undefined
   }
 
   /**
@@ -170,11 +169,11 @@ export class GarbageEvictor {
    * the clock is wrong. So a warning is logged only if the clock is in doubt.
    */
   #evictExpiredFixedTtlStrings(scope: EvictionScope, done: (count: number) => void): void {
-    const now = this.#host.now()
-    const { doubt } = this.#host.clock.state(now)
+    const now = this.#engine.now()
+    const { doubt } = this.#engine.clock.state(now)
     const creator = doubt ? this.#requiredCreatorPeerHash(scope) : undefined
     const items = selectExpiredFixedTtlStrings(
-      this.#host.replica,
+      this.#engine.replica,
       now.wall,
       this.#bytesToFree(),
       creator,
@@ -187,11 +186,11 @@ export class GarbageEvictor {
   }
 
   #evictExpiredKeyIncarnations(scope: EvictionScope, done: (count: number) => void): void {
-    const { replica } = this.#host
+    const { replica } = this.#engine
     if (scope === 'none') return done(0)
     const evicted = selectKeyIncarnationsToEvict(
       replica,
-      this.#host.now().wall,
+      this.#engine.now().wall,
       this.#bytesToFree(),
       this.#requiredCreatorPeerHash(scope),
     )
@@ -203,7 +202,7 @@ export class GarbageEvictor {
     // `latest` can be in the future: an expiry record whose key has no values is evicted even
     // before its deadline. Cap it at now, or the check against a peer's clock would revoke the
     // eviction as premature.
-    const expiredBy = Math.min(latest, this.#host.now().wall)
+    const expiredBy = Math.min(latest, this.#engine.now().wall)
     this.#submitEviction(
       makeDeleteKeyIncarnationsCommand(evicted, replica.incarnations.version),
       expiredBy,
@@ -224,8 +223,8 @@ export class GarbageEvictor {
     expiredBy: number,
     done: (count?: number) => void,
   ): void {
-    const isTentative = this.#host.isAwaitingPeerClockCheck()
-    this.#host.submitCommand((txn) => {
+    const isTentative = this.#deps.isAwaitingPeerClockCheck()
+    this.#writes.submitMaintenanceWrite((txn) => {
       if (isTentative) txn.tentativeExpiry = expiredBy
       return deleteCommand(txn)
     }, done)
@@ -236,14 +235,14 @@ export class GarbageEvictor {
    * Does nothing if tombstones take only a small part of the memory (K18 tombstone-limit).
    */
   #evictTombstonesOfAllDaemons(_scope: EvictionScope, done: (count: number) => void): void {
-    const { tombstones, memory } = this.#host.replica
+    const { tombstones, memory } = this.#engine.replica
     if (tombstones.bytes < FRACTION_TO_FREE * memory.capacity) return done(0)
     this.tombstoneEvictor.evictTombstones(this.#bytesToFree(), 'all', done)
   }
 
   #logEviction(count: number, absent: readonly string[]): void {
-    this.#host.count('expiredEvicted', count)
-    this.#host.emit({
+    this.#engine.count('expiredEvicted', count)
+    this.#engine.emit({
       type: 'log',
       level: 'warn',
       message:
@@ -253,13 +252,13 @@ export class GarbageEvictor {
   }
 
   #resumeWrites(hasFreedNothing: boolean): void {
-    const { purgeInterval } = this.#host.options.settings.expiry
-    const retryAt = this.#host.now().mono + Math.max(purgeInterval, BACKOFF_MS_MIN)
+    const { purgeInterval } = this.#engine.options.settings.expiry
+    const retryAt = this.#engine.now().mono + Math.max(purgeInterval, BACKOFF_MS_MIN)
     if (hasFreedNothing && this.#needsMemory()) this.#retryForPeersAt = retryAt
     if (this.#writesWaitUntil === undefined) return
     this.#writesWaitUntil = undefined
     if (hasFreedNothing) this.#backoffUntil = retryAt
-    this.#host.resumeWrites()
+    this.#writes.resumePausedWrites()
   }
 }
 

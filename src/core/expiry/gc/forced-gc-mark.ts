@@ -9,24 +9,17 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import type { GcHistory } from '../../map/records/record-layout.ts'
-import type { Replica } from '../../map/replica.ts'
-import type { Peer } from '../../peers/peer.ts'
+import type { EngineContext } from '../../context/engine-context.ts'
 import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
-import type { GcRoundHost } from './round.ts'
-
-interface ForcedGcMarkHost extends Pick<GcRoundHost, 'peers' | 'send'> {
-  replica: Replica
-  /** Requests a commit, which persists the mark. */
-  persistMark(): void
-}
+import type { GcHistory } from '../../map/records/record-layout.ts'
+import type { Peer } from '../../peers/peer.ts'
 
 export class ForcedGcHighWaterMark {
-  readonly #host: ForcedGcMarkHost
+  readonly #engine: EngineContext
   readonly #history: GcHistory
 
-  constructor(host: ForcedGcMarkHost, history: GcHistory) {
-    this.#host = host
+  constructor(engine: EngineContext, history: GcHistory) {
+    this.#engine = engine
     this.#history = history
   }
 
@@ -58,7 +51,7 @@ export class ForcedGcHighWaterMark {
    */
   raiseToCover(incarnations: readonly KeyIncarnation[]): void {
     let latest = -1
-    const index = this.#host.replica.incarnations
+    const index = this.#engine.replica.incarnations
     for (const one of incarnations)
       if (one.valueCount > 0) latest = Math.max(latest, index.lastWrittenAt(one))
     if (latest >= 0) this.raiseTo(latest)
@@ -67,13 +60,13 @@ export class ForcedGcHighWaterMark {
   raiseAndBroadcast(timestampMs: number, from?: Peer): void {
     if (timestampMs <= this.coversWritesUpToMs) return
     this.#history.forcedAt = timestampMs
-    this.#host.persistMark()
-    for (const peer of this.#host.peers.values()) if (peer !== from) this.sendTo(peer)
+    if (this.#engine.replica.format > 1) this.#engine.persistMeta()
+    for (const peer of this.#engine.peers.values()) if (peer !== from) this.sendTo(peer)
   }
 
   sendTo(peer: Peer): void {
     if (this.coversWritesUpToMs === 0 || peer.hello === undefined || peer.formatMax === 1) return
     // The value of `quorumNumber` is a dummy. Release 0.3.0 does not forward `forcedAt` without it.
-    this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.coversWritesUpToMs })
+    this.#engine.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.coversWritesUpToMs })
   }
 }

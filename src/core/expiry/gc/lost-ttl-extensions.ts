@@ -9,12 +9,12 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { fromBinaryString } from '../../dots/bytes.ts'
-import type { CoreEffect } from '../../contract/events.ts'
-import { isExpiryRecordSubkey } from '../../data-types/keys/subkeys.ts'
-import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
-import type { Change } from '../../map/change.ts'
+import type { EngineContext } from '../../context/engine-context.ts'
 import { isTombstone } from '../../data-types/counter/item-state.ts'
+import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
+import { isExpiryRecordSubkey } from '../../data-types/keys/subkeys.ts'
+import { fromBinaryString } from '../../dots/bytes.ts'
+import type { Change } from '../../map/change.ts'
 
 /** The maximum number of keys that one log line lists. */
 const LOGGED_KEYS_MAX = 20
@@ -24,17 +24,12 @@ const LOGGED_KEYS_MAX = 20
  */
 const REMEMBERED_MAX = 1_024
 
-export interface LostTtlExtensionHost {
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
-}
-
 export class LostTtlExtensionDetector {
-  readonly #host: LostTtlExtensionHost
+  readonly #engine: EngineContext
   readonly #alreadyLogged = new Set<string>()
 
-  constructor(host: LostTtlExtensionHost) {
-    this.#host = host
+  constructor(engine: EngineContext) {
+    this.#engine = engine
   }
 
   /**
@@ -66,11 +61,11 @@ export class LostTtlExtensionDetector {
       keys.add(incarnation.key)
     }
     if (keys.size === 0) return
-    this.#host.count('extensionsLost', keys.size)
+    this.#engine.count('extensionsLost', keys.size)
     const named = [...keys]
       .slice(0, LOGGED_KEYS_MAX)
       .map((key) => new TextDecoder().decode(fromBinaryString(key)))
-    this.#host.emit({
+    this.#engine.emit({
       type: 'log',
       level: 'error',
       message:

@@ -8,8 +8,8 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import type { EngineContext } from '../../context/engine-context.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { EngineOptions } from '../../contract/settings.ts'
 
 /** The mean delay of the first round, in which the returning member opens its other links. */
 const DELAY_MS = 1_000
@@ -19,21 +19,16 @@ const ENOUGH_ROUNDS = 3
 /** A peer with at most this many links is taken for a spoke, and this daemon for its hub. */
 const SPOKE_LINKS_MAX = 2
 
-interface ReconnectRoundHost {
-  options: Pick<EngineOptions, 'members' | 'random' | 'settings'>
-  peers: ReadonlyMap<string, Peer>
-}
-
 export class ReconnectRound {
-  readonly #host: ReconnectRoundHost
+  readonly #engine: EngineContext
   /** When to decide on the planned round; Infinity if there is none. All times are monotonic. */
   #dueAt = Infinity
   #turnAt = Infinity
   #lastDecidedAt = -Infinity
   #joinedRoundCount = 0
 
-  constructor(host: ReconnectRoundHost) {
-    this.#host = host
+  constructor(engine: EngineContext) {
+    this.#engine = engine
   }
 
   get dueAt(): number {
@@ -41,7 +36,7 @@ export class ReconnectRound {
   }
 
   plan(mono: number): void {
-    const { random, settings } = this.#host.options
+    const { random, settings } = this.#engine.options
     const earliest = this.#lastDecidedAt + settings.expiry.purgeInterval
     this.#dueAt = Math.max(mono + DELAY_MS * (0.5 + random.float()), earliest)
     this.#turnAt =
@@ -60,7 +55,7 @@ export class ReconnectRound {
   /** Whether to run the planned round now. True at most once for each plan. */
   takeTurn(mono: number): boolean {
     if (mono < this.#dueAt) return false
-    const isHub = [...this.#host.peers.values()].some(isSpoke)
+    const isHub = [...this.#engine.peers.values()].some(isSpoke)
     if (!isHub && mono < this.#turnAt) {
       this.#dueAt = this.#turnAt
       return false
@@ -72,7 +67,7 @@ export class ReconnectRound {
 
   /** The version of a member's record starts at the wall-clock time when the member started. */
   #seniorMemberCount(): number {
-    const { members } = this.#host.options
+    const { members } = this.#engine.options
     if (members === undefined) return 0
     const own = members.self.record
     return members

@@ -16,18 +16,17 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { evictOldest } from '../../base/evict-oldest.ts'
+import { syncBarrier } from '../../commits/work.ts'
+import type { EngineContext } from '../../context/engine-context.ts'
 import type { CatchUpOutcome } from '../../contract/query-results.ts'
+import type { CatchUpChecks } from '../../convergence/catch-up-checks.ts'
 import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from '../../convergence/echo.ts'
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
+import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { MEMBERS_MAX } from '../../members/record.ts'
-import type { Now } from '../../base/now.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { CatchUpChecks } from '../../convergence/catch-up-checks.ts'
 import type { LinkBodies, LinkType } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
-import { syncBarrier } from '../../commits/work.ts'
-import type { CommitWork } from '../../commits/work.ts'
-import { ACTOR_BYTES } from '../../dots/dot.ts'
 
 const ROUND_TIMEOUT_MS = 30_000
 /**
@@ -43,16 +42,9 @@ const CHILD_FRACTION = 0.8
  */
 const LEAF_ROUND_INTERVAL_MS = 500
 
-export interface GcRoundHost {
-  peers: ReadonlyMap<string, Peer>
-  catchUpChecks: CatchUpChecks
-  now(): Now
-  submit(work: CommitWork): void
-  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
+interface Dependencies {
   /** Describes this daemon for the report of a GC round, including the current wall-clock time. */
   describeSelfAsParticipant(): Participant
-  /** Whether this replica is skipping values from peers for lack of memory. */
-  isSkippingItems(): boolean
   /**
    * The minimum interval between two GC rounds that query this peer; 0 unless traffic on its link
    * is metered.
@@ -94,7 +86,9 @@ interface GcRound {
 }
 
 export class GcRoundProtocol {
-  readonly #host: GcRoundHost
+  readonly #engine: EngineContext
+  readonly #catchUpChecks: CatchUpChecks
+  readonly #deps: Dependencies
   readonly #rounds = new Map<string, GcRound>()
   /**
    * The echo waves (flooded requests) that still wait for reports from peers. Kept apart from
@@ -106,8 +100,10 @@ export class GcRoundProtocol {
   /** Monotonic time of the last GC round accepted from each leaf daemon, for rate limiting. */
   readonly #leafRoundStartedAt = new WeakMap<Peer, number>()
 
-  constructor(host: GcRoundHost) {
-    this.#host = host
+  constructor(engine: EngineContext, catchUpChecks: CatchUpChecks, deps: Dependencies) {
+    this.#engine = engine
+    this.#catchUpChecks = catchUpChecks
+    this.#deps = deps
   }
 
   /**
@@ -138,7 +134,7 @@ export class GcRoundProtocol {
     const fields = { id, parent: peer, sparesMetered: wire.sparesMetered === true, finish: report }
     const round = this.#createRound(fields, Math.min(wire.withinMs, ROUND_TIMEOUT_MS))
     this.#linkUsedAt.set(peer, round.startedAt)
-    this.#host.onJoinedRemoteRound()
+    this.#deps.onJoinedRemoteRound()
     this.#pullItems(peer, round.reportsDueAt, { itemsOnly: false }, (hasItems) => {
       if (hasItems) this.#queryChildren(round)
       else report([])
@@ -151,7 +147,7 @@ export class GcRoundProtocol {
    * of the map until it times out (N4 map-isolation).
    */
   #passesLeafRateLimit(leaf: Peer): boolean {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     if (mono < (this.#leafRoundStartedAt.get(leaf) ?? -Infinity) + LEAF_ROUND_INTERVAL_MS)
       return false
     this.#leafRoundStartedAt.set(leaf, mono)
@@ -189,7 +185,7 @@ export class GcRoundProtocol {
   announceIsolatedGroup(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
     if (round === undefined || round.parent !== from) return
-    this.#host.onIsolatedGroupFormed(id, members, round.startedAt)
+    this.#deps.onIsolatedGroupFormed(id, members, round.startedAt)
     for (const child of round.children.splice(0)) {
       this.#send(child, 'roundFence', { round: fromBinaryString(id), members })
     }
@@ -200,7 +196,7 @@ export class GcRoundProtocol {
   }
 
   onTick(): void {
-    for (const echo of this.#runningEchoes) echo.onTick(this.#host.now().mono)
+    for (const echo of this.#runningEchoes) echo.onTick(this.#engine.now().mono)
   }
 
   nextWakeupAt(): number {
@@ -215,7 +211,7 @@ export class GcRoundProtocol {
     options: { itemsOnly: boolean },
     done: (hasItems: boolean) => void,
   ): void {
-    this.#host.catchUpChecks.requestCheck(
+    this.#catchUpChecks.requestCheck(
       peer,
       deadlineAt,
       (outcome) => done(this.#isCaughtUpEnoughForGc(outcome)),
@@ -229,7 +225,7 @@ export class GcRoundProtocol {
    * because it never skips a TTL change (E11 collect-then-evict).
    */
   #isCaughtUpEnoughForGc(outcome: CatchUpOutcome): boolean {
-    if (outcome === 'behind') return this.#host.isSkippingItems()
+    if (outcome === 'behind') return this.#engine.replica.memory.isSkippingItemsExceptTtlChanges
     return outcome !== 'late' && outcome !== 'link-lost'
   }
 
@@ -237,7 +233,7 @@ export class GcRoundProtocol {
     fields: Pick<GcRound, 'id' | 'parent' | 'sparesMetered' | 'finish'>,
     withinMs: number,
   ): GcRound {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     const round: GcRound = {
       ...fields,
       startedAt: mono,
@@ -252,12 +248,12 @@ export class GcRoundProtocol {
   }
 
   #queryChildren(round: GcRound): void {
-    const { mono } = this.#host.now()
+    const { mono } = this.#engine.now()
     const { id, sparesMetered } = round
     const withinMs = Math.max(0, Math.floor((round.deadlineAt - mono) * CHILD_FRACTION))
     const isThrottled = (peer: Peer): boolean =>
       sparesMetered &&
-      mono < (this.#linkUsedAt.get(peer) ?? -Infinity) + this.#host.minRoundIntervalMs(peer)
+      mono < (this.#linkUsedAt.get(peer) ?? -Infinity) + this.#deps.minRoundIntervalMs(peer)
     const echo: EchoWave = new EchoWave(round.reportsDueAt, {
       sendRequest: (peer) => {
         this.#linkUsedAt.set(peer, mono)
@@ -271,7 +267,7 @@ export class GcRoundProtocol {
     })
     round.echo = echo
     this.#runningEchoes.add(echo)
-    const peers = [...this.#host.peers.values()]
+    const peers = [...this.#engine.peers.values()]
     echo.floodRequest(
       peers.filter(
         (peer) => peer !== round.parent && peer.hello !== undefined && !isThrottled(peer),
@@ -285,12 +281,12 @@ export class GcRoundProtocol {
    * time. Some of those writes may still be queued, so wait for an fsync before reporting.
    */
   #reportParticipants(round: GcRound): void {
-    const participants = [this.#host.describeSelfAsParticipant(), ...round.participants.splice(0)]
-    this.#host.submit(syncBarrier((committed) => round.finish(committed ? participants : [])))
+    const participants = [this.#deps.describeSelfAsParticipant(), ...round.participants.splice(0)]
+    this.#engine.submit(syncBarrier((committed) => round.finish(committed ? participants : [])))
   }
 
   #send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void {
-    if (this.#host.peers.get(peer.id) === peer) this.#host.send(peer, type, body)
+    if (this.#engine.peers.get(peer.id) === peer) this.#engine.send(peer, type, body)
   }
 }
 

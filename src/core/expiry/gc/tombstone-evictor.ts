@@ -4,11 +4,9 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
+import type { EngineContext } from '../../context/engine-context.ts'
 import { makeEvictTombstonesCommand } from '../../data-types/counter/tombstone-commands.ts'
-import type { Command } from '../../data-types/write/transaction.ts'
-import type { CoreEffect } from '../../contract/events.ts'
-import type { Replica } from '../../map/replica.ts'
-import type { Now } from '../../base/now.ts'
+import type { LocalWrites } from '../../writes/local-writes.ts'
 
 /**
  * Counter tombstones may use this fraction of the map's capacity. Above that, a daemon evicts the
@@ -21,18 +19,9 @@ const BATCH_FRACTION = 0.01
 /** The minimum interval between warnings that tombstones were evicted. */
 const LOG_EVERY_MS = 60 * 60_000
 
-export interface TombstoneEvictorHost {
-  replica: Replica
-  now(): Now
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
-  isComplete(): boolean
-  /** `done` receives undefined if the command was rejected. */
-  submitCommand(command: Command<number>, done: (count: number | undefined) => void): void
-}
-
 export class TombstoneEvictor {
-  readonly #host: TombstoneEvictorHost
+  readonly #engine: EngineContext
+  readonly #writes: LocalWrites
   #isEvicting = false
   /**
    * The total size of the tombstones after the last eviction. The next eviction waits until the
@@ -41,8 +30,9 @@ export class TombstoneEvictor {
   #bytesAfterLastEviction = 0
   #loggedAt = { own: -Infinity, all: -Infinity }
 
-  constructor(host: TombstoneEvictorHost) {
-    this.#host = host
+  constructor(engine: EngineContext, writes: LocalWrites) {
+    this.#engine = engine
+    this.#writes = writes
   }
 
   /**
@@ -51,7 +41,7 @@ export class TombstoneEvictor {
    * increments (K18 tombstone-limit).
    */
   afterEvents(): void {
-    const { tombstones, memory } = this.#host.replica
+    const { tombstones, memory } = this.#engine.replica
     const [limit, step] = [
       TOMBSTONE_FRACTION_MAX * memory.capacity,
       BATCH_FRACTION * memory.capacity,
@@ -71,25 +61,26 @@ export class TombstoneEvictor {
 
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
   evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
-    const { replica } = this.#host
+    const { replica } = this.#engine
     // During the initial sync, the increments that a tombstone cancels may still arrive, and would
     // count again without it. So evict only if the sync could not finish for lack of memory. A peer
     // that stores those increments then restores the evicted tombstone (K19 keep-needed-tombstone).
-    const mayEvict = this.#host.isComplete() || replica.memory.isSkippingItems
+    const mayEvict =
+      this.#engine.completeness.hasFinishedInitialSync || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayEvict) return done(0)
-    this.#host.submitCommand(makeEvictTombstonesCommand(bytes, whose), (count = 0) => {
+    this.#writes.submitMaintenanceWrite(makeEvictTombstonesCommand(bytes, whose), (count = 0) => {
       if (count > 0) this.#countAndLogEviction(count, whose)
       done(count)
     })
   }
 
   #countAndLogEviction(count: number, whose: 'own' | 'all'): void {
-    const { mono } = this.#host.now()
-    this.#host.count('resetsForgotten', count)
+    const { mono } = this.#engine.now()
+    this.#engine.count('resetsForgotten', count)
     if (mono < this.#loggedAt[whose] + LOG_EVERY_MS) return
     this.#loggedAt[whose] = mono
     const risk = whose === 'own' ? 'an earlier backup' : 'an earlier backup or an absent member'
-    this.#host.emit({
+    this.#engine.emit({
       type: 'log',
       level: 'warn',
       message: `tombstones of deleted counters were deleted early, to leave memory for keys: ${risk} can bring their totals back`,

@@ -5,34 +5,31 @@ import { makeRegister } from '../../../../src/core/map/item.ts'
 import { ExpiryPurger } from '../../../../src/core/expiry/expiry-purger.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import type { Now } from '../../../../src/core/base/now.ts'
+import { EngineContext } from '../../../../src/core/context/engine-context.ts'
+import { EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'
+import { engineOptions } from '../../../harness/driver.ts'
+import { SETTINGS as DEFAULTS } from '../../../harness/fleet-options.ts'
 import { hash } from '../../../harness/fleet.ts'
 
 const SETTINGS = { skew: 1_000, grace: 1_000, purgeInterval: 30_000 }
+const OPTIONS = engineOptions('a', { ...DEFAULTS, expiry: SETTINGS })
 const ITEMS = 1_000
 
 /** Items that have all expired, and a daemon that keeps some of them. */
 class Expired {
   readonly replica = new Replica(hash)
   readonly now: Now = { wall: 1_000_000, mono: 0 }
-  readonly purge = new ExpiryPurger(this.replica, SETTINGS, this.now, {
-    clockInDoubt: () => false,
-    relaxedIntervalMs: () => 0,
-    mono: () => this.now.mono,
+  readonly #engine = new EngineContext(OPTIONS, this.replica, EMPTY_META, this.now)
+  readonly purge = new ExpiryPurger(this.#engine, {
     mustKeepItem: (item) => this.#keeps(item.counter),
     onKeysChanged: () => undefined,
     arePurgesTentative: () => false,
-    wallTimeForPurging: ({ wall }: { wall: number }) => wall,
-    submit: (work) => {
-      const change = new Change(this.replica)
-      work.run(change)
-      change.apply()
-      work.done(true)
-    },
   })
   passes = 0
   #keeps: (counter: number) => boolean = () => false
 
   constructor() {
+    this.#engine.clock.recordPeerOffset('b', 0)
     const change = new Change(this.replica)
     for (let counter = 1; counter <= ITEMS; counter++) {
       const dot = { actor: 'a'.repeat(16), counter }
@@ -55,8 +52,18 @@ class Expired {
       this.passes++
       assert.ok(this.passes <= ITEMS, 'it runs again and again')
       this.purge.afterEvents(this.now)
+      this.#commit()
     }
     this.#advance(end)
+  }
+
+  #commit(): void {
+    const { commits } = this.#engine
+    if (!commits.mayBeginCommit) return
+    const change = new Change(this.replica)
+    commits.beginCommit(change)
+    change.apply()
+    commits.endCommit(true)
   }
 
   #advance(mono: number): void {
