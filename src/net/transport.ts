@@ -38,10 +38,14 @@ export const GOSSIP_BYTES_MAX = 64 * 1024
 export const SEND_QUEUE_BYTES_MAX = 40 * 1024 * 1024
 
 /**
- * What to do with a gossip payload: `forward` it to the neighbours, `ignore` it (harmless, but not useful for them), or
- * `reject` it (malformed, so it must not travel on, R16 fault-containment).
+ * How a gossip payload travels on to other members:
+ *
+ * - `relayTo`: one copy to each of these neighbours.
+ * - `forward`: with the redundancy of the transport. That is gossipsub's mesh and its recovery, or every channel of a named map.
+ * - `ignore`: not at all, because no neighbour needs it.
+ * - `reject`: not even to leaves, because it is malformed (R16 fault-containment).
  */
-export type GossipVerdict = 'forward' | 'ignore' | 'reject'
+export type GossipVerdict = { relayTo: readonly PeerId[] } | 'forward' | 'ignore' | 'reject'
 
 export interface TransportHandlers {
   /** `role`: what the peer is to this map. If absent, a member. */

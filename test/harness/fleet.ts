@@ -16,6 +16,7 @@ import { encodeBirth } from '../../src/core/map/records/records.ts'
 import { TentativeRemovalLog } from '../../src/core/map/tentative-removal-log.ts'
 import type { Now } from '../../src/core/base/now.ts'
 import type { CoreSettings } from '../../src/core/contract/settings.ts'
+import type { GossipVerdict } from '../../src/net/transport.ts'
 import { CALM, SETTINGS } from './fleet-options.ts'
 import type { Faults, FleetOptions, Observer } from './fleet-options.ts'
 import { quickHash as hash } from './quick-hash.ts'
@@ -323,8 +324,12 @@ export class SimCluster implements NetworkHost<SimNode>, GossipHost<SimNode>, Sh
 
   // What gossip asks for.
 
-  take(node: SimNode, payload: Payload<SimNode>): 'forward' | 'ignore' | 'reject' {
-    return this.#shell.take(node, payload)
+  get isNamedMap(): boolean {
+    return this.roster.isNamed
+  }
+
+  take(node: SimNode, payload: Payload<SimNode>, from: SimNode): GossipVerdict {
+    return this.#shell.take(node, payload, from)
   }
 }
 

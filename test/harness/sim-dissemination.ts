@@ -1,13 +1,11 @@
 /** Copies of a broadcast in a simulated fleet that is linked as another one is, under the same writes. */
 import { binary, SimCluster } from './fleet.ts'
 import { summaryOf } from './fleet-text.ts'
+import type { Topology } from './sim-topologies.ts'
 
 /** In which all have met, formed their meshes, and told each other of their neighbours. */
 const SETTLE_MS = 20_000
 const AGREE_MS = 60_000
-
-/** Who is linked with whom, both ways, by number. */
-export type Topology = readonly ReadonlySet<number>[]
 
 /** Rounds in which every node writes one key, each round after all have agreed on the one before. */
 export interface Workload {

@@ -1,15 +1,17 @@
 /**
- * Gossip in a simulated fleet, as gossipsub does it with the settings of `src/net/gossip/gossip.ts`:
+ * Gossip in a simulated fleet. A publisher sends to all its neighbours. A receiver hands the payload to the core, whose relay
+ * rule (`src/core/gossip/relay.ts`) names the members that get it next. What is malformed does not travel on. A leaf's member
+ * passes it every other payload, once.
  *
- * - A publisher sends to every linked subscriber (flood publish). A receiver hands the payload to the core, and passes it
- *   on to its mesh, without the one it came from, only when the core says that it may be news to a neighbour (the
- *   validator's *ignore*). What is malformed is refused and does not travel on.
+ * That is all in a named map. `default` also has gossipsub, with the settings of `src/net/gossip/gossip.ts`:
+ *
+ * - The verdict `forward` sends a payload to the mesh; in a named map, to all neighbours. Up to 0.5.0, writes travelled so.
  * - A mesh of fewer than 4 peers is filled up to 6, at each heartbeat of a second. Nobody who asks is turned away.
- * - At each heartbeat what was published or passed on in the last four is offered by name to six peers outside the mesh, or
+ * - At each heartbeat what was published or forwarded in the last four is offered by name to six peers outside the mesh, or
  *   a quarter of them if that is more; who lacks it asks for it.
  * - Payloads of 512 bytes and more are not passed on to who has said already that it has them. Who passes nothing on
  *   does not say so.
- * - A leaf is in no mesh. Its member passes it every payload that is not malformed, once.
+ * - A leaf is in no mesh.
  *
  * A hop may lose, double, delay and so reorder a payload. A second copy that was doubled gets past the memory of what was
  * seen, as one does that comes much later.
@@ -18,6 +20,7 @@ import { Seeded } from './seeded.ts'
 import { isLeaf } from './sim-network.ts'
 import type { SimNetwork, Span, Station } from './sim-network.ts'
 import type { CoreEvent } from '../../src/core/contract/events.ts'
+import type { GossipVerdict } from '../../src/net/transport.ts'
 
 export interface GossipFaults {
   gossipDelay: Span
@@ -30,10 +33,11 @@ export interface GossipHost<Node extends Station> {
   readonly seed: number
   readonly time: number
   readonly faults: GossipFaults
+  readonly isNamedMap?: boolean
   dispatch(node: Node, event: CoreEvent): void
   schedule(delay: number, run: () => void): void
-  /** Hands a payload to the node; says whether it is worth passing on. */
-  take(node: Node, payload: Payload<Node>, from: Node): 'forward' | 'ignore' | 'reject'
+  /** Hands a payload to the node; says how it travels on. */
+  take(node: Node, payload: Payload<Node>, from: Node): GossipVerdict
   /** One more copy of a payload has come that the node knew. */
   copied?(node: Node): void
 }
@@ -114,6 +118,7 @@ export class SimGossip<Node extends Station> {
   #keep(node: Node, payload: Payload<Node>, hops: number): void {
     const { seen, cache } = this.#of(node)
     seen.set(payload.id, this.#host.time)
+    if (this.#host.isNamedMap === true) return
     cache.set(payload.id, { payload, offers: OFFERS, hops })
     this.#beatLater(node)
   }
@@ -165,8 +170,11 @@ export class SimGossip<Node extends Station> {
     this.deliveriesByHops[hops] = (this.deliveriesByHops[hops] ?? 0) + 1
     this.#of(node).forwards = verdict === 'forward'
     if (verdict === 'reject' || isLeaf(node)) return
+    const relayTo = typeof verdict === 'string' ? [] : verdict.relayTo
+    const floods = verdict === 'forward' && this.#host.isNamedMap === true
     for (const to of this.#links.peersOf(node)) {
-      if (to !== from && isLeaf(to)) this.#hop(node, to, payload, hops + 1)
+      if (to === from || to === payload.author) continue
+      if (isLeaf(to) || floods || relayTo.includes(to.id)) this.#hop(node, to, payload, hops + 1)
     }
     if (verdict !== 'forward') return
     this.#keep(node, payload, hops)
@@ -187,7 +195,7 @@ export class SimGossip<Node extends Station> {
 
   #beatLater(node: Node): void {
     const subscriber = this.#of(node)
-    if (subscriber.beating) return
+    if (subscriber.beating || this.#host.isNamedMap === true) return
     subscriber.beating = true
     const { run } = node
     const wait = HEARTBEAT_MS - (this.#host.time % HEARTBEAT_MS)

@@ -35,6 +35,7 @@ import { eventText } from './fleet-text.ts'
 import { quickHash as hash } from './quick-hash.ts'
 import { Seeded } from './seeded.ts'
 import type { DiskImage } from './sim-disk.ts'
+import type { GossipVerdict } from '../../src/net/transport.ts'
 import type { Payload, SimGossip } from './sim-gossip.ts'
 import type { SimNetwork } from './sim-network.ts'
 import type { SimNode } from './sim-node.ts'
@@ -359,7 +360,7 @@ export class SimShell {
     for (const peer of this.#host.network.peersOf(node)) this.#host.network.drop(node, peer)
   }
 
-  take(node: SimNode, payload: Payload<SimNode>): 'forward' | 'ignore' | 'reject' {
+  take(node: SimNode, payload: Payload<SimNode>, from: SimNode): GossipVerdict {
     const { author, bytes } = payload
     const deltas = this.#decoded(payload)
     if (deltas === undefined) {
@@ -367,7 +368,7 @@ export class SimShell {
       return 'reject'
     }
     this.dispatch(node, { type: 'gossip', author: author.id, deltas, bytes: bytes.length })
-    return node.engine?.needsForwarding(author.id) === true ? 'forward' : 'ignore'
+    return { relayTo: node.engine?.relayTargets(author.id, bytes, from.id) ?? [] }
   }
 
   #decoded(payload: Payload<SimNode>): Delta[] | undefined {

@@ -11,14 +11,11 @@
  * about lost links, dial others, is left out: the halves keep the links that they have. Repair intervals grow with the fleet, as an
  * operator would have them, so that an hour of silence does not cost an hour of computing.
  */
-import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { binary, SimCluster, SETTINGS } from '../harness/fleet.ts'
 import { summaryOf } from '../harness/fleet-text.ts'
 import type { SimNode } from '../harness/fleet.ts'
-import { Seeded } from '../harness/seeded.ts'
+import { meshOf } from '../harness/sim-topologies.ts'
 
-const LINKS_WANTED = TUNING_DEFAULTS.linksWanted
-const RING_LINKS_PER_SIDE = 2
 const WRITERS_MAX = 100
 const KEYS = 1_000
 const KEYS_PER_HALF = 100
@@ -53,7 +50,7 @@ export interface LargeResult {
 
 export function large(count: number, repairIntervalMs: number): LargeResult {
   const from = process.cpuUsage()
-  const links = linksOf(count)
+  const links = meshOf(count)
   const { repair } = SETTINGS
   const fleet = new SimCluster({
     isLegacy: true,
@@ -110,25 +107,6 @@ export function large(count: number, repairIntervalMs: number): LargeResult {
 /** Nodes stand on the ring in the order of their index; half of it is far. */
 function isFar(node: SimNode, count: number): boolean {
   return node.index >= count / 2
-}
-
-function linksOf(count: number): ReadonlySet<number>[] {
-  const links = Array.from({ length: count }, () => new Set<number>())
-  const link = (a: number, b: number): void => {
-    links[a]!.add(b)
-    links[b]!.add(a)
-  }
-  for (let a = 0; a < count; a++) {
-    for (let step = 1; step <= RING_LINKS_PER_SIDE; step++) link(a, (a + step) % count)
-  }
-  const random = new Seeded(1, 'links')
-  for (let a = 0; a < count; a++) {
-    while (links[a]!.size < Math.min(LINKS_WANTED, count - 1)) {
-      const b = random.int(0, count - 1)
-      if (b !== a) link(a, b)
-    }
-  }
-  return links
 }
 
 function eachLink(

@@ -4,12 +4,14 @@
  * advertise. A wrong route only costs additional checks.
  */
 import type { MemberList } from '../members/member-list.ts'
+import { spanningTreeOf } from '../members/spanning-tree.ts'
+import type { TreePosition } from '../members/spanning-tree.ts'
 import type { Peer } from '../peers/peer.ts'
 
 export class CoordinatorRoute {
   readonly #list: MemberList
   #revision = -1
-  #distances: ReadonlyMap<string, number> = new Map()
+  #tree: ReadonlyMap<string, TreePosition> = new Map()
 
   constructor(list: MemberList) {
     this.#list = list
@@ -19,37 +21,16 @@ export class CoordinatorRoute {
   nextHop(peers: Iterable<Peer>): Peer | undefined {
     if (this.#revision !== this.#list.revision) {
       this.#revision = this.#list.revision
-      this.#distances = distancesToCoordinator(this.#list)
+      this.#tree = spanningTreeOf(this.#list)
     }
     let best: Peer | undefined
-    let shortest = this.#distances.get(this.#list.self.record.peer) ?? Infinity
+    let shortest = this.#tree.get(this.#list.self.record.peer)?.depth ?? Infinity
     for (const peer of peers) {
       // A leaf is not trusted to speak for others (N4 map-isolation).
       if (!peer.sharesFleetChecks || peer.isLeaf || peer.isSuspect) continue
-      const distance = this.#distances.get(peer.id) ?? Infinity
+      const distance = this.#tree.get(peer.id)?.depth ?? Infinity
       if (distance < shortest) [best, shortest] = [peer, distance]
     }
     return best
   }
-}
-
-/** A breadth-first search from the coordinator. Returns the number of hops by peer id. */
-function distancesToCoordinator(list: MemberList): Map<string, number> {
-  const members = [...list.entries()].filter(
-    ({ isReachable, isLeaf }) => isReachable && isLeaf !== true,
-  )
-  const peerOf = new Map(members.map(({ shortId, record }) => [shortId, record.peer]))
-  const links = new Map(members.map(({ record }): [string, string[]] => [record.peer, []]))
-  for (const { record } of members) {
-    for (const other of record.links.flatMap((shortId) => peerOf.get(shortId) ?? [])) {
-      links.get(record.peer)!.push(other)
-      links.get(other)!.push(record.peer)
-    }
-  }
-  const [coordinator] = [...links.keys()].sort()
-  const distances = new Map<string, number>(coordinator === undefined ? [] : [[coordinator, 0]])
-  for (const [peer, distance] of distances)
-    for (const other of links.get(peer)!)
-      if (!distances.has(other)) distances.set(other, distance + 1)
-  return distances
 }

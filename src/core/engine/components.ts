@@ -73,8 +73,10 @@ export function createEngineComponents(
   const holdBack = new HoldBackQueue(engine, reportGuard, {
     pullMissingWrites: (author) => schedule.pullMissingWrites(author),
   })
+  const neighbours: NeighbourTracker = new NeighbourTracker(engine, () => links.handshake.nonce)
   const broadcasts = new GossipBroadcaster(engine, holdBack, {
     mayPublish: () => links.mayGossip && !format.mayUndoUpgrade,
+    originToName: () => neighbours.originToName(),
   })
   const identity = options.keyless === true ? createMapIdentity() : undefined
   const writes = new LocalWrites(engine, {
@@ -100,7 +102,6 @@ export function createEngineComponents(
   const { catchUpChecks } = convergence
   const reader = engine.policy.followsUpstream ? createReader(engine, catchUpChecks) : undefined
   const order = new WriteOrderMonitor(engine)
-  const neighbours = new NeighbourTracker(engine)
   const linked = { writes, trust: reportGuard, reader, schedule }
   const sessions: AntiEntropySessions = new AntiEntropySessions(engine, {
     ...linked,

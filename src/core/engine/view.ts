@@ -210,7 +210,15 @@ export class EngineView {
     return this.#components.links.peers.get(peer)?.hello !== undefined
   }
 
-  /** Whether to forward gossip from `author`, because a neighbour may not receive it directly. */
+  /**
+   * The members to which a payload of writes is passed on, after it came from the peer `from`.
+   * @internal
+   */
+  relayTargets(author: string, payload: Uint8Array, from: string): string[] {
+    return this.#components.neighbours.relayTargets(author, payload, from)
+  }
+
+  /** Whether some neighbour may not receive the gossip of `author` directly. */
   needsForwarding(author: string): boolean {
     return this.#components.neighbours.needsForwarding(author)
   }

@@ -8,6 +8,7 @@ import type { EngineContext } from '../context/engine-context.ts'
 import type { Delta } from '../map/delta.ts'
 import type { Dot } from '../map/item.ts'
 import type { HoldBackQueue } from '../order/hold-back.ts'
+import { withOrigin } from './codec.ts'
 import { GossipOutbox } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'
 
@@ -17,6 +18,8 @@ interface Dependencies {
    * data format 2 may still be undone: a peer that received format 2 items would rule out an undo.
    */
   mayPublish(): boolean
+  /** The origin that payloads must name for their relays, if any (`relay.ts`). */
+  originToName(): string | undefined
 }
 
 export class GossipBroadcaster {
@@ -59,13 +62,18 @@ export class GossipBroadcaster {
    */
   publishIfDue(): void {
     for (const bytes of this.#outbox.flushIfDue(this.#engine.now().mono)) {
-      this.#engine.emit({ type: 'publish', bytes })
+      this.#engine.emit({ type: 'publish', bytes: this.#nameOrigin(bytes) })
     }
   }
 
   /** Empties the outbox, and returns its payloads. */
   takeUnsentPayloads(): Uint8Array[] {
-    return this.#outbox.flush(this.#engine.now().mono)
+    return this.#outbox.flush(this.#engine.now().mono).map((bytes) => this.#nameOrigin(bytes))
+  }
+
+  #nameOrigin(payload: Uint8Array): Uint8Array {
+    const origin = this.#deps.originToName()
+    return origin === undefined ? payload : withOrigin(payload, origin)
   }
 
   /**

@@ -9,13 +9,14 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { SUPERSEDES_MAX } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import { decodeItem, ENCODED_ITEM_BYTES_MAX } from '../map/item.ts'
 import type { Hash, Item } from '../map/item.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
-import { Gossip } from '../wire/messages.ts'
+import { Gossip, GossipOrigin } from '../wire/messages.ts'
 import type { Delta as WireDelta } from '../wire/messages.ts'
 import { isValidCounter } from '../dots/dot.ts'
 
@@ -48,6 +49,25 @@ export function encodeGossip(
   }
   flush()
   return payloads
+}
+
+/** Names the origin (`relay.ts`). Protobuf merges messages that are concatenated. */
+export function withOrigin(payload: Uint8Array, nonce: string): Uint8Array {
+  const origin = GossipOrigin.encode({ nonce: fromBinaryString(nonce) })
+  const both = new Uint8Array(payload.length + origin.length)
+  both.set(payload)
+  both.set(origin, payload.length)
+  return both
+}
+
+/** Undefined if the payload names no origin. */
+export function decodeOrigin(payload: Uint8Array): string | undefined {
+  try {
+    const { nonce } = GossipOrigin.decode(payload)
+    return nonce.length === 0 ? undefined : toBinaryString(nonce)
+  } catch {
+    return undefined
+  }
 }
 
 function itemIfFitsInline(delta: Delta, inlineBytesMax: number): Item | undefined {

@@ -58,6 +58,11 @@ export class HelloHandshake {
     this.#nonce = options.nonce?.slice(0, NONCE_BYTES) ?? options.random.bytes(NONCE_BYTES)
   }
 
+  /** Names this process to its peers. */
+  get nonce(): string {
+    return toBinaryString(this.#nonce)
+  }
+
   sendHello(peer: Peer): void {
     peer.sentMapIdentity = this.#identity?.persistedIdentity
     this.#engine.send(peer, 'hello', this.buildHello())

@@ -2,7 +2,7 @@
 import { decodeGossip } from '../../core/gossip/codec.ts'
 import type { Hash } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
-import type { GossipVerdict, PeerId, Transport, TransportHandlers } from '../../net/transport.ts'
+import type { PeerId, Transport, TransportHandlers } from '../../net/transport.ts'
 import type { CoreDriver } from './core-driver.ts'
 
 /** The Redis server follows the network of each map, for Pub/Sub. */
@@ -51,23 +51,20 @@ export function createTransportHandlers(host: NetworkEventsHost): TransportHandl
       if (deltas === undefined) return 'reject'
       if (!driver.view.isGreeted(from)) return 'ignore'
       driver.queue({ type: 'gossip', author, deltas, bytes: bytes.length })
-      return forwardingVerdict(driver, author)
+      const relayTo = driver.view.relayTargets(author, bytes, from)
+      return relayTo.length === 0 ? 'ignore' : { relayTo }
     },
     pubsub: (author, bytes, from) => {
       if (!isGossipEnabled || !driver.view.isGreeted(from)) return 'ignore'
       if (host.redis()?.receive(author, bytes) === false) return 'reject'
-      return forwardingVerdict(driver, author)
+      // Anti-entropy brings no lost message, so it is worth more copies than a write.
+      return driver.view.needsForwarding(author) ? 'forward' : 'ignore'
     },
     // The earlier process continues. The later one needs its own identity.
     duplicateIdentity: (address, startedLater) => {
       if (startedLater) host.fatal(duplicateIdentityError(transport.self, address))
     },
   }
-}
-
-/** Whether gossipsub forwards a payload. `ignore` means only that: the payload is still applied here. */
-function forwardingVerdict({ view }: CoreDriver, author: PeerId): GossipVerdict {
-  return view.needsForwarding(author) ? 'forward' : 'ignore'
 }
 
 function duplicateIdentityError(peerId: PeerId, address: string): HearsayError {

@@ -200,13 +200,15 @@ export class MapTransport implements Transport {
     }
   }
 
-  /** Leaves have no other source, so they get each payload. Members get it if the engine thinks that they need it. */
+  /** Leaves have no other source, so they get each payload. Members get it as the verdict says. */
   #forwardPayload(payload: Payload, from: PeerId, verdict: GossipVerdict): void {
     const sent = payload.author === this.self ? { ...payload, author: '' } : payload
+    const relayTo = new Set(typeof verdict === 'string' ? [] : verdict.relayTo)
     for (const [peer, channel] of this.#channels) {
       if (peer === from || peer === payload.author || !carriesPayloadKind(channel, payload.kind))
         continue
-      if (channel.link.isPeerLeaf || verdict === 'forward') channel.link.sendGossip(channel, sent)
+      if (channel.link.isPeerLeaf || verdict === 'forward' || relayTo.has(peer))
+        channel.link.sendGossip(channel, sent)
     }
   }
 

@@ -333,6 +333,24 @@ export function transportContract(
       })
     }
 
+    it('relays gossip only to the peers that the verdict names', async () => {
+      const hub = await world.peer('hub')
+      const [a, b, c] = [await world.peer('a'), await world.peer('b'), await world.peer('c')]
+      for (const spoke of [a, b, c]) {
+        spoke.verdict = () => 'ignore'
+        await world.settled(spoke.transport.connect(hub.address))
+        await linked(spoke, hub)
+      }
+      await gossipOpen(hub, a, b, c)
+      hub.verdict = (bytes) => ({
+        relayTo: text(bytes).startsWith('for b') ? [b.self] : [b.self, c.self],
+      })
+      for (const to of [b, c]) await gossipReaches(a, to, 'before')
+      await gossipReaches(a, b, 'for b')
+      await gossipReaches(a, c, 'after')
+      assert.ok(!gossips(c).some((payload) => payload.startsWith('for b')))
+    })
+
     for (const verdict of ['reject', 'ignore'] as const) {
       it(`does not relay gossip if the validator of the relaying peer returns "${verdict}"`, async () => {
         const [a, b, c] = [await world.peer('a'), await world.peer('b'), await world.peer('c')]

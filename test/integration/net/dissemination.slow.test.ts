@@ -11,7 +11,8 @@ import { createDaemon, defaultConfig } from '../../../src/index.ts'
 import type { Daemon, Status } from '../../../src/index.ts'
 import { bytes, digestText, until } from '../../harness/daemons.ts'
 import { simulatedCopies } from '../../harness/sim-dissemination.ts'
-import type { Topology, Workload } from '../../harness/sim-dissemination.ts'
+import type { Workload } from '../../harness/sim-dissemination.ts'
+import type { Topology } from '../../harness/sim-topologies.ts'
 
 const DAEMONS = 10
 const WORKLOAD: Workload = { rounds: 8, valueBytes: 100 }

@@ -33,6 +33,7 @@ describe("the daemon's network event handlers", () => {
         view: {
           isGreeted: (peer: string) => peer !== 'stranger',
           needsForwarding: (author: string) => author === 'far',
+          relayTargets: (author: string) => (author === 'far' ? ['c'] : []),
         },
       },
       transport: { self: 'me', neighbours: () => [{ ...linkedPeer, peer: 'b' }] },
@@ -76,7 +77,8 @@ describe("the daemon's network event handlers", () => {
   it('forward gossip only if other peers need it, and reject undecodable gossip', () => {
     const { gossip, pubsub } = handlers()
     for (const [name, take] of Object.entries({ gossip, pubsub })) {
-      assert.equal(take('far', GOSSIP!, 'b'), 'forward', name)
+      const onward = take === pubsub ? 'forward' : { relayTo: ['c'] }
+      assert.deepEqual(take('far', GOSSIP!, 'b'), onward, name)
       assert.equal(take('near', GOSSIP!, 'b'), 'ignore', name)
       assert.equal(take('far', NO_GOSSIP, 'b'), 'reject', name)
     }

@@ -6,6 +6,8 @@
  *
  * gossipsub has no backpressure. So each payload passes a gate on its way to a peer, which may delay or drop it.
  *
+ * gossipsub forwards a payload to its mesh, and advertises it to other peers. A payload with relay targets goes only to these.
+ *
  * gossipsub uses the wall clock. If the clock was set back, it would not forget what it has seen, and a peer that was once
  * removed from the mesh could not return, for as long as the clock was set back. So its caches are replaced, and its
  * backoffs are limited.
@@ -20,6 +22,10 @@ interface Internals extends GossipSubStreams {
   sendRpc(peer: string, rpc: Rpc): boolean
   /** Encodes the message once for all peers. */
   sendRpcInBatch(peers: Set<string>, rpc: Rpc): void
+  /** Called for each payload that its validator has accepted, after that was put into `mcache`. */
+  forwardMessage(id: string, message: Rpc['messages'][number], from?: string): void
+  /** The payloads that are advertised (IHAVE). */
+  mcache: { remove(id: string): unknown }
   opts: { idontwantMinDataSize: number; seenTTL: number }
   /** The ids of payloads of the last `seenTTL` whose author was proved, by the result of the option `fastMsgIdFn`. */
   fastMsgIdCache: SeenCache<string>
@@ -32,6 +38,8 @@ interface Internals extends GossipSubStreams {
 const MEMBERS: Members = {
   sendRpc: 'function',
   sendRpcInBatch: 'function',
+  forwardMessage: 'function',
+  'mcache.remove': 'function',
   connect: 'function',
   createOutboundStream: 'function',
   'opts.idontwantMinDataSize': 'number',
@@ -72,6 +80,7 @@ const IDONTWANT_BYTES_MIN = 512
 
 export class PatchedGossipsub {
   readonly #internals: Internals
+  readonly #relayTargets = new WeakMap<Uint8Array, readonly string[]>()
 
   /** Throws INCOMPATIBLE_DEPENDENCY. `onDuplicate` is called for each further copy of a payload. */
   constructor(service: GossipSub, onDuplicate: () => void) {
@@ -83,6 +92,18 @@ export class PatchedGossipsub {
     internals.publishedMessageIds = new SeenCache(seenTTL)
     splitLargeMessages(internals)
     this.#internals = internals
+    const forwardMessage = internals.forwardMessage.bind(internals)
+    internals.forwardMessage = (id, message, from) => {
+      const targets = message.data && this.#relayTargets.get(message.data)
+      if (targets === undefined) return forwardMessage(id, message, from)
+      internals.mcache.remove(id)
+      internals.sendRpcInBatch(new Set(targets), { subscriptions: [], messages: [message] })
+    }
+  }
+
+  /** Call it from a validator that accepts the payload with these very bytes. */
+  setRelayTargets(data: Uint8Array, peers: readonly string[]): void {
+    this.#relayTargets.set(data, peers)
   }
 
   filterOutgoingPayloads(gate: PayloadGate): void {

@@ -1,0 +1,35 @@
+/**
+ * A spanning tree of the reachable members, made of the links that their records advertise. Its
+ * root is the member with the lowest id. Daemons with the same records compute the same tree.
+ */
+import type { MemberList } from './member-list.ts'
+
+export interface TreePosition {
+  /** Absent for the root. */
+  parent?: string
+  /** The number of hops from the root. */
+  depth: number
+}
+
+/** A breadth-first search. Returns the positions by peer id. Leaves are not in the tree. */
+export function spanningTreeOf(list: MemberList): Map<string, TreePosition> {
+  const members = [...list.entries()].filter(
+    ({ isReachable, isLeaf }) => isReachable && isLeaf !== true,
+  )
+  const peerOf = new Map(members.map(({ shortId, record }) => [shortId, record.peer]))
+  const links = new Map(members.map(({ record }): [string, string[]] => [record.peer, []]))
+  for (const { record } of members) {
+    for (const other of record.links.flatMap((shortId) => peerOf.get(shortId) ?? [])) {
+      links.get(record.peer)!.push(other)
+      links.get(other)!.push(record.peer)
+    }
+  }
+  const [root] = [...links.keys()].sort()
+  const tree = new Map<string, TreePosition>(root === undefined ? [] : [[root, { depth: 0 }]])
+  for (const [parent, { depth }] of tree) {
+    // Sorted, because each daemon has the records in another order.
+    for (const child of links.get(parent)!.sort())
+      if (!tree.has(child)) tree.set(child, { parent, depth: depth + 1 })
+  }
+  return tree
+}
