@@ -33,7 +33,7 @@ export interface RelayView<Neighbour extends RelayNeighbour> {
   self: string
   /** The linked members. */
   neighbours: readonly Neighbour[]
-  isTreeLink(neighbour: Neighbour): boolean
+  isTreeLink: (neighbour: Neighbour) => boolean
 }
 
 /** `origin` is undefined if the payload does not name it, and its author is no neighbour. */
