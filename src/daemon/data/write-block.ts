@@ -1,21 +1,13 @@
-/**
- * A block: independent writes that share a transaction, because a transaction and a version token
- * for each would cost as much as the write itself.
- *
- * Each write ends as it would alone. A savepoint follows it, so a refused one is rolled back alone.
- * One that reaches a limit of the transaction behind others is rolled back, and begins the next commit.
- */
+/** A block: independent writes in one `Pipeline`. They get no version tokens, which would cost as much as the writes. */
 import type { BlockOperation, BlockWritten, KeyRestore } from '../../api/daemon.ts'
 import type { SkipCause } from '../../api/key-restore.ts'
 import {
   makeRestoreCommand,
-  RequestMemoryExhausted,
   OperationBatch,
+  Pipeline,
   RefusedWrite,
-  runStep,
-  UNFINISHED,
 } from '../../core/data-types/index.ts'
-import type { Command, LocalOperation, WriteTransaction } from '../../core/data-types/index.ts'
+import type { Command, LocalOperation, PipelinedCommand } from '../../core/data-types/index.ts'
 import { toBinaryString } from '../../core/dots/bytes.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { WriteRejection, WriteLimits } from '../../core/map/write-rejection.ts'
@@ -32,7 +24,7 @@ interface BlockWrite {
   restore?: KeyRestore
 }
 
-type Outcome = boolean | SkipCause
+type Outcome = boolean | SkipCause | WriteRejection
 
 /** Implements `DaemonMap.writeBlock`. */
 export async function writeNonAtomicBatch(
@@ -44,14 +36,17 @@ export async function writeNonAtomicBatch(
 ): Promise<BlockWritten> {
   const checked = operations.map(toBlockWriteOrError)
   const writes = checked.filter((one): one is BlockWrite => !(one instanceof HearsayError))
-  const block = new IndependentWrites(writes, limits)
+  const block = new Pipeline(
+    writes.map((write) => toPipelinedCommand(write, limits)),
+    toRefusalOrRethrow,
+  )
   if (writes.length > 0) {
     const local = writes.map(({ operation }) => operation)
     const request = new OperationBatch(local).toWriteRequest(stream)
     const bytes = writes.reduce((sum, { restore }) => sum + partBytes(restore), request.bytes)
     const options = { ...request, bytes, isWhole: false }
     await waits.tokens.runAfterDependencies(local, stream, () =>
-      driver.submitCommand((txn) => block.runUntilCommitFull(txn), options),
+      driver.submitCommand(block.run, options),
     )
   }
   let next = 0
@@ -97,59 +92,26 @@ function makeWriteCommand(write: OperationBatch): Command<boolean> {
   }
 }
 
-class IndependentWrites {
-  /** For each write that has ended: its outcome, or why it was refused. */
-  readonly outcomes: (Outcome | WriteRejection)[] = []
-  readonly #all: readonly BlockWrite[]
-  readonly #limits: WriteLimits
-  /** The write that continues in the next commit. */
-  #unfinished: Command<Outcome> | undefined
-
-  constructor(all: readonly BlockWrite[], limits: WriteLimits) {
-    this.#all = all
-    this.#limits = limits
-  }
-
-  /** Runs as many writes as one commit allows. The core calls it again when that is on disk. */
-  runUntilCommitFull(txn: WriteTransaction): typeof UNFINISHED | undefined {
-    for (let isFirst = true; this.outcomes.length < this.#all.length; isFirst = false) {
-      const outcome = this.#runNextWrite(txn, isFirst)
-      if (outcome === UNFINISHED) return UNFINISHED
-      this.outcomes.push(outcome)
-      txn.step.allowMultipleCommits()
-    }
-    return undefined
-  }
-
-  #runNextWrite(
-    txn: WriteTransaction,
-    isFirstInCommit: boolean,
-  ): Outcome | WriteRejection | typeof UNFINISHED {
-    let command = this.#unfinished
-    this.#unfinished = undefined
-    if (command === undefined) {
-      const { operation, restore } = this.#all[this.outcomes.length]!
-      const write = new OperationBatch([operation])
-      const refusal = write.validate(this.#limits)
-      if (refusal !== undefined) return refusal
-      command = restore === undefined ? makeWriteCommand(write) : makeRestoreCommand(restore)
-    }
-    try {
-      const outcome = runStep(command, txn)
-      if (outcome === UNFINISHED && !isFirstInCommit) return deferToNextCommit(txn)
-      txn.savepoint()
-      if (outcome === UNFINISHED) this.#unfinished = command
-      return outcome
-    } catch (error) {
-      if (!(error instanceof RefusedWrite)) throw error
-      if (error instanceof RequestMemoryExhausted && !isFirstInCommit) return deferToNextCommit(txn)
-      txn.rollBack()
-      return error.refusal
-    }
+function toPipelinedCommand(
+  { operation, restore }: BlockWrite,
+  limits: WriteLimits,
+): PipelinedCommand<Outcome> {
+  let command: Command<Outcome> | undefined
+  return {
+    run(txn) {
+      if (command === undefined) {
+        const write = new OperationBatch([operation])
+        const refusal = write.validate(limits)
+        if (refusal !== undefined) return refusal
+        command = restore === undefined ? makeWriteCommand(write) : makeRestoreCommand(restore)
+      }
+      return command(txn)
+    },
+    reset: () => (command = undefined),
   }
 }
 
-function deferToNextCommit(txn: WriteTransaction): typeof UNFINISHED {
-  txn.rollBack()
-  return UNFINISHED
+function toRefusalOrRethrow(error: unknown): WriteRejection {
+  if (error instanceof RefusedWrite) return error.refusal
+  throw error
 }

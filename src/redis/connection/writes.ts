@@ -3,13 +3,13 @@
  *
  * Commands that arrive together share one write transaction, because a transaction for each would cost as much as the write itself.
  */
-import {
-  RequestMemoryExhausted,
-  RefusedWrite,
-  runStep,
-  UNFINISHED,
+import { Pipeline, RefusedWrite, runStep, UNFINISHED, Yield } from '../../core/data-types/index.ts'
+import type {
+  Command,
+  PipelinedCommand,
+  WriteRequest,
+  WriteTransaction,
 } from '../../core/data-types/index.ts'
-import type { Command, WriteRequest, WriteTransaction } from '../../core/data-types/index.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../core/commits/work.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
@@ -20,13 +20,10 @@ import type { MapPort } from '../db/port.ts'
 import type { Failure, Reply } from '../resp/reply.ts'
 
 /** A command that waits for a commit: a write, or a read that must see the writes before it. */
-export interface Pending {
+export interface Pending extends PipelinedCommand<Reply> {
   /** The size of its arguments. */
   readonly bytes: number
-  readonly run: Command<Reply>
   keys(): string[]
-  /** Forgets its progress after a rollback, so that `run` begins again. */
-  reset(): void
   /** Gets the reply when the batch is on the disk, or has failed. */
   answer(reply: Reply): void
   /** The reply of a read from the committed map, for when its batch is refused. A write has none. */
@@ -107,15 +104,11 @@ export class Writes {
   }
 }
 
-/**
- * Commands that share a transaction, with a savepoint after each. So one that fails is rolled back alone.
- *
- * The limits of a step and of request memory apply to the transaction, but must not depend on how commands were batched. So a
- * command that reaches one of them behind other commands is rolled back, and begins the next commit.
- */
+/** The commands of one `Pipeline`, and which of their replies are on the disk. */
 class WriteBatch {
   readonly #commands: readonly Pending[]
-  readonly #replies: Reply[] = []
+  readonly #pipeline: Pipeline<Reply>
+  readonly #replies: Reply[]
   /** How many replies are known to be on the disk. */
   #durable = 0
   /** The latest step, if another one follows: its last dot, and the number of replies at its end. */
@@ -123,6 +116,8 @@ class WriteBatch {
 
   constructor(commands: readonly Pending[]) {
     this.#commands = commands
+    this.#pipeline = new Pipeline(commands, toErrorReply)
+    this.#replies = this.#pipeline.outcomes
   }
 
   /** The size in the queue of local writes, which adds the overhead of one command by itself. */
@@ -136,37 +131,13 @@ class WriteBatch {
     return this.#commands.flatMap((command) => command.keys())
   }
 
-  /** Runs the commands that have no reply yet, as far as one commit allows. The core calls it again when that is on the disk. */
-  run(txn: WriteTransaction): typeof UNFINISHED | undefined {
+  run(txn: WriteTransaction): void {
     this.#durable = this.#replies.length
     this.#unfinished = undefined
-    if (this.#runStep(txn) === undefined) return undefined
+    if (runStep(this.#pipeline.run, txn) !== UNFINISHED) return
     const dot = { actor: txn.actor, counter: txn.nextCounter - 1 }
     this.#unfinished = { dot, replies: this.#replies.length }
-    return UNFINISHED
-  }
-
-  #runStep(txn: WriteTransaction): typeof UNFINISHED | undefined {
-    const first = this.#replies.length
-    for (let at = first; at < this.#commands.length; at++) {
-      const command = this.#commands[at]!
-      if (at > first) txn.step.allowMultipleCommits()
-      try {
-        const reply = runStep(command.run, txn)
-        if (reply === UNFINISHED && at > first) return rollBackForRetry(command, txn)
-        txn.savepoint()
-        if (reply === UNFINISHED) return UNFINISHED
-        this.#replies.push(reply)
-      } catch (error) {
-        if (error instanceof RequestMemoryExhausted && at > first)
-          return rollBackForRetry(command, txn)
-        txn.rollBack()
-        this.#replies.push(
-          error instanceof RefusedWrite ? toFailure(error.refusal) : toFailureOrRethrow(error),
-        )
-      }
-    }
-    return undefined
+    throw new Yield()
   }
 
   sendReplies(): void {
@@ -191,8 +162,6 @@ class WriteBatch {
   }
 }
 
-function rollBackForRetry(command: Pending, txn: WriteTransaction): typeof UNFINISHED {
-  txn.rollBack()
-  command.reset()
-  return UNFINISHED
+function toErrorReply(error: unknown): Failure {
+  return error instanceof RefusedWrite ? toFailure(error.refusal) : toFailureOrRethrow(error)
 }

@@ -30,7 +30,7 @@ export function beginTransaction(host: TransactionHost): WriteTransaction {
  */
 export function runCommandStep<T>(
   host: TransactionHost,
-  command: Command<T | typeof UNFINISHED>,
+  command: Command<T>,
 ): CommandStepResult<T> {
   const txn = beginTransaction(host)
   try {

@@ -31,7 +31,7 @@ const ATOMIC_MUTATIONS_MAX = 10_000
 /** How many elements a large command reads at a time. */
 export const ELEMENTS_PER_PAGE = 256
 
-/** The result of a command that continues in the next commit. */
+/** What `runStep` returns for a command that continues in the next commit. */
 export const UNFINISHED = Symbol('unfinished')
 
 /**
