@@ -99,7 +99,10 @@ describe('CLI status commands:', function () {
 
     it('suggests --first in its status if no peer is connected', async () => {
       const text = await syncing.ok('status')
-      assert.match(text, /^! Syncing: .*No peer is connected.*--first/m)
+      assert.match(
+        text,
+        /^! No other member is connected.*\nSyncing: .*No peer is connected.*--first/m,
+      )
     })
 
     it('finishes syncing without peers if it is started with --first', async () => {
