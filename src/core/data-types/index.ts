@@ -56,21 +56,21 @@ export {
   listElementValue,
   pushSideOfElement,
   pushElements,
-  removeElements,
-  trimList,
+  makeRemoveEqualCommand,
+  makeTrimListCommand,
 } from './types/list.ts'
 export type { ListEnd } from './types/list.ts'
 export { addMember } from './types/set.ts'
 export { incrementScore, readMemberScore, setScore } from './types/sorted-set.ts'
-export { setString } from './types/string.ts'
+export { makeSetStringCommand } from './types/string.ts'
 export { OperationBatch } from './write/operation-batch.ts'
 export type { LocalOperation, LocalResult } from './write/operation-batch.ts'
 export { removeItems } from './write/format2.ts'
 export {
   removeCollectionElement,
   removeKey,
-  removeElementsByRank,
-  setExpiry,
+  makeRemoveByRankCommand,
+  makeExpireCommand,
 } from './write/key-writes.ts'
 export { makeReplaceCommand } from './write/key-replacement.ts'
 export type { NewCollection } from './write/key-replacement.ts'
@@ -80,4 +80,5 @@ export { Pipeline } from './write/pipeline.ts'
 export type { PipelinedCommand } from './write/pipeline.ts'
 export { RefusedWrite } from './write/refusals.ts'
 export { runStep, STEP_MUTATIONS_MAX, UNFINISHED, Yield } from './write/commit-work-limit.ts'
+export { decideOnce } from './write/transaction.ts'
 export type { Command, MutationDots, WriteRequest, WriteTransaction } from './write/transaction.ts'

@@ -1,6 +1,10 @@
 /** The commands that replace a whole key: RENAME, COPY, SUNIONSTORE and similar ones. */
-import { makeReplaceCommand, makeCopyOrRenameCommand } from '../../core/data-types/index.ts'
-import type { Command, NewCollection } from '../../core/data-types/index.ts'
+import {
+  decideOnce,
+  makeReplaceCommand,
+  makeCopyOrRenameCommand,
+} from '../../core/data-types/index.ts'
+import type { NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { defineWriteCommand } from './command.ts'
@@ -33,19 +37,18 @@ function prepareRename(
   onlyIfAbsent: boolean,
 ): Write {
   const [from, to] = [args.nonEmptyKey(1), args.nonEmptyKey(2)]
-  let transfer: Command<void> | undefined
-  return (txn) => {
-    if (transfer === undefined) {
-      if (!keyExists(txn, from)) throw new Failure('ERR no such key')
-      if (onlyIfAbsent && keyExists(txn, to)) return 0
-      if (from === to) return successReply
-      transfer = makeCopyOrRenameCommand({ from, to, isMove: true })
+  return decideOnce<Reply>((start) => {
+    if (!keyExists(start, from)) throw new Failure('ERR no such key')
+    if (onlyIfAbsent && keyExists(start, to)) return 0
+    if (from === to) return successReply
+    const move = makeCopyOrRenameCommand({ from, to, isMove: true })
+    return (txn) => {
+      move(txn)
+      notify('rename_from', from)
+      notify('rename_to', to)
+      return successReply
     }
-    transfer(txn)
-    notify('rename_from', from)
-    notify('rename_to', to)
-    return successReply
-  }
+  })
 }
 
 /** The options of COPY. The caller says which numbers are databases. */
@@ -69,16 +72,15 @@ function prepareCopy(args: Arguments, notify: Notify): Write {
   args.nonEmptyKey(2)
   const [from, to] = [args.nonEmptyKey(1), withDatabasePrefix(database, args.text(2))]
   if (from === to) throw new Failure('ERR source and destination objects are the same')
-  let transfer: Command<void> | undefined
-  return (txn) => {
-    if (transfer === undefined) {
-      if (!keyExists(txn, from) || (!replaces && keyExists(txn, to))) return 0
-      transfer = makeCopyOrRenameCommand({ from, to, isMove: false })
+  return decideOnce<Reply>((start) => {
+    if (!keyExists(start, from) || (!replaces && keyExists(start, to))) return 0
+    const copy = makeCopyOrRenameCommand({ from, to, isMove: false })
+    return (txn) => {
+      copy(txn)
+      notify('copy_to', to)
+      return 1
     }
-    transfer(txn)
-    notify('copy_to', to)
-    return 1
-  }
+  })
 }
 
 const BOTH = [1, 2, 1] as const

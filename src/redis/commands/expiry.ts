@@ -1,5 +1,5 @@
 /** When keys expire: the options that commands share, and the EXPIRE family. */
-import { removeKey, setExpiry } from '../../core/data-types/index.ts'
+import { removeKey, decideOnce, makeExpireCommand } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { defineReadCommand, defineWriteCommand } from './command.ts'
@@ -7,6 +7,7 @@ import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
 import { expiryTimeOf, keyExists } from '../db/values.ts'
 
 /** The largest time that the core keeps exactly: 140,000 years. */
@@ -110,9 +111,7 @@ function defineExpireCommand(name: string, unit: Unit): WriteCommand {
   return defineWriteCommand(-3, (args, notify) => {
     const key = args.nonEmptyKey(1)
     const expiryFor = parseExpiryUpdater(args, name, unit)
-    let continuation: Write | undefined
-    return (txn) => {
-      if (continuation !== undefined) return continuation(txn)
+    return decideOnce<Reply>((txn) => {
       const end = expiryFor(expiryTimeOf(txn, key), txn.wall)
       if (end === undefined) return 0
       if (!keyExists(txn, key)) {
@@ -120,10 +119,10 @@ function defineExpireCommand(name: string, unit: Unit): WriteCommand {
         if (end <= txn.wall) removeKey(txn, key)
         return 0
       }
-      continuation =
-        end <= txn.wall ? prepareKeyDeletion(key, notify) : prepareExpiryUpdate(key, end, notify)
-      return continuation(txn)
-    }
+      return end <= txn.wall
+        ? prepareKeyDeletion(key, notify)
+        : prepareExpiryUpdate(key, end, notify)
+    })
   })
 }
 
@@ -136,9 +135,9 @@ function prepareKeyDeletion(key: string, notify: Notify): Write {
 }
 
 function prepareExpiryUpdate(key: string, expiresAt: number, notify: Notify): Write {
-  const progress = {}
+  const expire = makeExpireCommand(key, expiresAt)
   return (txn) => {
-    setExpiry(txn, key, expiresAt, progress)
+    expire(txn)
     notify(expiresAt === 0 ? 'persist' : 'expire', key)
     return 1
   }
@@ -150,18 +149,12 @@ export function prepareExpireOrPersist(
   deadline: Deadline | undefined,
   notify: Notify,
 ): Write {
-  let continuation: Write | undefined
-  return (txn) => {
-    if (continuation === undefined) {
-      const until = deadline?.(txn.wall) ?? 0
-      if (until === 0 && expiryTimeOf(txn, key) === 0) return 0
-      const isOver = until !== 0 && until <= txn.wall
-      continuation = isOver
-        ? prepareKeyDeletion(key, notify)
-        : prepareExpiryUpdate(key, until, notify)
-    }
-    return continuation(txn)
-  }
+  return decideOnce<Reply>((txn) => {
+    const until = deadline?.(txn.wall) ?? 0
+    if (until === 0 && expiryTimeOf(txn, key) === 0) return 0
+    const isOver = until !== 0 && until <= txn.wall
+    return isOver ? prepareKeyDeletion(key, notify) : prepareExpiryUpdate(key, until, notify)
+  })
 }
 
 /** TTL and similar commands: -2 if the key does not exist, -1 if it has no expiry. */

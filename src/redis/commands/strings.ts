@@ -1,5 +1,10 @@
 /** Strings and counters. */
-import { increment, removeKey, setString } from '../../core/data-types/index.ts'
+import {
+  decideOnce,
+  increment,
+  makeSetStringCommand,
+  removeKey,
+} from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { Arguments } from './arguments.ts'
@@ -55,23 +60,20 @@ function prepareSetCommand(
   { deadline, keepsTtl, onlyIf, returnsOld }: SetOptions,
   notify: Notify,
 ): Write {
-  const progress = {}
-  let decided: { until: number | 'keep'; reply: Reply } | undefined
-  return (txn) => {
-    if (decided === undefined) {
-      const before = returnsOld === true ? readStringValueBytes(txn, key) : null
-      const isMet = onlyIf === undefined || keyExists(txn, key) === (onlyIf === 'key')
-      if (!isMet) return before
-      const until = deadline?.(txn.wall) ?? (keepsTtl === true ? 'keep' : 0)
-      decided = { until, reply: returnsOld === true ? before : OK }
+  return decideOnce<Reply>((start) => {
+    const before = returnsOld === true ? readStringValueBytes(start, key) : null
+    const isMet = onlyIf === undefined || keyExists(start, key) === (onlyIf === 'key')
+    if (!isMet) return before
+    const until = deadline?.(start.wall) ?? (keepsTtl === true ? 'keep' : 0)
+    const set = makeSetStringCommand(key, value, until)
+    return (txn) => {
+      if (until !== 'keep' && until !== 0 && until <= txn.wall) removeKey(txn, key)
+      else set(txn)
+      notify('set', key)
+      if (deadline !== undefined) notify('expire', key)
+      return returnsOld === true ? before : OK
     }
-    const { until, reply } = decided
-    if (until !== 'keep' && until !== 0 && until <= txn.wall) removeKey(txn, key)
-    else setString(txn, key, value, until, progress)
-    notify('set', key)
-    if (deadline !== undefined) notify('expire', key)
-    return reply
-  }
+  })
 }
 
 function defineSetexCommand(name: string, unit: 'EX' | 'PX'): WriteCommand {
@@ -131,12 +133,13 @@ function mset(args: Arguments, notify: Notify, name = 'mset'): Write {
 function msetnx(args: Arguments, notify: Notify): Write {
   const set = mset(args, notify, 'msetnx')
   const keys = Array.from({ length: args.length / 2 - 0.5 }, (_, at) => args.key(2 * at + 1))
-  let isNew: boolean | undefined
-  return (txn) => {
-    isNew ??= !keys.some((key) => keyExists(txn, key))
-    if (isNew) set(txn)
-    return isNew ? 1 : 0
-  }
+  return decideOnce<Reply>((start) => {
+    if (keys.some((key) => keyExists(start, key))) return 0
+    return (txn) => {
+      set(txn)
+      return 1
+    }
+  })
 }
 
 export function parseOffsetArgument(args: Arguments, at: number): number {
@@ -162,19 +165,17 @@ function prepareStringEdit(
   event: string,
   notify: Notify,
 ): Write {
-  const progress = {}
-  let next: Uint8Array | undefined
-  return (txn) => {
-    if (next === undefined) {
-      const old = readStringValueBytes(txn, key) ?? NOTHING
-      const value = change(old)
-      if (value === old) return old.length
-      next = value
+  return decideOnce<Reply>((start) => {
+    const old = readStringValueBytes(start, key) ?? NOTHING
+    const value = change(old)
+    if (value === old) return old.length
+    const set = makeSetStringCommand(key, value, 'keep')
+    return (txn) => {
+      set(txn)
+      notify(event, key)
+      return value.length
     }
-    setString(txn, key, next, 'keep', progress)
-    notify(event, key)
-    return next.length
-  }
+  })
 }
 
 function setrange(args: Arguments, notify: Notify): Write {
@@ -190,20 +191,17 @@ function getex(args: Arguments, notify: Notify): Write {
   for (let at = 2; at < args.length; at += words) {
     if (args.upperCase(at) !== option || at + words > args.length) throw new Failure(SYNTAX)
   }
-  let value: Uint8Array | null | undefined
-  let change: Write | undefined
-  return (txn) => {
-    value ??= readStringValueBytes(txn, key)
+  return decideOnce<Reply>((start) => {
+    const value = readStringValueBytes(start, key)
     if (value === null || word === undefined) return value
     // Redis looks at the number only if there is a value.
-    change ??= prepareExpireOrPersist(
-      key,
-      unit && parseDeadline(args, { unit, at: args.length - 1 }, 'getex'),
-      notify,
-    )
-    change(txn)
-    return value
-  }
+    const deadline = unit && parseDeadline(args, { unit, at: args.length - 1 }, 'getex')
+    const change = prepareExpireOrPersist(key, deadline, notify)
+    return (txn) => {
+      change(txn)
+      return value
+    }
+  })
 }
 
 export const STRINGS: Commands = {

@@ -41,10 +41,10 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'EXPIRE writes the string again',
     world,
     file: 'data-types/write/format2.js',
-    find: `        progress.hasRecords = true;`,
-    replace: `        progress.hasRecords = true;
-        for (const item of txn.siblings(key)) if (item.incarnation !== undefined && !item.hasCounts && createUnexpiredFilter(txn, key, txn.wall)(item))
-            txn.replaceItems(key, [item], { value: item.value(), after: item, lifetime: { incarnation: item.incarnation, deadline } });`,
+    find: `        const upgradeTtl = makeTtlUpgradeCommand(key, deadline, start.wall);`,
+    replace: `        const upgradeTtl = makeTtlUpgradeCommand(key, deadline, start.wall);
+        for (const item of start.siblings(key)) if (item.incarnation !== undefined && !item.hasCounts && createUnexpiredFilter(start, key, start.wall)(item))
+            start.replaceItems(key, [item], { value: item.value(), after: item, lifetime: { incarnation: item.incarnation, deadline } });`,
   },
   {
     name: 'E2 all',
@@ -365,7 +365,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'EXPIRE does not convert a key with an old TTL',
     world,
     file: 'data-types/write/format2.js',
-    find: `        upgradeTtlToDataFormat2(txn, key, deadline, progress);`,
+    find: `        upgradeTtl(txn);`,
     replace: `        ;`,
   },
   {

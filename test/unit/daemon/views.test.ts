@@ -1,7 +1,7 @@
 /** What readers see of the map: values with their writers, pages of keys, fields and members. */
 import assert from 'node:assert/strict'
 import { toBinaryString, toHex } from '../../../src/core/dots/bytes.ts'
-import { addMember, setExpiry, setField } from '../../../src/core/data-types/index.ts'
+import { addMember, makeExpireCommand, setField } from '../../../src/core/data-types/index.ts'
 import { peerHash } from '../../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { CollectionReader, EntryReader } from '../../../src/daemon/data/entry-reader.ts'
@@ -34,7 +34,7 @@ describe('the read API of the map', () => {
         setField(txn, 'hash', name, utf8(name.toUpperCase()))
         addMember(txn, 'set', name)
       }
-      for (const key of ['hash', 'set']) setExpiry(txn, key, NOW + 100, {})
+      for (const key of ['hash', 'set']) makeExpireCommand(key, NOW + 100)(txn)
     })
   })
 

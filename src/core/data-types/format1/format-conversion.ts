@@ -19,46 +19,42 @@ import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
 import { removeKeyTtl, readKeyIncarnations, writeKeyTtl } from './expiry-writes.ts'
 import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
-import type { TtlRewriteProgress } from '../write/progress.ts'
 
 /**
  * Replaces a key's format 1 TTL with `deadline`, by rewriting its items in data format 2. The first
  * EXPIRE or PERSIST of such a key must do this, because format 2's expiry records cannot extend a
  * format 1 TTL (E14 incarnation-zero).
+ *
+ * Every step checks expiry against `wall`, so that no item expires in the middle of the conversion.
  */
-export function upgradeTtlToDataFormat2(
-  txn: WriteTransaction,
-  key: string,
-  deadline: number,
-  progress: TtlRewriteProgress,
-): void {
-  const wall = (progress.convertsAt ??= txn.wall)
-  const ttlState = keyTtlState(txn, key, wall)
-  const hasDeadline = (keyTtlOf(txn, key)?.until ?? 0) !== 0
-  const shouldConvert = (item: Item): boolean =>
-    item.incarnation === undefined &&
-    !item.isFixed &&
-    (hasDeadline || item.expiry !== 0) &&
-    isVisible(item, wall) &&
-    !isHiddenByKeyTtl(ttlState, item) &&
-    !isTombstone(item)
-  if (ttlState.isExpired) return
-  const hasSubkeys = keyIncarnationsWithElements(txn, key).some(
-    ({ counts }) => (hasDeadline ? counts.format1Count : counts.format1WithTtlCount) > 0,
-  )
-  for (const name of hasSubkeys
-    ? iterateKeyAndSubkeys(txn, key, progress.converted, shouldConvert)
-    : [key]) {
-    txn.step.yieldIfFull()
-    for (const item of txn.siblings(name).filter(shouldConvert)) {
-      rewriteWithNewDot(txn, name, item, {
-        expiry: 0,
-        lifetime: { incarnation: keyIncarnationIdOf(item), deadline },
-      })
+export function makeTtlUpgradeCommand(key: string, deadline: number, wall: number): Command<void> {
+  let cursor: string | undefined
+  return (txn) => {
+    const ttlState = keyTtlState(txn, key, wall)
+    const hasDeadline = (keyTtlOf(txn, key)?.until ?? 0) !== 0
+    const shouldConvert = (item: Item): boolean =>
+      item.incarnation === undefined &&
+      !item.isFixed &&
+      (hasDeadline || item.expiry !== 0) &&
+      isVisible(item, wall) &&
+      !isHiddenByKeyTtl(ttlState, item) &&
+      !isTombstone(item)
+    if (ttlState.isExpired) return
+    const hasSubkeys = keyIncarnationsWithElements(txn, key).some(
+      ({ counts }) => (hasDeadline ? counts.format1Count : counts.format1WithTtlCount) > 0,
+    )
+    for (const name of hasSubkeys ? iterateKeyAndSubkeys(txn, key, cursor, shouldConvert) : [key]) {
+      txn.step.yieldIfFull()
+      for (const item of txn.siblings(name).filter(shouldConvert)) {
+        rewriteWithNewDot(txn, name, item, {
+          expiry: 0,
+          lifetime: { incarnation: keyIncarnationIdOf(item), deadline },
+        })
+      }
+      cursor = name
     }
-    progress.converted = name
+    removeKeyTtl(txn, key)
   }
-  removeKeyTtl(txn, key)
 }
 
 /**

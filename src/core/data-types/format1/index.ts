@@ -3,7 +3,7 @@
  * only this file. The exception is `keys/ttl-subkey.ts`, which reads this format's TTLs.
  */
 export { FORMAT_1 } from './rules.ts'
-export { upgradeTtlToDataFormat2, makeFormatDowngradeCommand } from './format-conversion.ts'
+export { makeTtlUpgradeCommand, makeFormatDowngradeCommand } from './format-conversion.ts'
 // Still needed in data format 2: a TTL that was set before the upgrade stays encoded in format 1.
 export {
   shouldCleanUpExpiredKeyTtl,

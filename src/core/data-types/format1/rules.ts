@@ -6,6 +6,7 @@
 import { INCARNATION_ZERO } from '../incarnations/key-incarnation.ts'
 import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { keyExpiryTime, visibleKeyType } from '../read/reading.ts'
+import { expireInCurrentFormat } from '../write/format-rules.ts'
 import type { FormatRules } from '../write/format-rules.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { isKeyTtlExpired } from '../keys/ttl-subkey.ts'
@@ -47,7 +48,7 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   },
 
   removeKey: writing.removeKey,
-  setExpiry: writing.setExpiry,
+  makeExpireCommand: writing.makeExpireCommand,
 
   /**
    * Returns a command that clears the destination key of SUNIONSTORE or a similar operation.
@@ -64,8 +65,7 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
       return (txn) => txn.rules.removeKey(txn, key)
     }
     if (keyExpiryTime(start, key, start.wall) === 0) return () => undefined
-    const progress = {}
-    return (txn) => txn.rules.setExpiry(txn, key, 0, progress)
+    return expireInCurrentFormat<WriteTransaction>(key, 0)
   },
   putReplacementMember(txn, key, { name, lifetime }) {
     writing.addMember(txn, key, name)

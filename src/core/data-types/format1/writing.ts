@@ -16,7 +16,7 @@ import {
 } from '../keys/subkey-items.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
-import type { WriteTransaction } from '../write/transaction.ts'
+import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { visibleKeyType, mergeSiblings } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import { NO_SHARDS, mergeCounterStates } from '../counter/shards.ts'
@@ -42,7 +42,6 @@ import {
   encodeKeyIncarnationInExpiry,
   extractKeyIncarnationIds,
 } from './expiry.ts'
-import type { TtlRewriteProgress } from '../write/progress.ts'
 
 /**
  * The siblings under an internal key, without those left over from an earlier lifetime of the key.
@@ -203,7 +202,7 @@ export function removeItems(
 }
 
 /**
- * Implements EXPIRE, or PERSIST if `until` is 0. Returns whether the key exists.
+ * Implements EXPIRE, or PERSIST if `until` is 0. The command returns whether the key exists.
  *
  * Two times are involved. `until` is when the key disappears for clients, and is stored in a
  * separate TTL item. Each value also has its own `expiry`, somewhat later, when every replica
@@ -213,104 +212,89 @@ export function removeItems(
  * PERSIST rewrites even the values that have no expiry, because a concurrent EXPIRE may supersede
  * them with expiring copies. A value with a new dot survives that (K10 persist-rewrites-subkeys).
  */
-export function setExpiry(
-  txn: WriteTransaction,
-  key: string,
-  until: number,
-  progress: TtlRewriteProgress,
-): boolean {
-  // If an earlier commit of this command found the key, report success, even if the new TTL has
-  // elapsed since.
-  if (visibleKeyType(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
-  if (isPlainString(txn, key)) {
-    for (const item of filterUnexpiredItems(txn, key))
-      if (!item.isFixed) rewriteWithNewDot(txn, key, item, { expiry: until })
-    return true
+export function makeExpireCommand(key: string, until: number): Command<boolean> {
+  let lastExpiry: number | undefined
+  /**
+   * The old expiries of the items rewritten so far. Each encodes a key incarnation, which the new
+   * TTL must list as live. A peer that saw the old TTL run out may list it as ended, which hides
+   * its items unless a concurrent TTL lists it as live (see `expiry.ts`).
+   */
+  const incarnations = new Set<number>()
+  /** The size of `incarnations` when this command last wrote the TTL item. */
+  let listedCount: number | undefined
+  let isFirstPass = true
+  let cursor: string | undefined
+
+  /** Gives the key's items the new `expiry`, except those whose own expiry `mayKeep` accepts. */
+  function rewriteItems(
+    txn: WriteTransaction,
+    expiry: number,
+    mayKeep: (itemExpiry: number) => boolean,
+    beforeYield?: () => void,
+  ): void {
+    const { expiredIncarnationIds: hidden } = keyTtlState(txn, key, txn.wall)
+    const shouldRewrite = ({ expiry: itemExpiry }: Item): boolean =>
+      !mayKeep(itemExpiry) && !expiryEncodesAnyIncarnationId(itemExpiry, hidden)
+    for (const name of iterateKeyAndSubkeys(txn, key, cursor, shouldRewrite)) {
+      const items = excludeItemsOfEndedIncarnations(txn.siblings(name), hidden)
+      for (const item of filterUnexpiredItems(txn, name, items)) {
+        if (isTombstone(item) || mayKeep(item.expiry)) continue
+        if (txn.step.isFull()) beforeYield?.()
+        txn.step.yieldIfFull()
+        rewriteWithNewDot(txn, name, item, { expiry })
+        if (item.expiry !== 0 && incarnations.size < INCARNATIONS_MAX) incarnations.add(item.expiry)
+      }
+      cursor = name
+    }
   }
-  const { live, ended } = readKeyIncarnations(txn, key)
-  // The TTL item must not expire before the key's values. `live` holds their latest expiries.
-  const earliestExpiry = Math.max(progress.expiry ?? addSlackToDeadline(txn, until), ...live)
-  const expiry =
-    until === 0
-      ? 0
-      : encodeKeyIncarnationInExpiry(earliestExpiry, progress.expiry ?? live[0], ended)
-  progress.expiry = expiry
-  const liveIds = extractKeyIncarnationIds([...live, expiry])
-  // An item needs no rewrite if it is purged neither before the key's deadline nor after the TTL
-  // item. Its expiry must also encode the id of a live key incarnation (see `expiry.ts`), because
-  // the item will be hidden by that id when the key expires.
-  const mayKeepExpiry = (itemExpiry: number): boolean =>
-    itemExpiry >= until &&
-    itemExpiry <= expiry &&
-    expiryEncodesAnyIncarnationId(itemExpiry, liveIds)
-  if (progress.isRenewed !== true) {
-    const incarnations = (progress.incarnations ??= new Set())
-    const writeTtl = (): void => {
-      writeKeyTtl(txn, key, { until, live: [...live, ...incarnations], ended }, expiry)
-      progress.incarnationsNamed = incarnations.size
-    }
-    const beforeYield = (): void => {
-      // Write the new TTL before the first pause, or the key could reach its old deadline between
-      // two commits. After a crash, background compaction rewrites the remaining items.
-      if (progress.incarnationsNamed === undefined) writeTtl()
-    }
-    rewriteItemExpiries(
-      txn,
-      key,
-      progress,
-      (itemExpiry) => until !== 0 && mayKeepExpiry(itemExpiry),
-      beforeYield,
-    )
-    const listedCount = progress.incarnationsNamed
-    if (listedCount === undefined) {
-      writeTtl()
+
+  return (txn) => {
+    // If an earlier commit of this command found the key, report success, even if the new TTL has
+    // elapsed since.
+    if (visibleKeyType(txn, key, txn.wall) === undefined) return lastExpiry !== undefined
+    if (isPlainString(txn, key)) {
+      for (const item of filterUnexpiredItems(txn, key))
+        if (!item.isFixed) rewriteWithNewDot(txn, key, item, { expiry: until })
       return true
     }
-    if (incarnations.size > listedCount && keyTtlOf(txn, key)?.until === until) writeTtl()
-    progress.isRenewed = true
-    progress.subkey = undefined
-  }
-  // Items that other writers added while this command yielded may have the old expiry. Fix them in
-  // a second pass, unless the TTL has been changed again.
-  if (keyTtlOf(txn, key)?.until !== until) return true
-  rewriteItemExpiries(txn, key, progress, (itemExpiry) =>
-    until === 0 ? itemExpiry === 0 : mayKeepExpiry(itemExpiry),
-  )
-  return true
-}
-
-/**
- * Gives the key's items the expiry `progress.expiry`. Skips an item if `mayKeepExpiry` returns true
- * for its current expiry. If the commit fills up, calls `beforeYield` and throws `Yield`; the next
- * commit resumes from `progress`.
- */
-function rewriteItemExpiries(
-  txn: WriteTransaction,
-  key: string,
-  progress: TtlRewriteProgress,
-  mayKeepExpiry: (itemExpiry: number) => boolean,
-  beforeYield?: () => void,
-): void {
-  const { expiry = 0, incarnations = new Set() } = progress
-  const { expiredIncarnationIds: hidden } = keyTtlState(txn, key, txn.wall)
-  const shouldRewrite = ({ expiry: itemExpiry }: Item): boolean =>
-    !mayKeepExpiry(itemExpiry) && !expiryEncodesAnyIncarnationId(itemExpiry, hidden)
-  for (const name of iterateKeyAndSubkeys(txn, key, progress.subkey, shouldRewrite)) {
-    for (const item of filterUnexpiredItems(
-      txn,
-      name,
-      excludeItemsOfEndedIncarnations(txn.siblings(name), hidden),
-    )) {
-      if (isTombstone(item) || mayKeepExpiry(item.expiry)) continue
-      if (txn.step.isFull()) beforeYield?.()
-      txn.step.yieldIfFull()
-      rewriteWithNewDot(txn, name, item, { expiry })
-      // The old expiry encodes the item's key incarnation, which the new TTL must list as live. A
-      // peer that saw the old TTL run out may list it as ended, which hides its items unless a
-      // concurrent TTL lists it as live (see `expiry.ts`).
-      if (item.expiry !== 0 && incarnations.size < INCARNATIONS_MAX) incarnations.add(item.expiry)
+    const { live, ended } = readKeyIncarnations(txn, key)
+    // The TTL item must not expire before the key's values. `live` holds their latest expiries.
+    const earliestExpiry = Math.max(lastExpiry ?? addSlackToDeadline(txn, until), ...live)
+    const expiry =
+      until === 0 ? 0 : encodeKeyIncarnationInExpiry(earliestExpiry, lastExpiry ?? live[0], ended)
+    lastExpiry = expiry
+    const liveIds = extractKeyIncarnationIds([...live, expiry])
+    // An item needs no rewrite if it is purged neither before the key's deadline nor after the TTL
+    // item. Its expiry must also encode the id of a live key incarnation (see `expiry.ts`), because
+    // the item will be hidden by that id when the key expires.
+    const mayKeep = (itemExpiry: number): boolean =>
+      itemExpiry >= until &&
+      itemExpiry <= expiry &&
+      expiryEncodesAnyIncarnationId(itemExpiry, liveIds)
+    if (isFirstPass) {
+      const writeTtl = (): void => {
+        writeKeyTtl(txn, key, { until, live: [...live, ...incarnations], ended }, expiry)
+        listedCount = incarnations.size
+      }
+      const beforeYield = (): void => {
+        // Write the new TTL before the first pause, or the key could reach its old deadline between
+        // two commits. After a crash, background compaction rewrites the remaining items.
+        if (listedCount === undefined) writeTtl()
+      }
+      rewriteItems(txn, expiry, (old) => until !== 0 && mayKeep(old), beforeYield)
+      if (listedCount === undefined) {
+        writeTtl()
+        return true
+      }
+      if (incarnations.size > listedCount && keyTtlOf(txn, key)?.until === until) writeTtl()
+      isFirstPass = false
+      cursor = undefined
     }
-    progress.subkey = name
+    // Items that other writers added while this command yielded may have the old expiry. Fix them in
+    // a second pass, unless the TTL has been changed again.
+    if (keyTtlOf(txn, key)?.until === until)
+      rewriteItems(txn, expiry, (old) => (until === 0 ? old === 0 : mayKeep(old)))
+    return true
   }
 }
 
@@ -333,7 +317,7 @@ function isPlainRegister(item: Item): boolean {
  * uses it to keep the TTL of a string.
  *
  * A counter item that arrived before its key's TTL item has an expiry too. That expiry is ignored,
- * because it is not the key's deadline (see `setExpiry`).
+ * because it is not the key's deadline (see `makeExpireCommand`).
  */
 function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0

@@ -24,11 +24,10 @@ import type { MapView } from '../keys/map-view.ts'
 import type { RankedElement, ReadonlyRankIndex } from '../keys/rank-indexes.ts'
 import { normalizeRankRange, getRankIndex } from '../read/rank-access.ts'
 import { mergedValueBytes, readMergedValue } from '../read/reading.ts'
-import { checkKeyType, removeElementsByRank } from '../write/key-writes.ts'
-import type { WriteTransaction } from '../write/transaction.ts'
+import { checkKeyType, makeRemoveByRankCommand } from '../write/key-writes.ts'
+import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
 import { removeItems, chooseKeyLifetime } from '../write/format2.ts'
-import type { WriteProgress } from '../write/progress.ts'
 import type { CollectionModule, TypedWriteHandlers, TypedWriteResult } from './module.ts'
 
 export type ListEnd = 'left' | 'right'
@@ -66,18 +65,20 @@ export const LIST_OPERATIONS: TypedWriteHandlers<
   rpush: (txn, key, { value }) => ({ size: pushElements(txn, key, 'right', [value]) }),
   lpop: (txn, key) => toPopResult(popElement(txn, key, 'left')),
   rpop: (txn, key) => toPopResult(popElement(txn, key, 'right')),
-  ltrim: (txn, key, { start, stop }, progress) =>
-    toRemovedCountResult(trimList(txn, key, start, stop, progress)),
-  lrem: (txn, key, { value, count = 0 }, progress) =>
-    toRemovedCountResult(removeElements(txn, key, value, count, progress)),
+  ltrim: (_, key, { start, stop }) => withRemovedCount(makeTrimListCommand(key, start, stop)),
+  lrem: (_, key, { value, count = 0 }) =>
+    withRemovedCount(makeRemoveEqualCommand(key, value, count)),
 }
 
 function toPopResult(element: Uint8Array | undefined): TypedWriteResult {
   return element === undefined ? { foundNothing: true } : { element }
 }
 
-function toRemovedCountResult(count: number): TypedWriteResult {
-  return { foundNothing: count === 0, count }
+function withRemovedCount(remove: Command<number>): Command<TypedWriteResult> {
+  return (txn) => {
+    const count = remove(txn)
+    return { foundNothing: count === 0, count }
+  }
 }
 
 /** The value of a list element found in the rank index. Undefined if it was removed since. */
@@ -185,14 +186,8 @@ export function popElement(
 }
 
 /** LTRIM: keeps only the elements from index `start` to `stop`. Returns the number removed. */
-export function trimList(
-  txn: WriteTransaction,
-  key: string,
-  start: number,
-  stop: number,
-  progress: WriteProgress,
-): number {
-  return removeElementsByRank(txn, key, 'list', progress, (ranks) => {
+export function makeTrimListCommand(key: string, start: number, stop: number): Command<number> {
+  return makeRemoveByRankCommand(key, 'list', (ranks) => {
     const [first, end] = normalizeRankRange(ranks.size, start, stop)
     return ranks.slice(0, first).concat(ranks.slice(end, ranks.size))
   })
@@ -202,14 +197,12 @@ export function trimList(
  * LREM: removes the first `count` elements equal to `value`; the last ones if `count` is negative,
  * all if it is 0. Returns the number removed.
  */
-export function removeElements(
-  txn: WriteTransaction,
+export function makeRemoveEqualCommand(
   key: string,
   value: Uint8Array,
   count: number,
-  progress: WriteProgress,
-): number {
-  return removeElementsByRank(txn, key, 'list', progress, (ranks) => {
+): Command<number> {
+  return makeRemoveByRankCommand(key, 'list', (ranks, txn) => {
     const found: RankedElement[] = []
     const wanted = Math.abs(count) || Infinity
     for (let at = 0; at < ranks.size && found.length < wanted; at++) {

@@ -1,8 +1,7 @@
 /** The interface of a data type module. `registry.ts` lists the modules. */
 import type { KindMutation, KindWritten, OperationName } from '../../../api/data-types.ts'
 import type { MergedValue } from '../read/reading.ts'
-import type { WriteTransaction } from '../write/transaction.ts'
-import type { WriteProgress } from '../write/progress.ts'
+import type { Command, WriteTransaction } from '../write/transaction.ts'
 
 export interface TypedWriteResult extends KindWritten {
   /**
@@ -15,16 +14,15 @@ export interface TypedWriteResult extends KindWritten {
 }
 
 /**
- * The write handlers of a data type, by their names in `OPERATIONS`. A write that spans several
- * commits gets the same `progress` object each time.
+ * The write handlers of a data type, by their names in `OPERATIONS`. A write that may take several
+ * commits returns a command in place of its result (`decideOnce`).
  */
 export type TypedWriteHandlers<Op extends OperationName> = {
   [One in Op]: (
     txn: WriteTransaction,
     key: string,
     write: KindMutation & { op: One },
-    progress: WriteProgress,
-  ) => TypedWriteResult
+  ) => TypedWriteResult | Command<TypedWriteResult>
 }
 
 export interface CollectionModule {

@@ -1,8 +1,8 @@
 /** The registry of data type modules: one for each row of `api/data-types.ts`. */
 import type { Collection, KindMutation, OperationName } from '../../../api/data-types.ts'
-import { setExpiry } from '../write/key-writes.ts'
-import type { WriteTransaction } from '../write/transaction.ts'
-import type { WriteProgress } from '../write/progress.ts'
+import { makeExpireCommand } from '../write/key-writes.ts'
+import { decideOnce } from '../write/transaction.ts'
+import type { Command } from '../write/transaction.ts'
 import { COUNTER_OPERATIONS } from './counter.ts'
 import { HASH, HASH_OPERATIONS } from './hash.ts'
 import { LIST, LIST_OPERATIONS } from './list.ts'
@@ -23,20 +23,22 @@ const WRITE_HANDLERS: TypedWriteHandlers<OperationName> = {
   ...SET_OPERATIONS,
   ...SORTED_SET_OPERATIONS,
   ...LIST_OPERATIONS,
-  expire: (txn, key, { expiresAt }, progress) => ({
-    foundNothing: !setExpiry(txn, key, Math.floor(expiresAt), progress),
-  }),
-  persist: (txn, key, _, progress) => {
-    setExpiry(txn, key, 0, progress)
-    return {}
+  expire(_, key, { expiresAt }) {
+    const expire = makeExpireCommand(key, Math.floor(expiresAt))
+    return (txn) => ({ foundNothing: !expire(txn) })
+  },
+  persist(_, key) {
+    const persist = makeExpireCommand(key, 0)
+    return (txn) => {
+      persist(txn)
+      return {}
+    }
   },
 }
 
-export function applyTypedWrite<Op extends OperationName>(
-  txn: WriteTransaction,
+export function makeTypedWriteCommand<Op extends OperationName>(
   key: string,
   write: KindMutation & { op: Op },
-  progress: WriteProgress,
-): TypedWriteResult {
-  return WRITE_HANDLERS[write.op](txn, key, write, progress)
+): Command<TypedWriteResult> {
+  return decideOnce((txn) => WRITE_HANDLERS[write.op](txn, key, write))
 }

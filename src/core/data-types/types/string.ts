@@ -5,9 +5,8 @@
  */
 import type { Dot, Item } from '../../map/item.ts'
 import { requireChangeableTtl } from '../write/key-writes.ts'
-import type { WriteTransaction } from '../write/transaction.ts'
+import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize } from '../write/refusals.ts'
-import type { WriteProgress } from '../write/progress.ts'
 import { stripDatabasePrefix } from '../keys/databases.ts'
 
 /**
@@ -23,24 +22,31 @@ export type StringTtl = number | 'keep' | { fixed: number }
  * If the key holds a large collection, deleting the elements takes several commits. A string
  * without a TTL is written before that delete, and hides the elements meanwhile. A string with a
  * TTL is written after the delete. If it came first, a crash could leave elements that reappear
- * when the string expires.
+ * when the string expires. `onWritten` gets the string's dot, in the step that writes it.
  */
-export function setString(
-  txn: WriteTransaction,
+export function makeSetStringCommand(
   key: string,
   value: Uint8Array,
   until: StringTtl,
-  progress: WriteProgress,
-): void {
-  if (txn.hasKinds && until !== 0 && until !== 'keep' && txn.rules.writesExpiringStringLast) {
-    checkValueSize(value, txn.limits)
-    txn.rules.removeAllElements(txn, key)
-    progress.written = replaceString(txn, key, value, until)
-    return
+  onWritten?: (dot: Dot) => void,
+): Command<void> {
+  let isWritten = false
+  return (txn) => {
+    // A map of only plain strings has no collection subkeys to remove.
+    const { hasKinds, rules } = txn
+    const isWrittenLast =
+      hasKinds && until !== 0 && until !== 'keep' && rules.writesExpiringStringLast
+    if (isWrittenLast) {
+      checkValueSize(value, txn.limits)
+      rules.removeAllElements(txn, key)
+    }
+    if (isWrittenLast || !isWritten) {
+      const dot = replaceString(txn, key, value, until)
+      isWritten = true
+      onWritten?.(dot)
+    }
+    if (!isWrittenLast && txn.hasKinds) rules.removeAllElements(txn, key)
   }
-  progress.written ??= replaceString(txn, key, value, until)
-  // A map of only plain strings has no collection subkeys to remove.
-  if (txn.hasKinds) txn.rules.removeAllElements(txn, key)
 }
 
 /**

@@ -21,14 +21,15 @@ import {
 import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import { COLLECTION_MODULES } from '../types/registry.ts'
-import { setString } from '../types/string.ts'
-import { removeCollectionElement, removeKey, setExpiry } from './key-writes.ts'
+import { makeSetStringCommand } from '../types/string.ts'
+import { makeExpireCommand, removeCollectionElement, removeKey } from './key-writes.ts'
 import {
   exemptRenameFromMemoryLimit,
   requireMemoryForCopyOrRename,
   withRelaxedMemoryLimit,
 } from './memory-admission.ts'
 import { ELEMENTS_PER_PAGE, take, Yield } from './commit-work-limit.ts'
+import { decideOnce } from './transaction.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import {
   isRenameUnfinished,
@@ -45,27 +46,29 @@ interface CopyOrRename {
 
 export function makeCopyOrRenameCommand(request: CopyOrRename): Command<void> {
   const { from, to, isMove } = request
-  let mustClear: boolean | undefined
-  let mutationCount = 0
-  let copyElements: Command<void> | undefined
-  return withRelaxedMemoryLimit((txn) => {
-    if (mustClear === undefined) {
-      mustClear = !(isMove && isRenameUnfinished(txn, from, to))
-      requireMemoryForCopyOrRename(txn, request, mustClear)
-      mutationCount = estimateElementCount(txn, from, txn.wall) * (isMove ? 2 : 1)
-      if (mustClear) mutationCount += estimateElementCount(txn, to)
+  const transfer = decideOnce<void>((start) => {
+    const kind = visibleKeyType(start, from, start.wall)
+    if (!isCollection(kind)) return copyOrRenameString(start, request)
+    const copyElements = makeCopyOrMoveElementsCommand(start, request, kind)
+    return (txn) => {
+      copyElements(txn)
+      if (isMove) removeMarkersOfUnfinishedRename(txn, from)
     }
-    txn.step.allowMultipleCommitsIfLarge(mutationCount)
-    if (mustClear) removeKey(txn, to)
-    mustClear = false
-    if (copyElements === undefined) {
-      const kind = visibleKeyType(txn, from, txn.wall)
-      if (!isCollection(kind)) return copyOrRenameString(txn, request)
-      copyElements = makeCopyOrMoveElementsCommand(txn, request, kind)
-    }
-    copyElements(txn)
-    if (isMove) removeMarkersOfUnfinishedRename(txn, from)
   })
+  const clearAndTransfer = decideOnce<void>((start) => {
+    let mustClear = !(isMove && isRenameUnfinished(start, from, to))
+    requireMemoryForCopyOrRename(start, request, mustClear)
+    const mutationCount =
+      estimateElementCount(start, from, start.wall) * (isMove ? 2 : 1) +
+      (mustClear ? estimateElementCount(start, to) : 0)
+    return (txn) => {
+      txn.step.allowMultipleCommitsIfLarge(mutationCount)
+      if (mustClear) removeKey(txn, to)
+      mustClear = false
+      transfer(txn)
+    }
+  })
+  return withRelaxedMemoryLimit(clearAndTransfer)
 }
 
 function copyOrRenameString(txn: WriteTransaction, { from, to, isMove }: CopyOrRename): void {
@@ -73,7 +76,7 @@ function copyOrRenameString(txn: WriteTransaction, { from, to, isMove }: CopyOrR
   if (string === undefined) return
   const expiry = keyExpiryTime(txn, from, txn.wall)
   const until = hasFixedTtl(txn, from, txn.wall) ? { fixed: expiry } : expiry
-  setString(txn, to, mergedValueBytes(string), until, {})
+  makeSetStringCommand(to, mergedValueBytes(string), until)(txn)
   if (isMove) removeKey(txn, from)
 }
 
@@ -87,7 +90,7 @@ function makeCopyOrMoveElementsCommand(
   // Determine the last element up front, so that the command terminates however fast other clients
   // add to the key.
   const last = lastFieldInByteOrder(start, from, tag)
-  const progress = {}
+  const setTtl = makeExpireCommand(to, until)
   let needsTtl = until !== 0
   let after: string | undefined
   return (txn) => {
@@ -104,7 +107,7 @@ function makeCopyOrMoveElementsCommand(
         const firstMutationIndex = txn.mutations.length
         COLLECTION_MODULES[kind].copyElement(txn, to, field, value)
         // Set the TTL once: later elements inherit it from the key.
-        if (needsTtl) setExpiry(txn, to, until, progress)
+        if (needsTtl) setTtl(txn)
         needsTtl = false
         if (isMove) {
           removeCollectionElement(txn, from, tag, field)

@@ -10,7 +10,6 @@
  */
 import type { Collection } from '../../../api/data-types.ts'
 import type { Dot, Item, KeyLifetime } from '../../map/item.ts'
-import type { WriteProgress } from './progress.ts'
 
 /** The target of a write: the user's `key`, the internal key `name`, and whether `key` exists. */
 export interface WriteTarget {
@@ -91,8 +90,8 @@ export interface FormatRules<Txn> {
 
   /** DEL. Returns whether the key was visible. */
   removeKey(txn: Txn, key: string): boolean
-  /** Implements EXPIRE, or PERSIST if `until` is 0. Returns whether the key exists. */
-  setExpiry(txn: Txn, key: string, until: number, progress: WriteProgress): boolean
+  /** Implements EXPIRE, or PERSIST if `until` is 0. The command returns whether the key exists. */
+  makeExpireCommand(key: string, until: number): (txn: Txn) => boolean
 
   /**
    * This method and the next three are the phases in which a command such as SUNIONSTORE overwrites
@@ -110,4 +109,17 @@ export interface FormatRules<Txn> {
   incarnationOf(item: Item): string
   /** Whether the background compaction of counters and TTLs may rewrite this key's items now. */
   mayCompact(txn: Txn, key: string): boolean
+}
+
+/** EXPIRE or PERSIST by the rules of each step. It begins again if the data format changes in between. */
+export function expireInCurrentFormat<Txn extends { rules: FormatRules<Txn> }>(
+  key: string,
+  until: number,
+): (txn: Txn) => boolean {
+  let rules: FormatRules<Txn> | undefined
+  let expire: (txn: Txn) => boolean
+  return (txn) => {
+    if (rules !== txn.rules) expire = (rules = txn.rules).makeExpireCommand(key, until)
+    return expire(txn)
+  }
 }

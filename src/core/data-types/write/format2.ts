@@ -28,7 +28,7 @@ import { replaceWithTombstones } from '../counter/resets.ts'
 import { selectCounterItemsToMerge } from '../counter/increments.ts'
 import { hasFormat1Ttl } from '../keys/ttl-subkey.ts'
 import {
-  upgradeTtlToDataFormat2,
+  makeTtlUpgradeCommand,
   removeKeyTtl,
   pickExpiryAvoidingEndedIncarnations,
 } from '../format1/index.ts'
@@ -40,12 +40,12 @@ import {
 } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
-import type { NewItem, WriteTransaction } from './transaction.ts'
+import { decideOnce } from './transaction.ts'
+import type { Command, NewItem, WriteTransaction } from './transaction.ts'
 import { checkValueSize } from './refusals.ts'
 import { Yield } from './commit-work-limit.ts'
 import { estimateElementCount } from '../keys/user-keys.ts'
 import type { FormatRules, IncrementBase, ReplacementMember, WriteTarget } from './format-rules.ts'
-import type { WriteProgress } from './progress.ts'
 import { copyDot } from '../../dots/dot.ts'
 
 export const FORMAT_2: FormatRules<WriteTransaction> = {
@@ -60,7 +60,7 @@ export const FORMAT_2: FormatRules<WriteTransaction> = {
   removeAllElements: removeAllElements,
   resolveCounterItemsAndTtl,
   removeKey,
-  setExpiry,
+  makeExpireCommand,
   prepareReplacement: () => () => undefined,
   putReplacementMember,
   removeReplacedItems: removeItems,
@@ -308,29 +308,23 @@ export function removeItems(
  * expiry-record). If several daemons created the key concurrently, it has several lifetimes (key
  * incarnations), and each gets its own record.
  */
-function setExpiry(
-  txn: WriteTransaction,
-  key: string,
-  until: number,
-  progress: WriteProgress,
-): boolean {
+function makeExpireCommand(key: string, until: number): Command<boolean> {
   const deadline = until === 0 ? NEVER : until
-  if (progress.hasRecords !== true) {
-    if (visibleKeyType(txn, key, txn.wall) === undefined) {
-      if (deadline <= txn.wall) removeKey(txn, key)
+  return decideOnce((start) => {
+    const isOver = deadline <= start.wall
+    if (visibleKeyType(start, key, start.wall) === undefined) {
+      if (isOver) removeKey(start, key)
       return false
     }
-    if (deadline <= txn.wall) progress.isDelete = true
-    else {
-      for (const incarnation of expiryTimesByIncarnation(txn, key, txn.wall).keys()) {
-        writeExpiryRecord(txn, key, { incarnation, deadline })
-      }
+    for (const incarnation of isOver ? [] : expiryTimesByIncarnation(start, key, start.wall).keys())
+      writeExpiryRecord(start, key, { incarnation, deadline })
+    const upgradeTtl = makeTtlUpgradeCommand(key, deadline, start.wall)
+    return (txn) => {
+      if (isOver) removeKey(txn, key)
+      else upgradeTtl(txn)
+      return true
     }
-    progress.hasRecords = true
-  }
-  if (progress.isDelete === true) removeKey(txn, key)
-  else upgradeTtlToDataFormat2(txn, key, deadline, progress)
-  return true
+  })
 }
 
 export function writeExpiryRecord(txn: WriteTransaction, key: string, lifetime: KeyLifetime): void {

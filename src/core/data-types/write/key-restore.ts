@@ -23,12 +23,12 @@ import {
   visibleKeyType,
 } from '../read/reading.ts'
 import { increment, incrementFloat } from '../types/counter.ts'
-import { applyTypedWrite } from '../types/registry.ts'
+import { makeTypedWriteCommand } from '../types/registry.ts'
 import { Yield } from './commit-work-limit.ts'
-import { setExpiry } from './key-writes.ts'
+import { makeExpireCommand } from './key-writes.ts'
 import { findMarkers, writeMarker } from './marker.ts'
-import { putOrDelete } from './put-delete.ts'
-import type { WriteProgress } from './progress.ts'
+import { makePutOrDeleteCommand } from './put-delete.ts'
+import type { LocalMutation } from './put-delete.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 
 const NO_ID = '-'.repeat(RESTORE_ID_LENGTH)
@@ -37,11 +37,12 @@ const NO_ID = '-'.repeat(RESTORE_ID_LENGTH)
 export function makeRestoreCommand(request: KeyRestore): Command<true | SkipCause> {
   const key = toBinaryString(request.key)
   const { existing, parts, id = NO_ID, offset = 0, more = false } = request
-  const progress: WriteProgress = {}
   const isMerge = existing === 'merge' && isMergeable(request.kind)
   const keeps = existing === 'keep' || existing === 'merge'
   let hasBegun = offset > 0
   let hasAdded = false
+  let put: Command<unknown> | undefined
+  let hasPut = false
   /** The removal of the old value has begun, so it is completed even if the new one expires. */
   let isClearing = false
   return (txn) => {
@@ -54,7 +55,7 @@ export function makeRestoreCommand(request: KeyRestore): Command<true | SkipCaus
     if (done === 0 || done < offset) {
       if (isExpired && !isClearing) return 'expired'
       if (hasBegun) return 'superseded'
-      const mayExist = keeps && progress.written === undefined
+      const mayExist = keeps && !hasPut
       const type = mayExist ? visibleKeyType(txn, key, txn.wall) : undefined
       if (type !== undefined) {
         if (marker !== undefined) return 'unfinished'
@@ -66,12 +67,16 @@ export function makeRestoreCommand(request: KeyRestore): Command<true | SkipCaus
     // A put replaces the key by itself, and may take several commits for that.
     const isOnePut = request.kind === 'register' && parts.length === 1 && !more && !hasBegun
     if (isOnePut) {
-      putSibling(txn, key, parts[0]!, existing === 'extend', progress)
+      put ??= makePutOrDeleteCommand(
+        toPut(key, parts[0]!, existing === 'extend'),
+        () => (hasPut = true),
+      )
+      put(txn)
       return true
     }
     txn.step.allowMultipleCommitsIfLarge(more || hasBegun ? Infinity : parts.length)
     // Also if the key is absent: a peer may extend the TTL of its expired items (E4 delete-includes-expired).
-    if (isClearing) putOrDelete(txn, { op: 'delete', key }, {})
+    if (isClearing) makePutOrDeleteCommand({ op: 'delete', key })(txn)
     isClearing = false
     if (done === 0 && isExpired) return 'expired'
     const from = done - offset
@@ -114,7 +119,7 @@ function writeParts(
     const part = parts[next]!
     if (next > from && part.beside !== true && txn.step.isFull(part.value?.length)) break
     if (kind === 'register') {
-      putSibling(txn, key, part, true)
+      makePutOrDeleteCommand(toPut(key, part, true))(txn)
       continue
     }
     const { add, name, tag } = COLLECTIONS[kind]
@@ -127,29 +132,34 @@ function writeParts(
       continue
     }
     const write = { ...part, op: add, key: request.key, anySiblings: true }
-    applyTypedWrite(txn, key, write as KindMutation, {})
+    makeTypedWriteCommand(key, write as KindMutation)(txn)
     // As soon as the key exists: later elements inherit the TTL.
-    if (needsTtl && expiresAt !== undefined) setExpiry(txn, key, expiresAt, {})
+    if (needsTtl && expiresAt !== undefined) makeExpireCommand(key, expiresAt)(txn)
     needsTtl = false
   }
   return { next, added: next - from - kept }
 }
 
-function putSibling(
-  txn: WriteTransaction,
+function toPut(
   key: string,
   { value, expiresAt: expiry = 0, fixed }: RestoredPart,
   keepsOthers: boolean,
-  progress: WriteProgress = {},
-): void {
+): LocalMutation {
   const observed = keepsOthers ? [] : undefined
-  const put = { op: 'put' as const, key, value: value!, expiry, isFixed: fixed === true, observed }
-  putOrDelete(txn, { ...put, anySiblings: true }, progress)
+  return {
+    op: 'put',
+    key,
+    value: value!,
+    expiry,
+    isFixed: fixed === true,
+    observed,
+    anySiblings: true,
+  }
 }
 
 /** If nothing were added to it, the string would not be a counter. */
 function putCounter(txn: WriteTransaction, key: string, value: Uint8Array, expiry = 0): void {
-  putOrDelete(txn, { op: 'put', key, value, expiry }, {})
+  makePutOrDeleteCommand({ op: 'put', key, value, expiry })(txn)
   if (parseRedisInteger(value) === undefined) incrementFloat(txn, key, '0')
   else increment(txn, key, 0n)
 }

@@ -13,11 +13,12 @@ import { hasFixedTtl, visibleKeyType } from '../read/reading.ts'
 import type { KeyType } from '../read/reading.ts'
 import { BY_TAG, labelOf } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import type { WriteTransaction } from './transaction.ts'
+import { expireInCurrentFormat } from './format-rules.ts'
+import { decideOnce } from './transaction.ts'
+import type { Command, WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 import { STEP_MUTATIONS_MAX } from './commit-work-limit.ts'
 import { removeItems, getCachedTypeAndLifetime } from './format2.ts'
-import type { WriteProgress } from './progress.ts'
 
 /**
  * Removes one element of a collection, even an expired one (E4 delete-includes-expired). Returns
@@ -37,28 +38,31 @@ export function removeCollectionElement(
  * Removes the sorted set members or list elements that `select` returns, and returns their number.
  * A large removal takes several commits; a member whose score changes in between is kept.
  */
-export function removeElementsByRank(
-  txn: WriteTransaction,
+export function makeRemoveByRankCommand(
   key: string,
   tag: PartTag,
-  progress: WriteProgress,
-  select: (ranks: ReadonlyRankIndex) => readonly RankedElement[],
-): number {
-  if (progress.ranked === undefined && !checkKeyType(txn, key, [BY_TAG[tag].kind])) return 0
-  const ranks = getRankIndex(txn, key, tag, txn.wall)
-  const state = (progress.ranked ??= { parts: select(ranks), at: 0, removed: 0 })
-  // Never interrupt a small removal, even if earlier commands of a pipeline have filled the commit.
-  // The pipeline would have to roll the removal back and rerun it in the next commit.
-  const isLarge = state.parts.length > STEP_MUTATIONS_MAX
-  txn.step.allowMultipleCommitsIfLarge(state.parts.length)
-  for (; state.at < state.parts.length; state.at++) {
-    if (isLarge) txn.step.yieldIfFull()
-    const { field, score } = state.parts[state.at]!
-    if (ranks.get(field)?.score !== score) continue
-    removeItems(txn, key, encodeSubkey(key, tag, field))
-    state.removed++
-  }
-  return state.removed
+  select: (ranks: ReadonlyRankIndex, txn: WriteTransaction) => readonly RankedElement[],
+): Command<number> {
+  return decideOnce((start) => {
+    if (!checkKeyType(start, key, [BY_TAG[tag].kind])) return 0
+    const selected = select(getRankIndex(start, key, tag, start.wall), start)
+    // Never interrupt a small removal, even if earlier commands of a pipeline have filled the commit.
+    // The pipeline would have to roll the removal back and rerun it in the next commit.
+    const isLarge = selected.length > STEP_MUTATIONS_MAX
+    let [at, removed] = [0, 0]
+    return (txn) => {
+      const ranks = getRankIndex(txn, key, tag, txn.wall)
+      txn.step.allowMultipleCommitsIfLarge(selected.length)
+      for (; at < selected.length; at++) {
+        if (isLarge) txn.step.yieldIfFull()
+        const { field, score } = selected[at]!
+        if (ranks.get(field)?.score !== score) continue
+        removeItems(txn, key, encodeSubkey(key, tag, field))
+        removed++
+      }
+      return removed
+    }
+  })
 }
 
 /**
@@ -69,16 +73,14 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
   return txn.rules.removeKey(txn, key)
 }
 
-/** Implements EXPIRE, or PERSIST if `until` is 0. Returns whether the key exists. */
-export function setExpiry(
-  txn: WriteTransaction,
-  key: string,
-  until: number,
-  progress: WriteProgress,
-): boolean {
-  if (until === 0 || until > txn.wall) requireChangeableTtl(txn, key)
-  else if (hasFixedTtl(txn, key, txn.wall)) return removeKey(txn, key)
-  return txn.rules.setExpiry(txn, key, until, progress)
+/** Implements EXPIRE, or PERSIST if `until` is 0. The command returns whether the key exists. */
+export function makeExpireCommand(key: string, until: number): Command<boolean> {
+  const expire = expireInCurrentFormat<WriteTransaction>(key, until)
+  return (txn) => {
+    if (until === 0 || until > txn.wall) requireChangeableTtl(txn, key)
+    else if (hasFixedTtl(txn, key, txn.wall)) return removeKey(txn, key)
+    return expire(txn)
+  }
 }
 
 /**

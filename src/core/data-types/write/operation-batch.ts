@@ -11,14 +11,13 @@ import { checkValueLimit } from '../../map/write-rejection.ts'
 import type { WriteRejection, WriteLimits } from '../../map/write-rejection.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../commits/work.ts'
 import { parseSubkey } from '../keys/subkeys.ts'
-import { applyTypedWrite } from '../types/registry.ts'
+import { makeTypedWriteCommand } from '../types/registry.ts'
 import type { TypedWriteResult } from '../types/module.ts'
-import { putOrDelete } from './put-delete.ts'
+import { makePutOrDeleteCommand } from './put-delete.ts'
 import type { LocalMutation } from './put-delete.ts'
-import type { MutationDots, WriteRequest, WriteTransaction } from './transaction.ts'
+import type { Command, MutationDots, WriteRequest, WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 import type { Mutation } from './transaction-view.ts'
-import type { WriteProgress } from './progress.ts'
 
 export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
 
@@ -40,11 +39,13 @@ export interface LocalResult extends MutationDots {
 }
 
 interface FinishedOperation {
-  progress: WriteProgress
-  held: Dot[] | undefined
-  outcome: TypedWriteResult | undefined
+  /** The dot of a put's value. */
+  written?: Dot | undefined
+  foundNothing: boolean
+  held?: Dot[]
+  outcome?: TypedWriteResult
   /** The dots of this operation's mutations. Set only if the batch has several operations. */
-  mutated: MutationDots | undefined
+  mutated?: MutationDots
 }
 
 /**
@@ -54,7 +55,7 @@ interface FinishedOperation {
 export class OperationBatch {
   readonly #operations: readonly LocalOperation[]
   readonly #finished: FinishedOperation[] = []
-  #progress: WriteProgress = {}
+  #current: Command<FinishedOperation> | undefined
 
   constructor(operations: readonly LocalOperation[]) {
     this.#operations = operations
@@ -103,29 +104,13 @@ export class OperationBatch {
   }
 
   #runNext(txn: WriteTransaction): void {
-    const operation = this.#operations[this.#finished.length]!
-    const progress = this.#progress
     const firstMutationIndex = txn.mutations.length
-    let held: Dot[] | undefined
-    let outcome: TypedWriteResult | undefined
-    if (operation.op === 'typed')
-      outcome = applyTypedWrite(txn, operation.key, operation.write, progress)
-    else {
-      // Each put or delete raises the mutation limit of an atomic batch by one. The request size
-      // already limits how many puts and deletes a batch can contain.
-      txn.step.allowExtraMutation()
-      putOrDelete(txn, operation, progress)
-      held = txn.siblings(operation.key).map(copyDot)
-    }
-    this.#finished.push({
-      progress,
-      held,
-      outcome,
-      mutated: this.#hasMultipleOperations
-        ? collectDots(txn.mutations.slice(firstMutationIndex))
-        : undefined,
-    })
-    this.#progress = {}
+    this.#current ??= makeOperationCommand(this.#operations[this.#finished.length]!)
+    const finished = this.#current(txn)
+    if (this.#hasMultipleOperations)
+      finished.mutated = collectDots(txn.mutations.slice(firstMutationIndex))
+    this.#finished.push(finished)
+    this.#current = undefined
   }
 
   /**
@@ -133,12 +118,11 @@ export class OperationBatch {
    * its dots from `commandDots`, which covers them all. In a larger batch, each recorded its own.
    */
   results(commandDots: MutationDots): LocalResult[] {
-    return this.#finished.map(({ progress, held, outcome, mutated = commandDots }) => {
+    return this.#finished.map(({ written, foundNothing, held, outcome, mutated = commandDots }) => {
       const { dots, removed } = mutated
-      const isNothing = (outcome ?? progress).foundNothing === true
-      const dot = isNothing ? undefined : (progress.written ?? dots.at(-1))
-      const superseded = isNothing ? 0 : removed.length
-      held ??= isNothing ? [] : dots.slice(0, -1)
+      const dot = foundNothing ? undefined : (written ?? dots.at(-1))
+      const superseded = foundNothing ? 0 : removed.length
+      held ??= foundNothing ? [] : dots.slice(0, -1)
       return { dot, superseded, held, dots, removed, outcome }
     })
   }
@@ -149,6 +133,25 @@ export class OperationBatch {
       ...refusal,
       message: `write ${index + 1} of ${this.#operations.length}: ${refusal.message}`,
     }
+  }
+}
+
+function makeOperationCommand(operation: LocalOperation): Command<FinishedOperation> {
+  if (operation.op === 'typed') {
+    const write = makeTypedWriteCommand(operation.key, operation.write)
+    return (txn) => {
+      const outcome = write(txn)
+      return { foundNothing: outcome.foundNothing === true, outcome }
+    }
+  }
+  let written: Dot | undefined
+  const putOrDelete = makePutOrDeleteCommand(operation, (dot) => (written = dot))
+  return (txn) => {
+    // Each put or delete raises the mutation limit of an atomic batch by one. The request size
+    // already limits how many puts and deletes a batch can contain.
+    txn.step.allowExtraMutation()
+    const { foundNothing } = putOrDelete(txn)
+    return { written, foundNothing, held: txn.siblings(operation.key).map(copyDot) }
   }
 }
 

@@ -18,12 +18,11 @@ import { hasLiveIncrements, mergeCounterStates } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/index.ts'
 import { counterStateOfItem, visibleElements, isVisible, visibleKeyType } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
-import { replaceString, setString } from '../types/string.ts'
+import { makeSetStringCommand, replaceString } from '../types/string.ts'
 import type { StringTtl } from '../types/string.ts'
 import { removeKey } from './key-writes.ts'
-import type { WriteTransaction } from './transaction.ts'
+import type { Command, WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
-import type { WriteProgress } from './progress.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -46,24 +45,27 @@ export interface LocalMutation {
 }
 
 /**
- * Runs a put or a delete. The result is stored in `progress`: `written` for a put, and
- * `foundNothing` for a delete.
+ * `onWritten` gets the dot of a put's value. `foundNothing`: a delete found nothing visible, although
+ * it may have removed expired items (E4 delete-includes-expired).
  */
-export function putOrDelete(
-  txn: WriteTransaction,
+export function makePutOrDeleteCommand(
   mutation: LocalMutation,
-  progress: WriteProgress,
-): void {
+  onWritten?: (dot: Dot) => void,
+): Command<{ foundNothing: boolean }> {
   const { op, key, value = NO_BYTES, observed } = mutation
-  if (observed !== undefined) writeWithVersionToken(txn, mutation, observed, progress)
-  else if (txn.siblings(key).some(isFromNewerRelease) && isPlainStringOrMissing(txn, key)) {
-    const known = txn.siblings(key).filter((item) => !isFromNewerRelease(item))
-    writeWithVersionToken(txn, { ...mutation, anySiblings: true }, known, progress)
-  } else if (op === 'put') setString(txn, key, value, requestedExpiry(mutation), progress)
-  else {
-    progress.foundNothing ??=
-      txn.rules.removesExpired && visibleKeyType(txn, key, txn.wall) === undefined
-    removeKey(txn, key)
+  const put = op === 'put' && makeSetStringCommand(key, value, requestedExpiry(mutation), onWritten)
+  let foundNothing: boolean | undefined
+  return (txn) => {
+    if (observed !== undefined) writeWithVersionToken(txn, mutation, observed, onWritten)
+    else if (txn.siblings(key).some(isFromNewerRelease) && isPlainStringOrMissing(txn, key)) {
+      const known = txn.siblings(key).filter((item) => !isFromNewerRelease(item))
+      writeWithVersionToken(txn, { ...mutation, anySiblings: true }, known, onWritten)
+    } else if (put) put(txn)
+    else {
+      foundNothing ??= txn.rules.removesExpired && visibleKeyType(txn, key, txn.wall) === undefined
+      removeKey(txn, key)
+    }
+    return { foundNothing: foundNothing === true }
   }
 }
 
@@ -89,7 +91,7 @@ function writeWithVersionToken(
   txn: WriteTransaction,
   mutation: LocalMutation,
   observed: readonly Dot[],
-  progress: WriteProgress,
+  onWritten: ((dot: Dot) => void) | undefined,
 ): void {
   const { op, key, value = NO_BYTES, anySiblings = false } = mutation
   checkVersionToken(txn, key, observed)
@@ -107,7 +109,8 @@ function writeWithVersionToken(
     const message = `the key would have more than ${txn.limits.siblings} concurrent values: read them all, and write the right one without a version token, which replaces all`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
   }
-  progress.written = replaceString(txn, key, value, requestedExpiry(mutation), superseded)
+  const dot = replaceString(txn, key, value, requestedExpiry(mutation), superseded)
+  onWritten?.(dot)
 }
 
 function checkVersionToken(txn: WriteTransaction, key: string, observed: readonly Dot[]): void {

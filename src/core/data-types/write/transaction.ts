@@ -33,9 +33,25 @@ import type { FormatRules } from './format-rules.ts'
 
 /**
  * A write command. A command that yields (`commit-work-limit.ts`) is called again in the next
- * commit, so it must keep its progress outside the call.
+ * commit, with a new transaction. So it is a closure, with its progress in the variables around it.
  */
 export type Command<T> = (txn: WriteTransaction) => T
+
+/**
+ * A command that decides once what to do. `begin` returns either the result, or the command that
+ * does the rest, from this step on. If `begin` itself yields, it is called again.
+ */
+export function decideOnce<T>(begin: Command<T | Command<T>>): Command<T> {
+  let rest: Command<T> | undefined
+  return (txn) => {
+    if (rest === undefined) {
+      const decision = begin(txn)
+      if (typeof decision !== 'function') return decision
+      rest = decision as Command<T>
+    }
+    return rest(txn)
+  }
+}
 
 /** A client's command, with the metadata that the queue of local writes needs. */
 export interface WriteRequest<T = unknown> {

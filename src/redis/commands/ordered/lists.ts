@@ -3,8 +3,8 @@ import {
   listElementValue,
   pushElements,
   normalizeRankRange,
-  removeElements,
-  trimList,
+  makeRemoveEqualCommand,
+  makeTrimListCommand,
 } from '../../../core/data-types/index.ts'
 import type { ListEnd, RankedElement } from '../../../core/data-types/index.ts'
 import { sameBytes } from '../../../core/dots/bytes.ts'
@@ -130,20 +130,20 @@ export const LISTS: Commands = {
   }),
   ltrim: defineWriteCommand(4, (args, notify) => {
     const [key, start, stop] = [args.nonEmptyKey(1), args.integer(2), args.integer(3)]
-    const progress = {}
+    const trim = makeTrimListCommand(key, start, stop)
     let wasThere: boolean | undefined
     return (txn) => {
       wasThere ??= existsOrThrowIfWrongType(txn, key, 'list')
-      trimList(txn, key, start, stop, progress)
+      trim(txn)
       if (wasThere) notifyRemoval(txn, notify, 'ltrim', key)
       return OK
     }
   }),
   lrem: defineWriteCommand(4, (args, notify) => {
     const [key, count] = [args.nonEmptyKey(1), args.integer(2)]
-    const progress = {}
+    const remove = makeRemoveEqualCommand(key, args.bytes(3), count)
     return (txn) => {
-      const removed = removeElements(txn, key, args.bytes(3), count, progress)
+      const removed = remove(txn)
       if (removed > 0) notifyRemoval(txn, notify, 'lrem', key)
       return removed
     }

@@ -1,5 +1,5 @@
 /** Ranges of sorted sets: by rank, by score and by name. Each is found as two ranks, in O(log n). */
-import { normalizeRankRange, removeElementsByRank } from '../../../core/data-types/index.ts'
+import { normalizeRankRange, makeRemoveByRankCommand } from '../../../core/data-types/index.ts'
 import type { RankedElement, ReadonlyRankIndex } from '../../../core/data-types/index.ts'
 import { parseScoreText } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
@@ -125,11 +125,9 @@ function defineZcountCommand(by: RangeType): ReadCommand {
 function defineZremrangeCommand(by: RangeType): WriteCommand {
   return defineWriteCommand(4, (args, notify) => {
     const [key, range] = [args.nonEmptyKey(1), parseRangeAt(args, 2, by)]
-    const progress = {}
+    const remove = makeRemoveByRankCommand(key, 'score', (ranks) => ranks.slice(...range(ranks)))
     return (txn) => {
-      const removed = removeElementsByRank(txn, key, 'score', progress, (ranks) =>
-        ranks.slice(...range(ranks)),
-      )
+      const removed = remove(txn)
       if (removed > 0) notifyRemoval(txn, notify, `zremrangeby${by}`, key)
       return removed
     }

@@ -1,5 +1,6 @@
 /** What sorted sets and lists share: ranks, pops, and writes that take several commits. */
 import {
+  decideOnce,
   encodeSubkey,
   removeItems,
   visibleKeyType,
@@ -114,16 +115,13 @@ export function defineMultiPopCommand(ends: ReadonlyMap<string, PopEnd<Reply>>):
         ? args.integerAtLeast(endAt + 2, 1, 'ERR count should be greater than 0')
         : 1
       if (args.length !== endAt + (hasCount ? 3 : 1)) throw new Failure(SYNTAX)
-      let at = 2
-      let pop: ((txn: WriteTransaction) => Reply) | undefined
-      return (txn) => {
-        if (pop === undefined) {
-          while (at < endAt && !existsOrThrowIfWrongType(txn, args.key(at), end.kind)) at++
-          if (at === endAt) return aggregateReply('none', [])
-          pop = preparePop(end, args.key(at), count, notify)
-        }
-        return [args.bytes(at), pop(txn)]
-      }
+      return decideOnce<Reply>((start) => {
+        let at = 2
+        while (at < endAt && !existsOrThrowIfWrongType(start, args.key(at), end.kind)) at++
+        if (at === endAt) return aggregateReply('none', [])
+        const pop = preparePop(end, args.key(at), count, notify)
+        return (txn) => [args.bytes(at), pop(txn)]
+      })
     },
     NO_KEYS,
   )

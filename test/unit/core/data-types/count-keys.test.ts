@@ -10,9 +10,9 @@ import {
   RefusedWrite,
   removeKey,
   removeCollectionElement,
-  setExpiry,
+  makeExpireCommand,
   setField,
-  setString,
+  makeSetStringCommand,
   readVisibleValues,
 } from '../../../../src/core/data-types/index.ts'
 import type { UserKeyRange, WriteTransaction } from '../../../../src/core/data-types/index.ts'
@@ -32,9 +32,9 @@ const KEYS = [...NAMES, ...NAMES.slice(2, 6).map((name) => databasePrefix(3) + n
 type Write = (txn: WriteTransaction, key: string) => unknown
 
 const WRITES: Write[] = [
-  (txn, key) => setString(txn, key, VALUE, 0, {}),
-  (txn, key) => setString(txn, key, VALUE, NOW + 1_000, {}),
-  (txn, key) => setString(txn, key, VALUE, { fixed: NOW + 2_000 }, {}),
+  (txn, key) => makeSetStringCommand(key, VALUE, 0)(txn),
+  (txn, key) => makeSetStringCommand(key, VALUE, NOW + 1_000)(txn),
+  (txn, key) => makeSetStringCommand(key, VALUE, { fixed: NOW + 2_000 })(txn),
   // A sibling, also beside a collection.
   (txn, key) => txn.rules.putString(txn, key, VALUE, 0, []),
   (txn, key) => increment(txn, key, 1n),
@@ -43,7 +43,7 @@ const WRITES: Write[] = [
   (txn, key) => addMember(txn, key, 'm'),
   (txn, key) => removeCollectionElement(txn, key, 'f', 'g'),
   (txn, key) => removeKey(txn, key),
-  (txn, key) => setExpiry(txn, key, NOW + 1_000, {}),
+  (txn, key) => makeExpireCommand(key, NOW + 1_000)(txn),
 ]
 
 class KeyCountFixture {

@@ -23,7 +23,7 @@ import {
   increment,
   removeCollectionElement,
   removeKey,
-  setExpiry,
+  makeExpireCommand,
   setField,
 } from '../../../../src/core/data-types/index.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -185,11 +185,11 @@ describe('a key with a TTL', () => {
     const { fleet, a, b } = twoNodes()
     const { wall } = fleet.now(a)
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2 * MINUTE_MS, {}))
+    fleet.command(a, makeExpireCommand(KEY, wall + 2 * MINUTE_MS))
     agree(fleet)
     fleet.partition(a, b)
     fleet.command(b, (txn) => addMember(txn, KEY, 'late'))
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
+    fleet.command(a, makeExpireCommand(KEY, wall + 60 * MINUTE_MS))
     fleet.pass(1_000)
     fleet.heal()
     const until = (): number => keyTtlOf(createCommittedView(b.live.replica), KEY)?.until ?? 0
@@ -207,7 +207,7 @@ describe('a key with a TTL', () => {
     const { fleet, a } = twoNodes()
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
     const until = fleet.now(a).wall + 10 * MINUTE_MS
-    fleet.command(a, (txn) => setExpiry(txn, KEY, until, {}))
+    fleet.command(a, makeExpireCommand(KEY, until))
     fleet.pass(MINUTE_MS)
     const told: number[] = []
     fleet.observers.push({
@@ -235,7 +235,7 @@ describe('a key with a TTL', () => {
     fleet.partition(a, b)
     fleet.command(b, (txn) => setField(txn, KEY, 'b', new Uint8Array(1)))
     const until = fleet.now(a).wall + MINUTE_MS
-    fleet.command(a, (txn) => setExpiry(txn, KEY, until, {}))
+    fleet.command(a, makeExpireCommand(KEY, until))
     fleet.pass(MINUTE_MS / 2)
     fleet.heal()
     fleet.pass(60 * MINUTE_MS)
@@ -268,8 +268,7 @@ describe('a very large set or hash', () => {
     }
     fleet.command(a, add, true)
     const until = fleet.now(a).wall + MINUTE_MS
-    const progress = {}
-    fleet.command(a, (txn) => setExpiry(txn, KEY, until, progress))
+    fleet.command(a, makeExpireCommand(KEY, until))
     agree(fleet)
     // In a partition, another daemon may make its TTL longer. So the members stay until they expire.
     fleet.pass(1.1 * MINUTE_MS)
@@ -331,10 +330,9 @@ describe('a very large set or hash', () => {
     }
     fleet.command(a, add, true)
     const { wall } = fleet.now(a)
-    const [first, second] = [{}, {}]
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + MINUTE_MS, first))
+    fleet.command(a, makeExpireCommand(KEY, wall + MINUTE_MS))
     agree(fleet)
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, second))
+    fleet.command(a, makeExpireCommand(KEY, wall + 60 * MINUTE_MS))
     fleet.command(a, (txn) => addMember(txn, KEY, '!'))
     fleet.pass(5 * MINUTE_MS)
     for (const node of [a, b]) {

@@ -6,7 +6,7 @@ import {
   readMergedValue,
   removeCollectionElement,
   removeKey,
-  setString,
+  makeSetStringCommand,
   createCommittedView,
 } from '../../../../src/core/data-types/index.ts'
 import type { Command } from '../../../../src/core/data-types/index.ts'
@@ -50,7 +50,7 @@ function valueAfter(race: Race): string {
 
 describe('a race between SET 1.5 and INCR', () => {
   const race: Race = {
-    one: (txn) => setString(txn, 'k', fromBinaryString('1.5'), 0, {}),
+    one: (txn) => makeSetStringCommand('k', fromBinaryString('1.5'), 0)(txn),
     other: (txn) => increment(txn, 'k', 1n),
   }
 

@@ -19,9 +19,9 @@ import {
   increment,
   removeCollectionElement,
   removeKey,
-  setExpiry,
+  makeExpireCommand,
   setField,
-  setString,
+  makeSetStringCommand,
 } from '../../../../src/core/data-types/index.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -61,7 +61,7 @@ function cutAfter(ends: readonly number[]): {
   const { wall } = fleet.now(a)
   fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
   for (const end of ends) {
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + end * MINUTE_MS, {}))
+    fleet.command(a, makeExpireCommand(KEY, wall + end * MINUTE_MS))
   }
   agree(fleet)
   fleet.partition(a, b)
@@ -75,7 +75,7 @@ describe('TTLs across a partition:', () => {
   ] as const) {
     it(`a set keeps old and new elements if node A extends the TTL and node B recreates the set${what}`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
-      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
+      fleet.command(a, makeExpireCommand(KEY, wall + 2.5 * MINUTE_MS))
       fleet.pass(2.1 * MINUTE_MS)
       fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
       fleet.pass(1_000)
@@ -94,9 +94,9 @@ describe('TTLs across a partition:', () => {
     agree(fleet)
     fleet.partition(a, b)
     const { wall } = fleet.now(a)
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2 * MINUTE_MS, {}))
+    fleet.command(a, makeExpireCommand(KEY, wall + 2 * MINUTE_MS))
     fleet.pass(1_000)
-    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 120 * MINUTE_MS, {}))
+    fleet.command(b, makeExpireCommand(KEY, wall + 120 * MINUTE_MS))
     fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(1_000)
     fleet.heal()
@@ -123,7 +123,7 @@ describe('TTLs across a partition:', () => {
   ] as const) {
     it(`a set does not inherit a peer's extended TTL if it is recreated ${when} after expiring`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
-      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
+      fleet.command(a, makeExpireCommand(KEY, wall + 10 * MINUTE_MS))
       fleet.pass(minutes * MINUTE_MS)
       fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
       fleet.pass(1_000)
@@ -133,19 +133,19 @@ describe('TTLs across a partition:', () => {
 
   it('a set never expires if node A removes the TTL and node B recreates the set with a TTL', () => {
     const { fleet, a, b } = cutAfter([2])
-    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
+    fleet.command(a, makeExpireCommand(KEY, 0))
     fleet.pass(2.1 * MINUTE_MS)
     fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
-    fleet.command(b, (txn) => setExpiry(txn, KEY, fleet.now(b).wall + MINUTE_MS, {}))
+    fleet.command(b, makeExpireCommand(KEY, fleet.now(b).wall + MINUTE_MS))
     fleet.pass(1_000)
     assertStays(fleet, ['old', 'new'])
   })
 
   it('a key never expires if one side removed its TTL and the other extended it', () => {
     const { fleet, a, b, wall } = cutAfter([2])
-    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
+    fleet.command(a, makeExpireCommand(KEY, 0))
     fleet.pass(1_000)
-    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
+    fleet.command(b, makeExpireCommand(KEY, wall + 10 * MINUTE_MS))
     fleet.pass(1_000)
     assertStays(fleet, ['old'])
   })
@@ -157,7 +157,7 @@ describe('TTLs across a partition:', () => {
     for (const ttl of [0, 60]) {
       it(`if ${ttl === 0 ? 'SET' : 'SET EX'} overwrites ${when}, the new string ignores a concurrent EXPIRE`, () => {
         const { fleet, a, b, wall } = cutAfter([2])
-        fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
+        fleet.command(a, makeExpireCommand(KEY, wall + 10 * MINUTE_MS))
         fleet.pass(minutes * MINUTE_MS)
         const value = Buffer.from('x')
         const expiry = ttl === 0 ? 0 : fleet.now(b).wall + ttl * MINUTE_MS
@@ -177,7 +177,7 @@ describe('TTLs across a partition:', () => {
 
   it('a set that is deleted and recreated without a TTL never expires, although the old set expires on the peer', () => {
     const { fleet, a, wall } = cutAfter([2])
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 3 * MINUTE_MS, {}))
+    fleet.command(a, makeExpireCommand(KEY, wall + 3 * MINUTE_MS))
     fleet.command(a, (txn) => removeKey(txn, KEY))
     fleet.pass(1_000)
     assert.equal(a.live.replica.keys, 0)
@@ -190,7 +190,7 @@ describe('TTLs across a partition:', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.heal()
     fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
-    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
+    fleet.command(a, makeExpireCommand(KEY, 0))
     agree(fleet)
     fleet.partition(a, b)
     fleet.command(a, (txn) => removeCollectionElement(txn, KEY, 'm', 'old'))
@@ -216,7 +216,7 @@ describe('TTLs across a partition:', () => {
     ] as const) {
       fleet.command(node, (txn) => addMember(txn, KEY, `old of ${node.id}`))
       const until = fleet.now(node).wall + minutes * MINUTE_MS
-      fleet.command(node, (txn) => setExpiry(txn, KEY, until, {}))
+      fleet.command(node, makeExpireCommand(KEY, until))
     }
     fleet.pass(3 * MINUTE_MS + 1)
     // Members of both lives have not expired yet on their own.
@@ -233,12 +233,12 @@ describe('TTLs across a partition:', () => {
     fleet.startAll()
     agree(fleet)
     const { wall } = fleet.now(a)
-    fleet.command(a, (txn) => setString(txn, KEY, Buffer.from('5'), wall + 100 * MINUTE_MS, {}))
+    fleet.command(a, makeSetStringCommand(KEY, Buffer.from('5'), wall + 100 * MINUTE_MS))
     fleet.command(a, (txn) => increment(txn, KEY, 1n))
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
+    fleet.command(a, makeExpireCommand(KEY, wall + 10 * MINUTE_MS))
     agree(fleet)
     fleet.partition(a, b)
-    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 50 * MINUTE_MS, {}))
+    fleet.command(b, makeExpireCommand(KEY, wall + 50 * MINUTE_MS))
     fleet.pass(20 * MINUTE_MS)
     fleet.command(a, (txn) => increment(txn, KEY, 1n))
     fleet.pass(1_000)
@@ -259,10 +259,10 @@ describe('TTLs across a partition:', () => {
   ] as const) {
     it(`a TTL extension preserves a set, even if a peer recreates the key and that copy ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
-      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
+      fleet.command(a, makeExpireCommand(KEY, wall + 60 * MINUTE_MS))
       fleet.pass(2.1 * MINUTE_MS)
       fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
-      fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 4 * MINUTE_MS, {}))
+      fleet.command(b, makeExpireCommand(KEY, wall + 4 * MINUTE_MS))
       fleet.pass(minutes * MINUTE_MS)
       const kinds = (): unknown[] =>
         fleet.nodes.map((node) =>
@@ -311,7 +311,7 @@ describe('recreating a key that had a TTL:', () => {
       assert.deepEqual(membersOf(fleet, node), [String(incarnation)])
       const { wall } = fleet.now(node)
       for (const end of [wall + 60 * MINUTE_MS, wall + 1]) {
-        fleet.command(node, (txn) => setExpiry(txn, KEY, end, {}))
+        fleet.command(node, makeExpireCommand(KEY, end))
       }
       fleet.pass(100)
     }
@@ -322,7 +322,7 @@ describe('recreating a key that had a TTL:', () => {
       const { fleet, node } = oneNode()
       fleet.command(node, (txn) => setField(txn, KEY, 'city', Buffer.from('Bern')))
       const { wall } = fleet.now(node)
-      fleet.command(node, (txn) => setExpiry(txn, KEY, wall + MINUTE_MS, {}))
+      fleet.command(node, makeExpireCommand(KEY, wall + MINUTE_MS))
       fleet.pass(1.1 * MINUTE_MS)
       const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
       const write = new OperationBatch([observed ? { ...put, observed } : put])
@@ -341,7 +341,7 @@ describe('recreating a key that had a TTL:', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
     const until = fleet.now(node).wall + MINUTE_MS
-    fleet.command(node, (txn) => setExpiry(txn, KEY, until, {}))
+    fleet.command(node, makeExpireCommand(KEY, until))
     fleet.pass(1.1 * MINUTE_MS)
     const { wall } = fleet.now(node)
     fleet.command(node, (txn) => addMember(txn, KEY, 'b'))
@@ -354,7 +354,7 @@ describe('recreating a key that had a TTL:', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 1n))
     const until = fleet.now(node).wall + MINUTE_MS
-    fleet.command(node, (txn) => setString(txn, KEY, Buffer.from('x'), until, {}))
+    fleet.command(node, makeSetStringCommand(KEY, Buffer.from('x'), until))
     fleet.pass(1_000)
     const observed = node.live.replica.siblings(KEY)
     fleet.command(
@@ -379,8 +379,7 @@ describe('when a peer extends the TTL of a large set,', () => {
       for (const member of members) addMember(txn, KEY, member)
     }
     fleet.command(b, add, true)
-    const progress = {}
-    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, progress))
+    fleet.command(b, makeExpireCommand(KEY, wall + 10 * MINUTE_MS))
     agree(fleet)
     const { replica } = b.live
     const siblings = replica.siblings.bind(replica)
@@ -395,7 +394,7 @@ describe('when a peer extends the TTL of a large set,', () => {
       reads = 0
     }
     // Not long enough to be written again by the one that makes it longer.
-    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 11 * MINUTE_MS, {}))
+    fleet.command(a, makeExpireCommand(KEY, wall + 11 * MINUTE_MS))
     fleet.pass(1_000)
     fleet.observers.push({ after })
     fleet.pass(10_000)

@@ -5,7 +5,7 @@ import { getRankIndex } from '../../../../src/core/data-types/read/rank-access.t
 import {
   listElementValue,
   pushElements,
-  trimList,
+  makeTrimListCommand,
 } from '../../../../src/core/data-types/types/list.ts'
 import { runCommandStep } from '../../../../src/core/data-types/write/command-step.ts'
 import type { Command } from '../../../../src/core/data-types/write/transaction.ts'
@@ -89,7 +89,7 @@ for (const end of ['left', 'right'] as const) {
       busy.push(YEAR_MS, 'future')
       busy.push(0, 'next')
       const rank = end === 'left' ? 0 : -1
-      busy.run(0, (txn) => trimList(txn, 'feed', rank, rank, {}))
+      busy.run(0, (txn) => makeTrimListCommand('feed', rank, rank)(txn))
       part(1_000)
       assert.equal(busy.feed, `next ${BY_TIME}`)
     })

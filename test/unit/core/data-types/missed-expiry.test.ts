@@ -1,7 +1,7 @@
 /** A resuming watcher learns that a key has expired, although its subkeys expire later. */
 import assert from 'node:assert/strict'
 
-import { addMember, setExpiry } from '../../../../src/core/data-types/index.ts'
+import { addMember, makeExpireCommand } from '../../../../src/core/data-types/index.ts'
 import type { WatchPosition } from '../../../../src/core/map/change-log/missed-changes.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
@@ -14,7 +14,7 @@ function withLife(): { fleet: SimCluster; node: SimNode } {
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
   fleet.command(node, (txn) => addMember(txn, KEY, 'x'))
-  fleet.command(node, (txn) => setExpiry(txn, KEY, fleet.now(node).wall + HOUR_MS, {}))
+  fleet.command(node, makeExpireCommand(KEY, fleet.now(node).wall + HOUR_MS))
   fleet.pass(1_000)
   return { fleet, node }
 }

@@ -7,7 +7,7 @@ import {
   addMember,
   increment,
   removeKey,
-  setExpiry,
+  makeExpireCommand,
 } from '../../../../src/core/data-types/index.ts'
 import type { WatchPosition } from '../../../../src/core/map/change-log/missed-changes.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -86,8 +86,7 @@ describe('watch notifications', () => {
     const known = fleet.nodes.map((node) => node.live.watchPosition)
     for (const until of [fleet.now(a).wall + HOUR_MS, 0]) {
       for (const keys of told.values()) keys.length = 0
-      const progress = {}
-      fleet.command(a, (txn) => setExpiry(txn, KEY, until, progress))
+      fleet.command(a, makeExpireCommand(KEY, until))
       agree(fleet)
       for (const keys of told.values()) assert.deepEqual(keys, [KEY])
     }

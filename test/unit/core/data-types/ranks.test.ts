@@ -5,13 +5,17 @@
 import fc from 'fast-check'
 import { createCommittedView } from '../../../../src/core/data-types/keys/map-view.ts'
 import type { MapView } from '../../../../src/core/data-types/keys/map-view.ts'
-import { popElement, pushElements, trimList } from '../../../../src/core/data-types/types/list.ts'
+import {
+  popElement,
+  pushElements,
+  makeTrimListCommand,
+} from '../../../../src/core/data-types/types/list.ts'
 import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
 import { runCommandStep } from '../../../../src/core/data-types/write/command-step.ts'
 import {
   removeCollectionElement,
   removeKey,
-  setExpiry,
+  makeExpireCommand,
 } from '../../../../src/core/data-types/write/key-writes.ts'
 import type { Command } from '../../../../src/core/data-types/write/transaction.ts'
 import { RefusedWrite } from '../../../../src/core/data-types/write/refusals.ts'
@@ -46,11 +50,11 @@ const write = fc.oneof<fc.Arbitrary<Command<unknown>>[]>(
         pushElements(txn, 'l', at, Array(n).fill(Uint8Array.of(n))),
   ),
   end.map((at) => (txn) => popElement(txn, 'l', at)),
-  score.map((start) => (txn) => trimList(txn, 'l', Math.abs(start), -2, {})),
+  score.map((start) => (txn) => makeTrimListCommand('l', Math.abs(start), -2)(txn)),
   fc.tuple(key, fc.integer({ min: 0, max: 4 })).map(
     ([k, ms]) =>
       (txn) =>
-        setExpiry(txn, k, ms && txn.wall + ms, {}),
+        makeExpireCommand(k, ms && txn.wall + ms)(txn),
   ),
   fc.tuple(key, score).map(
     ([k, n]) =>

@@ -10,7 +10,7 @@ import {
 import {
   addMember,
   removeCollectionElement,
-  setExpiry,
+  makeExpireCommand,
   setField,
 } from '../../../../src/core/data-types/index.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -39,7 +39,7 @@ function expired(had: (txn: WriteTransaction) => void): { fleet: SimCluster; nod
   fleet.startAll()
   fleet.command(node, had)
   fleet.pass(1_000)
-  fleet.command(node, (txn) => setExpiry(txn, KEY, txn.wall + LIFE_MS, {}))
+  fleet.command(node, (txn) => makeExpireCommand(KEY, txn.wall + LIFE_MS)(txn))
   fleet.pass(LIFE_MS + 1_000)
   return { fleet, node }
 }
@@ -96,7 +96,7 @@ describe("the check of a key's data type", () => {
     const step = (txn: WriteTransaction): void => {
       const member = random.pick(members)
       if (random.chance(0.4)) addMember(txn, KEY, member)
-      else if (random.chance(0.1)) setExpiry(txn, KEY, txn.wall + 100 * LIFE_MS, {})
+      else if (random.chance(0.1)) makeExpireCommand(KEY, txn.wall + 100 * LIFE_MS)(txn)
       else removeCollectionElement(txn, KEY, 'm', member)
       const isThere = visibleElements(txn, KEY, 'm', txn.wall).next().done !== true
       const kind = visibleKeyType(txn, KEY, txn.wall)

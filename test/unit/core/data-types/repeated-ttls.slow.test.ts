@@ -9,9 +9,9 @@ import {
   addMember,
   increment,
   removeKey,
-  setExpiry,
+  makeExpireCommand,
   setField,
-  setString,
+  makeSetStringCommand,
 } from '../../../../src/core/data-types/index.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -23,8 +23,7 @@ const VALUE = Uint8Array.of(1)
 
 function expire(fleet: SimCluster, node: SimNode, key: string, ms: number): void {
   const { wall } = fleet.now(node)
-  const progress = {}
-  fleet.command(node, (txn) => setExpiry(txn, key, ms === 0 ? 0 : wall + ms, progress))
+  fleet.command(node, makeExpireCommand(key, ms === 0 ? 0 : wall + ms))
 }
 
 function membersOf(fleet: SimCluster, node: SimNode): string[] {
@@ -46,7 +45,7 @@ function started(nodes: number): { fleet: SimCluster; a: SimNode; b: SimNode } {
 }
 
 const KINDS: Record<string, (txn: WriteTransaction) => unknown> = {
-  string: (txn) => setString(txn, KEY, VALUE, 0, {}),
+  string: (txn) => makeSetStringCommand(KEY, VALUE, 0)(txn),
   counter: (txn) => increment(txn, KEY, 1n),
   hash: (txn) => setField(txn, KEY, 'name', VALUE),
   set: (txn) => addMember(txn, KEY, 'anna'),

@@ -22,9 +22,9 @@ import {
   increment,
   removeCollectionElement,
   removeKey,
-  setExpiry,
+  makeExpireCommand,
   setField,
-  setString,
+  makeSetStringCommand,
 } from '../../../../src/core/data-types/index.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import { Change } from '../../../../src/core/map/change.ts'
@@ -72,7 +72,7 @@ function naiveKind(txn: WriteTransaction, key: string): KeyType | undefined {
 }
 
 const KINDS = [
-  (txn: WriteTransaction, key: string) => setString(txn, key, VALUE, 0, {}),
+  (txn: WriteTransaction, key: string) => makeSetStringCommand(key, VALUE, 0)(txn),
   (txn: WriteTransaction, key: string) => increment(txn, key, 1n),
   (txn: WriteTransaction, key: string, part: string) => setField(txn, key, part, VALUE),
   (txn: WriteTransaction, key: string, part: string) => increment(txn, key, 1n, part),
@@ -82,7 +82,7 @@ const KINDS = [
   (txn: WriteTransaction, key: string, part: string) =>
     removeCollectionElement(txn, key, 'm', part),
   (txn: WriteTransaction, key: string) => removeKey(txn, key),
-  (txn: WriteTransaction, key: string) => setExpiry(txn, key, NOW + 1_000, {}),
+  (txn: WriteTransaction, key: string) => makeExpireCommand(key, NOW + 1_000)(txn),
 ]
 
 function someText(random: Seeded, length: number): string {
@@ -148,7 +148,7 @@ describe('reading the keys of a replica', () => {
       world.do((txn) => increment(txn, 'h', 1n, String(i)))
       world.do((txn) => increment(txn, 'h', 1n, String(i)))
     }
-    for (const key of ['s', 'h']) world.do((txn) => setExpiry(txn, key, NOW + 1_000, {}))
+    for (const key of ['s', 'h']) world.do((txn) => makeExpireCommand(key, NOW + 1_000)(txn))
     let reads = 0
     const siblings = world.replica.siblings.bind(world.replica)
     world.replica.siblings = (key) => {
@@ -198,7 +198,7 @@ describe('reading the keys of a replica', () => {
         return size === undefined ? `${kind} ${text}` : `${kind} of ${size}`
       })
     one.do((txn) => increment(txn, 'n', 5n))
-    one.do((txn) => setString(txn, 's', Buffer.from('7'), 0, {}))
+    one.do((txn) => makeSetStringCommand('s', Buffer.from('7'), 0)(txn))
     one.do((txn) => increment(txn, 's', 5n))
     one.do((txn) => setField(txn, 'h', 'a', VALUE))
     one.do((txn) => increment(txn, 'h', 5n, 'b'))
@@ -211,7 +211,7 @@ describe('reading the keys of a replica', () => {
     assert.deepEqual(shown('h'), ['hash of 1'])
     one.do((txn) => removeKey(txn, 'n'))
     assert.deepEqual(shown('n'), [])
-    one.do((txn) => setExpiry(txn, 'm', NOW + 10, {}))
+    one.do((txn) => makeExpireCommand('m', NOW + 10)(txn))
     assert.deepEqual(shown('m'), ['set of 1'])
     assert.deepEqual(shown('m', NOW + 10), [])
     assert.deepEqual(shown('\0\xffm\0ma'), [], 'a subkey is no key')

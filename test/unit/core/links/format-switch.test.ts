@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { databasePrefix } from '../../../../src/core/data-types/keys/databases.ts'
 import { removeKey } from '../../../../src/core/data-types/write/key-writes.ts'
-import { setString } from '../../../../src/core/data-types/types/string.ts'
+import { makeSetStringCommand } from '../../../../src/core/data-types/types/string.ts'
 import { increment, incrementFloat } from '../../../../src/core/data-types/types/counter.ts'
 import { pushElements } from '../../../../src/core/data-types/types/list.ts'
 import { setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
@@ -20,7 +20,7 @@ const NEW_TYPES: Record<string, Command<unknown>> = {
   lists: (txn) => pushElements(txn, 'new', 'left', [Uint8Array.of(1)]),
   'float counters': (txn) => incrementFloat(txn, 'new', '0.5'),
   'outside of database 0, keys of nearly 1024 bytes': (txn) =>
-    setString(txn, LONG_KEY, Uint8Array.of(1), 0, {}),
+    makeSetStringCommand(LONG_KEY, Uint8Array.of(1), 0)(txn),
 }
 
 function oldFleet(nodes: number, isStar = false): RedisFleet {

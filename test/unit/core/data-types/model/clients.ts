@@ -6,9 +6,9 @@ import {
   increment,
   removeCollectionElement,
   removeKey,
-  setExpiry,
+  makeExpireCommand,
   setField,
-  setString,
+  makeSetStringCommand,
 } from '../../../../../src/core/data-types/index.ts'
 import { incrementFloat } from '../../../../../src/core/data-types/types/counter.ts'
 import { incrementScore, setScore } from '../../../../../src/core/data-types/types/sorted-set.ts'
@@ -105,7 +105,7 @@ export class Clients {
     const { key, field } = place
     site.write((txn) => {
       if (field === undefined) {
-        if (isSet) setString(txn, key, value, 0, {})
+        if (isSet) makeSetStringCommand(key, value, 0)(txn)
         else removeKey(txn, key)
       } else if (place === SCORE) {
         if (isSet) setScore(txn, key, field, number)
@@ -158,7 +158,7 @@ export class Clients {
     const random = this.#random
     const until = random.chance(0.2) ? 0 : site.now + random.int(20, 120) * UNIT
     const alive = this.#account.alive(site, key)
-    if (!site.write((txn) => setExpiry(txn, key, until, {}))) return
+    if (!site.write((txn) => makeExpireCommand(key, until)(txn))) return
     this.#say(site, `expire ${key} ${until === 0 ? 'never' : `in ${(until - site.now) / UNIT}`}`)
     for (const one of alive) Object.assign(one, { until: until || Infinity, isUnaware: false })
   }

@@ -8,7 +8,7 @@ import {
   addMember,
   increment,
   removeCollectionElement,
-  setExpiry,
+  makeExpireCommand,
 } from '../../../../../src/core/data-types/index.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
 import { setScore } from '../../../../../src/core/data-types/types/sorted-set.ts'
@@ -165,7 +165,7 @@ export class ModelCluster implements Surroundings {
     count(random.int(1, 3))
     this.#heal()
     reset(away)
-    here.write((txn) => setExpiry(txn, key, this.now + UNIT, {}))
+    here.write((txn) => makeExpireCommand(key, this.now + UNIT)(txn))
     this.now += 2 * UNIT
     const last = random.int(2, 4)
     count(last)
@@ -186,15 +186,15 @@ export class ModelCluster implements Surroundings {
     const [here, away] = this.#sites as [Site, Site]
     const end = this.now + this.#random.int(2, 20) * UNIT
     here.write((txn) => addMember(txn, key, fields[0]!))
-    here.write((txn) => setExpiry(txn, key, end, {}))
+    here.write((txn) => makeExpireCommand(key, end)(txn))
     this.#heal()
-    here.write((txn) => setExpiry(txn, key, end + UNIT, {}))
+    here.write((txn) => makeExpireCommand(key, end + UNIT)(txn))
     this.now = end
     away.write((txn) => addMember(txn, key, fields[1]!))
     // Which of the two was written last makes no difference.
     if (this.#random.chance(0.5)) {
       this.now++
-      here.write((txn) => setExpiry(txn, key, end + 2 * UNIT, {}))
+      here.write((txn) => makeExpireCommand(key, end + 2 * UNIT)(txn))
     }
     this.#heal()
     this.#mustHold(key, fields)
@@ -209,9 +209,9 @@ export class ModelCluster implements Surroundings {
     const [here, away] = this.#sites as [Site, Site]
     const end = this.now + 2 * UNIT
     here.write((txn) => addMember(txn, key, field))
-    here.write((txn) => setExpiry(txn, key, end, {}))
+    here.write((txn) => makeExpireCommand(key, end)(txn))
     this.#heal()
-    here.write((txn) => setExpiry(txn, key, end + 4 * GRACE, {}))
+    here.write((txn) => makeExpireCommand(key, end + 4 * GRACE)(txn))
     this.now = end + 2 * GRACE
     away.purge()
     this.#heal()
