@@ -6,7 +6,7 @@
 #   kubectl apply -f statefulset.yaml
 #   kubectl exec hearsay-0 -- hearsay members
 #
-# docs/operating/deploy.md explains the settings.
+# docs/internals/packaging.md#the-manifests explains the settings.
 
 # How daemons find each other. It lists unready pods too: none is ready before they have met.
 apiVersion: v1
