@@ -1,11 +1,14 @@
-/** The records with which `hearsay fleet init` starts a roster, or takes over a restored one. */
+/** The records with which `--init` and `hearsay fleet init` start a roster, or take over a restored one. */
+import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { NAME } from '../api/maps.ts'
 import type { Member } from '../api/membership.ts'
 import type { NamedPeer, RosterMap } from '../api/roster.ts'
+import type { NetworkKey } from '../config/key-file.ts'
 import { HearsayError, NO_ROSTER_ADVICE } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
-import { describeJoinStep } from '../text/roster.ts'
+import { describeJoinStep, describeNotJoined } from '../text/roster.ts'
+import type { RosterFiles, RosterState } from './files.ts'
 import type { RosterNetwork } from './network.ts'
 import { Roster } from './roster.ts'
 import { withPeerIdSuffix } from './tickets.ts'
@@ -29,31 +32,54 @@ export async function assertNoPeerHasRoster(
 /** `holder`: a connected peer that has a roster. */
 export function noRosterError(holder: NamedPeer | undefined, ownName: string): HearsayError {
   if (holder === undefined) return new HearsayError('NO_ROSTER', NO_ROSTER_ADVICE)
-  const message = `this daemon has not joined the roster yet, which ${holder.name} holds. ${describeJoinStep(ownName)}`
-  return new HearsayError('NO_ROSTER', message)
+  return new HearsayError('NO_ROSTER', `this daemon ${describeNotJoined(holder.name, ownName)}`)
 }
 
 export function withMemberName(peer: PeerId, members: { all(): readonly Member[] }): NamedPeer {
   return { peer, name: members.all().find((member) => member.peer === peer)?.name || peer }
 }
 
+interface NewRoster {
+  self: NamedPeer
+  /** If absent, a new one is made. */
+  adminKey: PrivateKey | undefined
+  /** Present if the daemon has no network key yet. A file that exists is kept. */
+  networkKey: NetworkKey | undefined
+  before?: RosterState | undefined
+  knownMembers?: readonly Member[]
+  restoredMaps?: readonly RosterMap[] | undefined
+}
+
 /**
- * Signs a new roster that lists `self`. It inherits the members and maps of the `previous` roster.
- * Without one, it lists the members that this daemon knows.
+ * Signs and saves a roster that lists `self`. It inherits the members and maps of the one `before`. Without that,
+ * it lists the known members. The roster is written after the keys, so an interrupted run can be repeated.
  */
-export async function signNewRoster(
-  key: PrivateKey,
-  self: NamedPeer,
-  previous: Roster | undefined,
-  knownMembers: () => readonly Member[],
-): Promise<Roster> {
+export async function createRoster(
+  files: RosterFiles,
+  { self, adminKey, networkKey, before, knownMembers = [], restoredMaps }: NewRoster,
+): Promise<RosterState> {
+  const key = adminKey ?? (await generateKeyPair('Ed25519'))
   const roster = new Roster(key.publicKey)
   await roster.append(key, { type: 'member', ...self })
-  for (const member of previous?.members() ?? toNamedPeers(knownMembers())) {
+  for (const member of before?.roster.members() ?? toNamedPeers(knownMembers)) {
     if (member.peer !== self.peer) await roster.append(key, { type: 'member', ...member })
   }
-  for (const statement of previous?.maps.statements() ?? []) await roster.append(key, statement)
-  return roster
+  for (const statement of before?.roster.maps.statements() ?? [])
+    await roster.append(key, statement)
+  await addRestoredMaps(roster, key, restoredMaps)
+  const state = {
+    joinedWith: [],
+    ...before,
+    roster,
+    adopts: networkKey !== undefined,
+    pendingTicket: undefined,
+    wasRemoved: undefined,
+    secrets: new Map<string, string>(),
+  }
+  if (networkKey !== undefined) await files.createNetworkKey(networkKey)
+  if (adminKey === undefined) await files.writeAdminKey(key)
+  await files.write(state)
+  return state
 }
 
 /**

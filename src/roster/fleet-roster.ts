@@ -1,6 +1,5 @@
 /** The roster as part of a running daemon: what `hearsay fleet` does. Until `fleet init` or `--join` it does nothing. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import type { DaemonConfig } from '../config/config.ts'
 import {
@@ -38,8 +37,8 @@ import type { RosterState } from './files.ts'
 import {
   addRestoredMaps,
   assertNoPeerHasRoster,
+  createRoster,
   noRosterError,
-  signNewRoster,
   toNamedPeer,
   withMemberName,
 } from './first-records.ts'
@@ -472,23 +471,15 @@ export class FleetRoster implements RosterAdmin {
     before: RosterState | undefined,
     kept: PrivateKey | undefined,
   ): Promise<void> {
-    const { files } = this.#maintainer
-    const key = kept ?? (await generateKeyPair('Ed25519'))
-    const knownMembers = (): Member[] => this.#fleet.members.all()
-    const roster = await signNewRoster(key, this.#selfAsNamedPeer(), before?.roster, knownMembers)
-    await addRestoredMaps(roster, key, await this.#fleet.restoredMaps?.())
-    const state = {
-      joinedWith: [],
-      ...before,
-      roster,
-      adopts: this.#lacksNetworkKey,
-      pendingTicket: undefined,
-      wasRemoved: undefined,
-      secrets: new Map<string, string>(),
-    }
-    if (this.#lacksNetworkKey) await files.createNetworkKey(newNetworkKey())
-    if (kept === undefined) await files.writeAdminKey(key)
-    await files.write(state)
+    const state = await createRoster(this.#maintainer.files, {
+      self: this.#selfAsNamedPeer(),
+      adminKey: kept,
+      networkKey: this.#lacksNetworkKey ? newNetworkKey() : undefined,
+      before,
+      knownMembers: this.#fleet.members.all(),
+      restoredMaps: await this.#fleet.restoredMaps?.(),
+    })
+    const { roster } = state
     await this.#maintainer.replaceRoster(state)
     await upgradeFormatForRoster(this.#host.data.path, roster.maps.isUsed)
     await this.network.registerProtocol()

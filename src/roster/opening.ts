@@ -1,6 +1,5 @@
 /** What a daemon does about its roster before it loads the map: it reads the roster, gets one with a ticket (F7), or makes the first. */
 import { existsSync } from 'node:fs'
-import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { DaemonConfig } from '../config/config.ts'
@@ -15,7 +14,7 @@ import { hasEverStoredRoster, upgradeFormatForRoster } from '../store/data-dir.t
 import type { DataDirectory, OpenDataDirectory } from '../store/data-dir.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
-import { signNewRoster, toNamedPeer } from './first-records.ts'
+import { createRoster, toNamedPeer } from './first-records.ts'
 import { requestJoin } from './join-protocol.ts'
 import type { Joined } from './join-protocol.ts'
 import { retryJoin } from './join-wait.ts'
@@ -110,7 +109,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
 
 const peerIdOf = ({ identity }: DataDirectory): PeerId => peerIdFromPrivateKey(identity).toString()
 
-/** The setting `init`. The roster is written last, and keys that exist are kept, so an interrupted start can be repeated. */
+/** The setting `init`. Keys that exist are kept, so an interrupted start can be repeated. */
 async function beginFleet(
   { networkKey, name }: DaemonConfig,
   { data, assertStoreFits, log }: OpeningHost,
@@ -121,17 +120,12 @@ async function beginFleet(
     throw new HearsayError('BAD_CONFIG', message)
   }
   const key = existsSync(files.networkKey) ? readKeyFile(files.networkKey) : newNetworkKey()
-  const keptAdminKey = await files.findAdminKey()
+  const adminKey = await files.findAdminKey()
   await assertStoreFits(key.clusterId, false)
-  const adminKey = keptAdminKey ?? (await generateKeyPair('Ed25519'))
   const self = toNamedPeer(peerIdOf(data), name)
-  const roster = await signNewRoster(adminKey, self, undefined, () => [])
-  const state = { roster, adopts: true, joinedWith: [], secrets: new Map<string, string>() }
-  await files.createNetworkKey(key)
-  if (keptAdminKey === undefined) await files.writeAdminKey(adminKey)
-  await files.write(state)
+  const state = await createRoster(files, { self, adminKey, networkKey: key })
   log.info(
-    { admin: roster.label },
+    { admin: state.roster.label },
     `began a fleet. Keep a copy of ${files.adminKey} in a safe place. To add a machine: "hearsay fleet invite NAME"`,
   )
   return state

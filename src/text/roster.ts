@@ -47,6 +47,11 @@ export function describeJoinStep(ownName: string): string {
   return `Run "hearsay fleet invite ${ownName}" where the admin key is, and start this daemon once with --join and that ticket`
 }
 
+/** What follows "this daemon", while its peer `holder` has a roster. */
+export function describeNotJoined(holder: string, ownName: string): string {
+  return `has not joined the roster yet, which ${holder} holds. ${describeJoinStep(ownName)}`
+}
+
 /** One text for each kind that has entries. */
 export function formatRosterSections(
   { invited, removed, pending, counts }: RosterSummary,

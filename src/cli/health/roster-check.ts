@@ -1,5 +1,5 @@
 /** The check of the roster: was this daemon removed, and can a removed machine still connect somewhere? Only in a fleet that has a roster. */
-import { describeJoinStep, formatPeerNames, formatRosterSections } from '../../text/roster.ts'
+import { describeNotJoined, formatPeerNames, formatRosterSections } from '../../text/roster.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { REMOVED_FROM_FLEET } from '../../errors.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
@@ -13,7 +13,7 @@ export const notJoinedCheck: Check = {
   name: 'roster',
   problem: () => undefined,
   note: ({ name, peerWithRoster }) =>
-    `This daemon has not joined the roster yet, which ${sanitizeForTerminal(peerWithRoster!.name)} holds. ${describeJoinStep(name)}.`,
+    `This daemon ${describeNotJoined(sanitizeForTerminal(peerWithRoster!.name), name)}.`,
   fine: () => 'not joined yet',
 }
 
