@@ -73,12 +73,20 @@ const LEAVES_FILE = 'leaves.json'
  * cannot start.
  */
 export async function createDaemon(
-  uncheckedConfig: DaemonConfig,
-  givenOptions: Partial<DaemonOptions> = {},
+  config: DaemonConfig,
+  options: Partial<DaemonOptions> = {},
 ): Promise<Daemon> {
-  const givenConfig = checkEmbeddedConfig(uncheckedConfig, (message) =>
+  const checked = checkEmbeddedConfig(config, (message) =>
     process.emitWarning(message, { type: 'HearsayWarning', code: 'HEARSAY_UNKNOWN_OPTION' }),
   )
+  return startDaemon(checked, options)
+}
+
+/** As `createDaemon`, for settings that have passed their schema. */
+export async function startDaemon(
+  givenConfig: DaemonConfig,
+  givenOptions: Partial<DaemonOptions>,
+): Promise<Daemon> {
   const { log = pino({ level: 'warn' }, new LogDestination('stderr')) } = givenOptions
   const options = { ...givenOptions, log }
   const [listen, announce, bootstrap] = [

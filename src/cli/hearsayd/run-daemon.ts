@@ -58,9 +58,9 @@ async function start(
   created.push(...makeSocketDirectory(given.socket.path, given))
   const config = dropPrivileges(given, created, options.log)
   // Loaded only now, because --help and errors in settings do not need it.
-  const { createDaemon } = await import('../../daemon.ts')
+  const { startDaemon } = await import('../../daemon.ts')
   const commandLine = process.argv.slice(2)
-  return createDaemon(config, {
+  return startDaemon(config, {
     ...options,
     commandLine,
     onFatal: () => process.exit(EXIT.failed),
