@@ -10,7 +10,6 @@ import {
   readKeyFile,
 } from '../config/key-file.ts'
 import { HearsayError, REMOVED_FROM_FLEET } from '../errors.ts'
-import type { Member } from '../api/membership.ts'
 import type { Grants } from '../net/map-network.ts'
 import type { PeerId } from '../net/transport.ts'
 import type {
