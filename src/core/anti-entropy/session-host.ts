@@ -1,4 +1,4 @@
-/** The interface through which an anti-entropy session reaches the rest of the engine. */
+/** The interface through which an anti-entropy session reaches the rest of the engine. The rules are in docs/internals/protocol.md. */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Hash, Item } from '../map/item.ts'
