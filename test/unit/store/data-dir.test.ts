@@ -2,11 +2,21 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmod, mkdir, readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
-import { hostname } from 'node:os'
+import {
+  chmod,
+  mkdir,
+  mkdtemp,
+  readFile,
+  readdir,
+  rename,
+  rm,
+  stat,
+  writeFile,
+} from 'node:fs/promises'
+import { hostname, tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { openDataDirectory } from '../../../src/store/data-dir.ts'
+import { openDataDirectory, upgradeFormatForRoster } from '../../../src/store/data-dir.ts'
 import { openLevelStore } from '../../../src/store/level-store.ts'
 import { contentOf, isCode, put } from '../../integration/contract/store-model.ts'
 import { until } from '../../harness/control.ts'
@@ -388,5 +398,22 @@ describe('a data directory', () => {
       isCode('DATA_DIR_UNUSABLE', 'denied. This process runs as the user'),
     )
     assert.equal(await visit(), peer)
+  })
+})
+
+describe('the format of a data directory', () => {
+  it('is that of a roster which is made while the map switches its own', async () => {
+    const directory = await mkdtemp(path.join(tmpdir(), 'hearsay-format-'))
+    const data = await openDataDirectory(directory)
+    try {
+      await Promise.all([
+        upgradeFormatForRoster(directory, false),
+        data.withDataFormatRecorded(2, () => Promise.resolve()),
+      ])
+      assert.equal(await readFile(path.join(directory, 'format'), 'utf8'), 'hearsay-data 3\n')
+    } finally {
+      await data.close()
+      await rm(directory, { recursive: true })
+    }
   })
 })
