@@ -181,11 +181,12 @@ async function startMemberDaemon(
   }
   if (!listOptions.awaitsFleet) listOptions.onFleetKnown()
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
-  const hasPeers = knowsPeers || expectsFleet || members.mightOtherMembersHaveData()
+  const hasPeers = knowsPeers || expectsFleet || members.census.expectsMembers()
   const engineOptions = {
     ...memberEngineOptions(config, createEngineEnvironment(cluster, peerId), {
       hasPeers,
       members: members.list,
+      census: members.census,
       isFormatFinal: () => roster.hasMapsOrLeaves,
     }),
     nonce,

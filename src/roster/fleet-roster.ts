@@ -399,8 +399,7 @@ export class FleetRoster implements RosterAdmin {
     const { timeoutMs = CONFIRM_MS.usual } = peerRemoval
     const result = await this.#runExclusiveChange(() => this.#signAndSaveRemoval(peerRemoval))
     const { roster } = this.#requireRosterState()
-    // Listing the members runs their upkeep, which takes the removed one out.
-    this.#fleet.members.all()
+    this.#fleet.members.refresh?.()
     const peer = result.removed?.peer ?? ''
     for (const until = performance.now() + timeoutMs; ; await sleep(CONFIRM_POLL_MS)) {
       const unconfirmed = this.#cachedPeerRemovalConfirmations(roster).missingFor(peer)

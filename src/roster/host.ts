@@ -16,7 +16,7 @@ export interface RosterHost {
 /** The parts of the daemon that exist only after the roster. */
 export interface RosterFleet {
   transport: Pick<FleetTransport, 'addresses' | 'disconnectDisallowedPeers'>
-  members: { all(): Member[] }
+  members: { all(): Member[]; refresh?(): void }
   /**
    * Commits a complete store for a map, before its record is signed (N1 map-creation). It does
    * nothing for a map that has data.

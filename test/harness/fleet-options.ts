@@ -76,6 +76,8 @@ export interface FleetOptions {
   format?: Format
   /** The nodes run as in 0.2.0: in format 1, without a member list. */
   isLegacy?: boolean
+  /** The setting `members.forgetAfter`; its default if absent. */
+  forgetAfterMs?: number
   settings?: CoreSettings
   /** Those of a daemon when absent. */
   sizes?: RepairSizes

@@ -1,5 +1,6 @@
 /** The roles and member lists of a simulated fleet, and the engine options that a daemon derives from them. */
 import type { CoreEvent } from '../../src/core/contract/events.ts'
+import { MemberCensus } from '../../src/core/members/census.ts'
 import type { MapWriter, MemberList } from '../../src/core/members/member-list.ts'
 import type { Now } from '../../src/core/base/now.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/contract/settings.ts'
@@ -22,13 +23,15 @@ interface RosterHost {
 }
 
 export class SimRoster {
-  readonly lists = new MemberLists()
+  readonly lists: MemberLists
   /** Members that an operator has removed, and leaves that have lost their grant. */
   readonly removed = new Set<SimNode>()
+  readonly #censuses = new Map<SimNode, MemberCensus>()
   readonly #host: RosterHost
 
   constructor(host: RosterHost) {
     this.#host = host
+    this.lists = new MemberLists(host.options.forgetAfterMs)
     const { nodes, writers = 0, format = 2 } = host.options
     const members = nodes - writers
     for (const node of host.nodes) node.format = format
@@ -59,6 +62,7 @@ export class SimRoster {
         ? leafNodeEngineOptions(config, environment)
         : memberEngineOptions(config, environment, {
             members,
+            census: this.#openCensus(node, members),
             hasPeers: options.nodes > 1,
             isFormatFinal: () => (options.readers ?? 0) > 0,
           })
@@ -83,7 +87,24 @@ export class SimRoster {
       return this.#host.dispatch(node, { type: 'tick' })
     }
     for (const { id } of this.removed) list.retire(id, now)
-    this.#host.dispatch(node, { type: 'last', isLast: !list.hasOthers })
+    this.#censuses.get(node)?.invalidate()
+    this.#host.dispatch(node, { type: 'tick' })
+  }
+
+  /** A fleet with a key file, in which each member has the others as bootstrap addresses. */
+  #openCensus(node: SimNode, list: MemberList): MemberCensus {
+    const others = this.#host.nodes.filter((one) => one !== node && one.role === 'member')
+    const census = new MemberCensus(list, {
+      mayConnect: () => true,
+      isRemoved: () => false,
+      rosterMembers: () => [],
+      awaitsRestoredFleet: () => false,
+      bootstrapLeadsOnlyHere: () =>
+        others.length > 0 && others.every((one) => this.removed.has(one)),
+    })
+    census.begin()
+    this.#censuses.set(node, census)
+    return census
   }
 
   #openList(node: SimNode): MemberList {

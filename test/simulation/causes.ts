@@ -20,6 +20,8 @@ export class Causes {
   readonly shortOfMemory = new Set<SimNode>()
   /** Nodes that have stopped expecting a member that is not gone. */
   readonly forgetting = new Set<SimNode>()
+  /** One has done so because the member was absent for `members.forgetAfter`. */
+  hasTimedOutMember = false
 
   get hadWrongClock(): boolean {
     return this.clockErrorMs > 0

@@ -30,6 +30,7 @@ export const MAIN_FEATURES: readonly string[] = [
   ...new Set(Object.values(DATA_TYPES)),
   'slow links',
   'wrong clock',
+  'short forgetAfter',
   ...SITUATIONS,
 ]
 
@@ -64,6 +65,7 @@ export function featuresOf(world: World): string[] {
     ...(readers > 0 ? ['reader'] : []),
     ...(workload === undefined ? [] : ['registers', workload]),
     ...applications.map((name) => DATA_TYPES[name]!),
+    ...(world.forgetAfterMs === undefined ? [] : ['short forgetAfter']),
     ...kinds,
   ]
 }

@@ -68,6 +68,8 @@ export interface World {
   applications: string[]
   /** The size of each log beside the map, so that a small world makes them forget. */
   logBytes?: number
+  /** A `members.forgetAfter` that ordinary faults outlast. The default if absent. */
+  forgetAfterMs?: number
   settings: CoreSettings
   /** The size of messages of a repair: that of a daemon, or small. */
   sizes: RepairSizes

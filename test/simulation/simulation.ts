@@ -10,6 +10,7 @@ import { CompletenessChecker } from './checkers/completeness.ts'
 import { FastClockChecker } from './checkers/fast-clock.ts'
 import { ReaderChecker } from './checkers/readers.ts'
 import { releaseChecker } from './checkers/releases.ts'
+import { timeoutChecker } from './checkers/timeouts.ts'
 import { FaultInjector } from './faults.ts'
 import { DAY_MS } from './scenario.ts'
 import type { Scenario } from './scenario.ts'
@@ -39,6 +40,7 @@ export class Simulation {
       isLegacy,
       topology: topologyOf(world, seed),
       ...(writers !== undefined && { writers }),
+      ...(world.forgetAfterMs !== undefined && { forgetAfterMs: world.forgetAfterMs }),
     }
     const fleet = new RedisFleet(shape, trace, options)
     this.scenario = scenario
@@ -52,6 +54,7 @@ export class Simulation {
     this.faults = new FaultInjector(this)
     fleet.observers.push(
       this.faults,
+      timeoutChecker(fleet, this.causes),
       new AlarmChecker(fleet, this.causes),
       this.completeness,
       new ReaderChecker(fleet),

@@ -16,6 +16,7 @@ import type { CoreSettings, EngineOptions } from '../contract/settings.ts'
 import { toBinaryString } from '../dots/bytes.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import type { Replica } from '../map/replica.ts'
+import { MemberCensus } from '../members/census.ts'
 import type { Peer } from '../peers/peer.ts'
 import { ClockMonitor } from '../self/clock.ts'
 import { CompletenessTracker } from '../self/completeness.ts'
@@ -38,6 +39,8 @@ export class EngineContext {
   readonly clock: ClockMonitor
   readonly completeness: CompletenessTracker
   readonly loss: DataLossTracker
+  /** Absent if the engine has no member list. */
+  readonly census: MemberCensus | undefined
   /** The linked peers by id. Only `PeerLinks` adds and removes them. */
   readonly peers = new Map<string, Peer>()
 
@@ -66,6 +69,7 @@ export class EngineContext {
     this.staging = new StagingMemory(replica.memory, options.sizes)
     this.clock = new ClockMonitor(this.settings.expiry.skew, options.hasPeers, now, meta.clock)
     this.completeness = new CompletenessTracker(options, meta, replica.context.dots === 0, now)
+    this.census = options.members && (options.census ?? new MemberCensus(options.members))
     this.loss = new DataLossTracker(meta.lossAt, {
       replica,
       peers: this.peers,

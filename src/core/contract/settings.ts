@@ -6,6 +6,7 @@
 import type { WriteLimits } from '../map/write-rejection.ts'
 import type { MapRole } from '../../api/maps.ts'
 import type { Format, Hash } from '../map/item.ts'
+import type { MemberCensus } from '../members/census.ts'
 import type { MemberList } from '../members/member-list.ts'
 import type { RepairSizes } from './repair-sizes.ts'
 
@@ -148,6 +149,8 @@ export interface EngineOptions {
    * The member list to exchange with peers. After changing the list, the caller must send a `tick`.
    */
   members?: MemberList
+  /** @internal The census of `members`, if the shell has facts for it. */
+  census?: MemberCensus
   /**
    * The highest data format that this daemon is ready to switch to. Default: 1. The daemon starts a
    * switch only if the `members` option is set, because every member must be ready too.

@@ -152,6 +152,7 @@ export function createEngineComponents(
     keyDeadlines,
     purge,
     { afterEvents: assumeFullySyncedIfAllowed },
+    engine.census,
     members,
     convergence,
     format,

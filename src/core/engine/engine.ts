@@ -53,6 +53,7 @@ export class Engine extends EngineView {
   readonly #mapWriters: EngineOptions['members']
   /** The last result of `deadline`: the monotonic time for which the caller has set its timer. */
   #timerDueAt = Infinity
+  #wasLastMember = false
 
   constructor(options: EngineOptions, replica: Replica, meta: ReplicaMeta, now: Now) {
     const engine = new EngineContext(options, replica, meta, now)
@@ -65,7 +66,7 @@ export class Engine extends EngineView {
     replica.changes.startAtState(currentMapStateId(replica, meta, options.hash))
     const [latest] = replica.changes.supersededDotsNewestFirst()
     replica.watermarks.initializeAtStartup(latest !== undefined)
-    this.#updateIsLastMember()
+    this.#updateMembers(now)
   }
 
   get links(): PeerLinks {
@@ -89,7 +90,7 @@ export class Engine extends EngineView {
       sessions.recordProcessStall()
     }
     for (const event of events) if (!links.readers.tryHandleEvent(event)) this.#dispatch(event, now)
-    this.#updateIsLastMember()
+    this.#updateMembers(now)
     lifeCycle.afterEvents(now)
     while (this.#engine.commits.mayBeginCommit) this.#beginCommit(now)
     return this.#engine.takeEffects()
@@ -354,12 +355,15 @@ export class Engine extends EngineView {
     this.#engine.submit(syncBarrier(respond))
   }
 
-  /**
-   * Updates whether this daemon is a named map's last member, which waits for no peer to sync with
-   * or to check its clock. For the map `default`, the daemon reports this in a `last` event.
-   */
-  #updateIsLastMember(): void {
-    if (this.#mapWriters !== undefined) this.#setIsLastMember(!this.#mapWriters.expectsMembers)
+  /** The last member waits for no peer to sync with, or to check its clock. */
+  #updateMembers(now: Now): void {
+    const { census, peers } = this.#engine
+    if (census === undefined) return
+    census.update(now)
+    const isLast = census.isLastMember(peers.size > 0)
+    // Otherwise the event `last` decides, for a shell that keeps no member list.
+    if (isLast || this.#wasLastMember) this.#setIsLastMember(isLast)
+    this.#wasLastMember = isLast
   }
 
   #setIsLastMember(isLast: boolean): void {

@@ -23,7 +23,6 @@ const BUCKET_HASH_BYTES = 4
 const MESSAGE_BYTES = 32 * 1024
 /** The size limit for a leaf's record, which holds only a name and one link. */
 const LEAF_RECORD_BYTES_MAX = 1024
-const EXPIRE_EVERY_MS = 60_000
 
 interface MemberListExchange {
   /**
@@ -42,7 +41,6 @@ export class MemberGossip {
   #delayMs = SEND_AFTER_MS
   /** Monotonic time when the changed records are sent next. */
   #sendAt = Infinity
-  #expiredAt = -Infinity
 
   constructor(engine: EngineContext, list: MemberList) {
     this.#list = list
@@ -154,12 +152,6 @@ export class MemberGossip {
     const now = this.#engine.now()
     const isNew = !this.#engine.completeness.hasFinishedInitialSync
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
-    // Mark long-unreachable members as overdue. For the map `default` (the only one without
-    // `hasHolders`), `daemon/members/members.ts` does that.
-    if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
-      this.#expiredAt = now.mono
-      this.#list.expire(now)
-    }
     if (this.#list.isUnsettled) this.#sendAt = Math.min(this.#sendAt, now.mono + this.#delayMs)
     if (now.mono < this.#sendAt) return
     this.#sendAt = Infinity

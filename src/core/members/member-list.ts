@@ -1,7 +1,7 @@
 /**
  * The member list: one record per member (`record.ts`), and which members are reachable from here.
- * The list survives an engine restart. The daemon persists it, and `member-gossip.ts` replicates
- * it.
+ * The list survives an engine restart. The daemon persists it, `member-gossip.ts` replicates it,
+ * and `census.ts` does its upkeep.
  *
  * There are no heartbeats. As in link-state routing, each record advertises links to neighbours. A
  * member is reachable if these links form a path to it. So when a hub fails, each daemon can work
@@ -161,7 +161,6 @@ export class MemberList {
   hasHolders = false
   /** Whether any listed daemon is a leaf, which has access to only some maps. */
   hasLeaves = false
-  #expectsMembers = { revision: -1, answer: false }
   /** Whether links or records have changed since reachability was last computed. */
   isUnsettled = true
   /** Incremented by each change that must be persisted. */
@@ -224,20 +223,6 @@ export class MemberList {
    */
   get hasOthers(): boolean {
     return this.#entriesNotTimedOut().some((entry) => entry !== this.#self && !entry.record.isGone)
-  }
-
-  /**
-   * Whether some other daemon that is not a leaf may still be in the fleet. Always true on a leaf,
-   * because a leaf depends on such a daemon.
-   */
-  get expectsMembers(): boolean {
-    if (this.#expectsMembers.revision !== this.revision) {
-      const answer = [...this.#entries.values()].some((entry) =>
-        entry === this.#self ? entry.isLeaf === true : entry.isLeaf !== true && !hasDeparted(entry),
-      )
-      this.#expectsMembers = { revision: this.revision, answer }
-    }
-    return this.#expectsMembers.answer
   }
 
   /**
@@ -437,6 +422,15 @@ export class MemberList {
     const isNamed = ([peer, { name }]: [string, NameAndRelease]): boolean =>
       name === before.get(peer)?.name
     this.isUnsettled ||= !isSame || ![...members].every(isNamed)
+  }
+
+  /** Monotonic time when `expire` finds the next member overdue. */
+  nextTimeoutAt(): number {
+    let seenAt = Infinity
+    for (const entry of this.#entries.values()) {
+      if (!entry.isReachable && !entry.isOverdue) seenAt = Math.min(seenAt, entry.seenAt)
+    }
+    return seenAt + this.#options.forgetAfterMs + 1
   }
 
   /**

@@ -19,7 +19,7 @@ export interface EngineEnvironment {
   random: Random
 }
 
-type Membership = Required<Pick<EngineOptions, 'hasPeers' | 'members' | 'isFormatFinal'>>
+type Membership = Required<Pick<EngineOptions, 'hasPeers' | 'members' | 'census' | 'isFormatFinal'>>
 
 /** The options of `default` on a member. */
 export function memberEngineOptions(
@@ -40,7 +40,7 @@ export function leafNodeEngineOptions(
 
 /** The options of a named map, from those of `default`. A reader has no member list. */
 export function namedMapEngineOptions(
-  { members: _ofDefault, ...shared }: EngineOptions,
+  { members: _ofDefault, census: _census, ...shared }: EngineOptions,
   { map, role, members }: { map: Uint8Array; role: MapRole; members: EngineOptions['members'] },
 ): EngineOptions {
   return overrideOptionsForNamedMap({ ...shared, map, role, ...(members && { members }) })

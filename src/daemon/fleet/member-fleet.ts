@@ -75,7 +75,10 @@ export class MemberFleet implements Fleet {
     this.#startMembershipPolling()
     await this.membership.roster?.start({
       transport: this.#transport,
-      members: { all: () => this.membership.members() },
+      members: {
+        all: () => this.membership.members(),
+        refresh: () => this.membership.refreshMembers(),
+      },
       createMap: (name) => maps.bootstrapNewMap(name),
       restoredMaps: () => this.maps.findRestoredMapsNotInRoster(),
       leavesSeen: () => this.#leafPresence(),
@@ -94,10 +97,12 @@ export class MemberFleet implements Fleet {
     await this.membership.roster?.stop()
   }
 
-  /** Tracks the leaves. A member that has left `default` has left every map (N3 holder-list). */
+  /** Tracks the members and the leaves. A member that has left `default` has left every map (N3 holder-list). */
   #startMembershipPolling(): void {
     let known = ''
+    this.membership.refreshMembers()
     this.#stopPolling = runEverySecond(() => {
+      this.membership.refreshMembers()
       if (!this.hasMaps()) return
       this.#tracker.refreshAndShareStatus()
       const gone = this.membership.memberListEntries().filter(hasDeparted)

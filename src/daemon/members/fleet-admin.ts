@@ -42,7 +42,6 @@ export interface FleetAdminParts {
 
 export class FleetAdmin implements Membership, MapMembership {
   readonly #parts: FleetAdminParts
-  #changed: () => void = () => undefined
 
   constructor(parts: FleetAdminParts) {
     this.#parts = parts
@@ -66,7 +65,6 @@ export class FleetAdmin implements Membership, MapMembership {
     health: Pick<HealthMonitor, 'peerStateDurations'>,
   ): void {
     const { members, allow, transport, bootstrap } = this.#parts
-    this.#changed = () => driver.handle({ type: 'tick' })
     members.list.describe({ secrets: transport.acceptedSecretIds() })
     members.start({
       transport,
@@ -75,8 +73,7 @@ export class FleetAdmin implements Membership, MapMembership {
       isRemoved: (peer) => this.roster?.network.isRemoved(peer) === true,
       linked: () => linkedMembers(transport, driver, health),
       dots: () => driver.dotCount,
-      changed: this.#changed,
-      last: (isLast) => driver.handle({ type: 'last', isLast }),
+      tick: () => driver.handle({ type: 'tick' }),
     })
   }
 
@@ -100,6 +97,10 @@ export class FleetAdmin implements Membership, MapMembership {
 
   async stop(): Promise<void> {
     await this.#parts.members.stop()
+  }
+
+  refreshMembers(): void {
+    this.#parts.members.refresh()
   }
 
   members(): Member[] {
@@ -135,7 +136,7 @@ export class FleetAdmin implements Membership, MapMembership {
     const { members, log } = this.#parts
     if (!members.forgetUnknown()) return false
     log.info({}, 'the fleet of the restored backup is no longer expected')
-    members.all()
+    members.refresh()
     return true
   }
 
@@ -189,7 +190,7 @@ export class FleetAdmin implements Membership, MapMembership {
     }
     const hungUp = transport.replaceSecrets(secrets)
     members.list.describe({ secrets: transport.acceptedSecretIds() })
-    this.#changed()
+    members.refresh()
     log.info({ labels: transport.acceptedSecretIds(), hungUp }, 'network key reloaded')
     return { ...this.networkKey(), hungUp }
   }

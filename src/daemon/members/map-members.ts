@@ -6,6 +6,7 @@
  */
 import type { Member } from '../../api/membership.ts'
 import type { NamedPeer } from '../../api/roster.ts'
+import { MemberCensus } from '../../core/members/census.ts'
 import { MemberList } from '../../core/members/member-list.ts'
 import type { MemberListOptions } from '../../core/members/member-list.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
@@ -79,7 +80,7 @@ export class MapMembers implements MapMembership {
 
   /** Leaves are often offline, so a member does not count on them. */
   expectsPeers(): boolean {
-    return this.list.expectsMembers
+    return new MemberCensus(this.list).expectsMembers()
   }
 
   /** A leaf may write for as long as the roster lists it, also offline. So only its removal ends the wait for it. */

@@ -2,7 +2,8 @@
  * The member list of a running daemon (`core/members/`): stores it, keeps the address book in step with it, and adds what
  * only this daemon knows. `member-states.ts` decides how each member is shown.
  */
-import { hasDeparted, MemberList } from '../../core/members/member-list.ts'
+import { MemberCensus } from '../../core/members/census.ts'
+import { MemberList } from '../../core/members/member-list.ts'
 import type { MemberEntry, MemberListOptions } from '../../core/members/member-list.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { NamedPeer } from '../../api/roster.ts'
@@ -35,10 +36,8 @@ export interface MembersHost {
   linked(): LinkedMember[]
   /** Changes seen here. */
   dots(): number
-  /** The list has updates for the peers. */
-  changed(): void
-  /** Tells the core whether this daemon is the whole fleet. */
-  last(isLast: boolean): void
+  /** Lets the core act on the list at once. */
+  tick(): void
 }
 
 /** Who is a member by the roster. Without one, nobody is. */
@@ -59,17 +58,13 @@ export interface MembersOptions extends Omit<MemberListOptions, 'keeps'> {
 
 export class Members implements MemberView {
   readonly list: MemberList
+  readonly census: MemberCensus
   readonly #file: CacheFile<MemberLists>
-  readonly #roster: RosterListing | undefined
   readonly #notes = new Map<PeerId, LocalNotes>()
   #host: MembersHost | undefined
   /** A fleet that leaves together needs its addresses to meet again. */
   #isStopping = false
   #hasNewNotes = false
-  /** Whether this daemon has seen all other members go since its start. */
-  #isSurvivor = false
-  #hadOthers = false
-  #wasLast = false
   #awaitsFleet: boolean
   readonly #onFleetKnown: (() => void) | undefined
   #saved: { revision: number; at: number }
@@ -81,13 +76,22 @@ export class Members implements MemberView {
   ) {
     const { roster, keepsRoster = false } = options
     this.#file = file
-    this.#roster = roster
     this.#awaitsFleet = options.awaitsFleet === true
     this.#onFleetKnown = options.onFleetKnown
     // The roster does not say who has left, so the list must.
     const keeps = (peer: PeerId, dismissed: boolean): boolean =>
       (keepsRoster || dismissed) && roster?.isListedMember(peer) === true
     this.list = new MemberList({ ...options, keeps }, stored, readSystemClocks())
+    this.census = new MemberCensus(this.list, {
+      mayConnect: (peer) => this.#host?.allows(peer) ?? true,
+      isRemoved: (peer) => this.#host?.isRemoved?.(peer) === true,
+      rosterMembers: () => roster?.listedMembers() ?? [],
+      awaitsRestoredFleet: () => this.#awaitsFleet,
+      bootstrapLeadsOnlyHere: () => {
+        const endpoints = this.#host?.transport.bootstrapEndpoints() ?? []
+        return endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn)
+      },
+    })
     for (const { peer, dots, configuredAt } of stored) this.#notes.set(peer, { dots, configuredAt })
     this.#saved = { revision: -1, at: performance.now() }
   }
@@ -101,8 +105,7 @@ export class Members implements MemberView {
 
   start(host: MembersHost): void {
     this.#host = host
-    // The last other member may be removed before the first upkeep.
-    this.#hadOthers = this.#hasOtherMembers
+    this.census.begin()
     for (const notes of this.#notes.values()) {
       // The setting may have changed since.
       notes.configuredAt = notes.configuredAt?.filter((one) => host.bootstrap.includes(one))
@@ -118,7 +121,7 @@ export class Members implements MemberView {
   /** Saves the list a last time. The transport must still be running. */
   async stop(): Promise<void> {
     if (this.#host === undefined) return
-    this.all()
+    this.refresh()
     this.#host = undefined
     this.#save()
     await this.#file.flush()
@@ -140,15 +143,7 @@ export class Members implements MemberView {
   /** Whether other members are expected, and no path leads to any of them. */
   isPartitioned(): boolean {
     const others = [...this.list.entries()].filter((entry) => entry !== this.list.self)
-    return this.mightOtherMembersHaveData() && !others.some(({ isReachable }) => isReachable)
-  }
-
-  /** Whether some other member may have data. Only an operator or the member itself ends that, never silence. */
-  mightOtherMembersHaveData(): boolean {
-    const isOther = (entry: MemberEntry): boolean =>
-      entry !== this.list.self && !hasDeparted(entry) && this.#mayPeerConnect(entry.record.peer)
-    if (this.#awaitsFleet || [...this.list.entries()].some(isOther)) return true
-    return this.longAbsentMembers().length > 0
+    return this.census.expectsMembers() && !others.some(({ isReachable }) => isReachable)
   }
 
   /** Whether other daemons may have data, or take this one's. If so, having no peer means being cut off. */
@@ -158,80 +153,56 @@ export class Members implements MemberView {
       ({ peer, state }) => peer !== undefined && state !== 'self' && state !== 'replaced',
     )
     const hasBootstrap = (this.#host?.bootstrap.length ?? 0) > 0
-    return isListed || this.mightOtherMembersHaveData() || (hasBootstrap && !this.isLastMember())
+    const isLast = this.census.isLastMember((this.#host?.transport.neighbours().length ?? 0) > 0)
+    return isListed || this.census.expectsMembers() || (hasBootstrap && !isLast)
   }
 
   /** Members that are not listed, although nobody has said that they are gone. */
   longAbsentMembers(): Member[] {
-    const silent = new Map<PeerId, Pick<Member, 'name' | 'release' | 'lastSeen'>>()
-    for (const { peer, name } of this.#roster?.listedMembers() ?? []) {
-      if (this.list.get(peer) === undefined) silent.set(peer, { name })
-    }
-    for (const one of this.list.silent()) {
-      silent.set(one.record.peer, { ...nameAndReleaseOf(one), lastSeen: Math.round(one.lastSeen) })
-    }
-    return [...silent]
-      .filter(([peer]) => this.#mayPeerConnect(peer))
-      .map(([peer, about]) => ({ peer, ...about, addresses: [], state: 'away' }))
+    return this.census.longAbsent().map((one) => ({ ...one, addresses: [], state: 'away' }))
   }
 
-  #mayPeerConnect(peer: PeerId): boolean {
-    return this.#host?.allows(peer) ?? true
-  }
-
-  get #hasOtherMembers(): boolean {
-    return this.list.hasOthers || this.mightOtherMembersHaveData()
-  }
-
-  /**
-   * Whether this daemon is the whole fleet, and not partitioned from it. After a restart others may have returned, so then the
-   * bootstrap addresses must lead only here.
-   */
-  isLastMember(): boolean {
-    const transport = this.#host?.transport
-    if (transport === undefined || this.#hasOtherMembers || transport.neighbours().length > 0)
-      return false
-    const endpoints = transport.bootstrapEndpoints()
-    return this.#isSurvivor || (endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn))
-  }
-
-  /** The state of every member. It also does the upkeep of the list and saves it, so call it every second or so. */
+  /** The state of every member. */
   all(): Member[] {
     const host = this.#host
     if (host === undefined) return []
     const { transport } = host
-    const linked = new Map(host.linked().map((member) => [member.peer, member]))
-    const legacy = transport.livenessOfOldReleasePeers()
-    this.list.reportLegacy(legacy.running)
-    this.#recordPeerDetails(host, linked)
-    if ([...linked.keys()].some((peer) => this.list.get(peer))) this.forgetUnknown()
-    this.#announceRemovedMembers(host)
-    this.#reportWhetherSoleRemainingMember(host)
-    this.#purgeAddresses(transport, linked)
-    // After the purge: a member that was forgotten only here makes no survivor when its record expires.
-    this.#hadOthers = this.#hasOtherMembers
-    const members = buildMemberList({
+    return buildMemberList({
       self: transport.self,
       addresses: transport.addresses(),
       now: readSystemClocks(),
       dots: host.dots(),
       entries: [...this.list.entries()],
       notes: this.#notes,
-      linked,
-      lost: legacy.lost,
+      linked: new Map(host.linked().map((member) => [member.peer, member])),
+      lost: transport.livenessOfOldReleasePeers().lost,
       failures: transport.dialFailures(),
       book: new Map(transport.addressBookEntries().map((entry) => [entry.peer, entry])),
       allows: (peer) => host.allows(peer),
     })
+  }
+
+  /**
+   * Gives the core what only this daemon knows, then updates the address book and the file. The
+   * transport reports no changes, so call it every second, and after an operator's change.
+   */
+  refresh(): void {
+    const host = this.#host
+    if (host === undefined) return
+    const linked = new Map(host.linked().map((member) => [member.peer, member]))
+    this.list.reportLegacy(host.transport.livenessOfOldReleasePeers().running)
+    this.#recordPeerDetails(host, linked)
+    if ([...linked.keys()].some((peer) => this.list.get(peer))) this.forgetUnknown()
     // Announced to the fleet, so that it stays replaced when its successor is gone, too.
-    for (const { peer = '', replacedBy } of members) {
+    for (const { peer = '', replacedBy } of this.all()) {
       if (replacedBy === undefined || this.isPermanentlyGone(peer)) continue
       this.list.retire(peer, readSystemClocks(), replacedBy)
     }
-    if (this.list.isUnsettled) host.changed()
+    this.census.invalidate()
+    host.tick()
+    this.#purgeAddresses(host.transport, linked)
     const isChanged = this.#hasNewNotes || this.list.revision !== this.#saved.revision
     if (isChanged || performance.now() - this.#saved.at > SAVE_EVERY_MS) this.#save()
-    return members
   }
 
   summarise(hasNonStringTypes: boolean): MemberSummary {
@@ -259,7 +230,7 @@ export class Members implements MemberView {
       this.list.forget(peer, readSystemClocks())
       this.#notes.delete(peer)
     }
-    this.#host?.changed()
+    this.refresh()
   }
 
   #recordPeerDetails(
@@ -278,29 +249,9 @@ export class Members implements MemberView {
     }
   }
 
-  /**
-   * Nothing waits for a removed member. While a daemon that has not heard of the removal still serves it, it would refute
-   * that, so it is retired when no path leads to it.
-   */
-  #announceRemovedMembers(host: MembersHost): void {
-    for (const { record } of [...this.list.entries(), ...this.list.silent()]) {
-      if (record.isGone || this.isReachable(record.peer) || host.isRemoved?.(record.peer) !== true)
-        continue
-      this.list.retire(record.peer, readSystemClocks())
-    }
-  }
-
-  #reportWhetherSoleRemainingMember(host: MembersHost): void {
-    this.#isSurvivor = !this.#hasOtherMembers && (this.#isSurvivor || this.#hadOthers)
-    const isLast = this.isLastMember()
-    // Repeated, because a store that is opened again brings a new engine.
-    if (isLast || this.#wasLast) host.last(isLast)
-    this.#wasLast = isLast
-  }
-
   /** Drops the addresses of members that are gone or have been silent for too long, so that nobody dials them. */
   #purgeAddresses(transport: FleetTransport, linked: ReadonlyMap<PeerId, LinkedMember>): void {
-    const old = this.list.expire(readSystemClocks())
+    const old = this.census.takeTimedOut()
     for (const peer of this.#notes.keys()) {
       if (this.list.get(peer) === undefined && !linked.has(peer)) this.#notes.delete(peer)
     }

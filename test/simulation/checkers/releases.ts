@@ -16,7 +16,7 @@ export function releaseChecker(fleet: SimCluster): Observer {
           )
         }
         if (format === 1 || other.format === 2 || other.gone) continue
-        const isListed = fleet.roster.lists.of(node).get(other.id) !== undefined
+        const isListed = fleet.roster.lists.of(node).get(other.id)?.isOverdue === false
         check(!isListed, 'switch', () => `${node.id} has switched before ${other.id} can follow`)
       }
     },

@@ -100,6 +100,7 @@ export function drawWorld(seed: number): World {
       : Number(has('joins empty', 'small new member')),
     hidden: has('hidden addresses') ? random.int(2, members - 1) : 0,
     settings: drawSettings(stream('settings'), workloads, has(FORGETS)),
+    ...(fleet.nodes > 1 && drawForgetAfter(stream('members'))),
     sizes: !isHeavy && random.chance(0.25) ? drawSizes(random) : SIZES,
     faults: drawRates(stream('rates'), kinds),
     ...(has('short logs') && { logBytes: random.pick([0, 1_000, 4_000]) }),
@@ -175,6 +176,11 @@ function isPossible(kind: FaultKind, world: FleetPart & WorkloadPart): boolean {
     [FORGETS]: members > 1 && !hasApplications && world.workload !== 'imports',
   }
   return conditions[kind] ?? true
+}
+
+/** The shortest that the setting allows, or a little more. */
+function drawForgetAfter(random: Seeded): Pick<World, 'forgetAfterMs'> {
+  return random.chance(0.1) ? { forgetAfterMs: random.pick([10_000, 30_000]) } : {}
 }
 
 function drawClosedActors(random: Seeded, isHeavy: boolean): number {

@@ -79,8 +79,7 @@ describe('the persisted member list', () => {
       isRemoved: (peer) => peer === world.removed,
       linked: () => world.linked,
       dots: () => 10,
-      changed: () => undefined,
-      last: () => undefined,
+      tick: () => members.census.update(readSystemClocks()),
     })
     started.push(members)
     return members
@@ -88,9 +87,10 @@ describe('the persisted member list', () => {
 
   /** As the engine does, and the daemon every second. All neighbours are of an old release. */
   function look(members: Members): string[] {
-    members.all()
+    members.refresh()
     const legacy = new Map(world.linked.map((one) => [one.peer, one]))
     members.list.settle({ synced: [], legacy }, readSystemClocks())
+    members.refresh()
     return members.all().map(({ peer, state }) => `${peer} ${state}`)
   }
 
@@ -204,7 +204,10 @@ describe('the persisted member list', () => {
       look(before)
       time.tick(30 * DAY_MS)
       look(before)
-      assert.deepEqual([before.mightOtherMembersHaveData(), before.isLastMember()], [true, false])
+      assert.deepEqual(
+        [before.census.expectsMembers(), before.census.isLastMember(false)],
+        [true, false],
+      )
       await before.stop()
       const members = await start([], more)
       time.tick(MINUTE_MS)
@@ -221,7 +224,7 @@ describe('the persisted member list', () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
         assert.deepEqual(
-          [members.mightOtherMembersHaveData(), members.isLastMember()],
+          [members.census.expectsMembers(), members.census.isLastMember(false)],
           [true, false],
         )
         assert.deepEqual([members.list.expected(), members.list.size], [[], 1])
@@ -236,12 +239,12 @@ describe('the persisted member list', () => {
           const members = await cutOff(more)
           look(members)
           members.forget('b', inFleet)
-          assert.deepEqual([look(members), members.isLastMember()], [['me self'], true])
+          assert.deepEqual([look(members), members.census.isLastMember(false)], [['me self'], true])
           time.tick(30 * DAY_MS)
           look(members)
           await members.stop()
           const again = await start([], more)
-          assert.deepEqual([look(again), again.mightOtherMembersHaveData()], [['me self'], false])
+          assert.deepEqual([look(again), again.census.expectsMembers()], [['me self'], false])
           await again.stop()
         })
       }
@@ -258,7 +261,7 @@ describe('the persisted member list', () => {
       const members = await cutOff({})
       world.removed = 'b'
       look(members)
-      assert.equal(members.isLastMember(), true)
+      assert.equal(members.census.isLastMember(false), true)
       await members.stop()
     })
 
@@ -269,7 +272,7 @@ describe('the persisted member list', () => {
         ['b'],
       )
       members.forget('b', false)
-      assert.deepEqual([look(members), members.mightOtherMembersHaveData()], [['me self'], false])
+      assert.deepEqual([look(members), members.census.expectsMembers()], [['me self'], false])
       await members.stop()
     })
   })

@@ -523,6 +523,7 @@ export class GarbageCollector {
     const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
     if (members!.silent().length > 0) return true
     if (this.#engine.policy.isNamedMap) return !haveLeft
+    if (this.#engine.completeness.isLastMember) return false
     if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
     this.#setHadOtherMembers(false)
     return false

@@ -91,6 +91,21 @@ describe('garbage collection', () => {
     assert.equal(a.live.replica.size, 0)
   })
 
+  it('goes on after the record of the last other member, which was removed, has timed out', () => {
+    const world = new ExpiryFixture(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET old v EX 10000')
+    world.fleet.agree()
+    world.fleet.crash(b)
+    world.fleet.roster.remove(b)
+    world.fleet.pass(ROUNDS_MS)
+    const [list, now] = [world.fleet.roster.lists.of(a), world.fleet.now(a)]
+    list.expire({ ...now, mono: now.mono + 400 * HOUR_MS })
+    assert.equal(list.get(b.id), undefined)
+    world.fleet.pass(4 * HOUR_MS)
+    assert.equal(a.live.replica.size, 0)
+  })
+
   it('does not run on a daemon that has lost contact with all other members, even after a restart', () => {
     const world = new ExpiryFixture(3)
     const [a, , laptop] = world.nodes
