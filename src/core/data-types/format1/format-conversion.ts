@@ -44,7 +44,8 @@ export function makeTtlUpgradeCommand(key: string, deadline: number, wall: numbe
       ({ counts }) => (hasDeadline ? counts.format1Count : counts.format1WithTtlCount) > 0,
     )
     for (const name of hasSubkeys ? iterateKeyAndSubkeys(txn, key, cursor, shouldConvert) : [key]) {
-      txn.step.yieldIfFull()
+      // RENAME and a restore give a new key its TTL right after its first element, and cannot resume there.
+      if (hasSubkeys) txn.step.yieldIfFull()
       for (const item of txn.siblings(name).filter(shouldConvert)) {
         rewriteWithNewDot(txn, name, item, {
           expiry: 0,

@@ -97,7 +97,8 @@ export class OperationBatch {
     try {
       while (this.#finished.length < this.#operations.length) this.#runNext(txn)
     } catch (error) {
-      if (!(error instanceof RefusedWrite)) throw error
+      // A lone refusal keeps its class, by which a `Pipeline` knows what to retry.
+      if (!(error instanceof RefusedWrite) || !this.#hasMultipleOperations) throw error
       const { code, message } = this.#withBatchPosition(error.refusal, this.#finished.length)
       throw new RefusedWrite(code, message)
     }
