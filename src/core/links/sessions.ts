@@ -373,6 +373,7 @@ export class AntiEntropySessions {
     if (this.#engine.loss.isRecovering || this.#engine.policy.isReadOnly) return
     const { wall } = this.#engine.now()
     if (!this.rollback.detect(missingDots, this.#deps.writes.writerState?.actor, wall)) return
+    this.#engine.replica.watermarks.wasRolledBack = true
     this.#engine.count('storeRolledBack', 1)
     this.#engine.emit({
       type: 'log',

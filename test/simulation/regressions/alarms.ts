@@ -9,6 +9,39 @@ const command = (node: number, line: string): Action => ({ do: 'command', node, 
 
 export const ALARMS: Regression[] = [
   [
+    'a restored member does not vouch for the order of its own writes, which a leaf has sent back (O9)',
+    formedScenario(
+      986_858_661,
+      {
+        nodes: 4,
+        writers: 2,
+        joiners: 1,
+        skewMs: 60_000,
+        endMs: 17_959,
+        repair: { windowBytes: 2_000 },
+        limits: { inboxBytes: 5_000 },
+        sizes: { ...SIZES, chunkRanges: 2, actorsInline: 1, actorsPerPull: 2, resolvedBytes: 500 },
+        faults: {
+          linkDelay: [1, 60],
+          gossipDelay: [1, 400],
+          gossipDuplicate: 0.1,
+          commitTime: [0, 10],
+        },
+      },
+      [
+        [9, 33, write(3, put(47, 30))],
+        [11, 33, write(2, ...puts(224, 77, 4), ...puts(1, 14, 4))],
+        [38, 436, { do: 'partition', side: [2], ms: 926 }],
+        [15, 529, write(3, put(144, 4), put(300, 0), remove(25))],
+        [16, 533, write(2, ...puts(57, 56, 40))],
+        [44, 535, { do: 'copyDisk', node: 0 }],
+        [32, 606, write(0, ...puts(188, 85, 400))],
+        [40, 615, { do: 'corrupt', node: 2, chance: 1, only: 'items', ms: 242 }],
+        [45, 764, { do: 'restoreDisk', node: 0, copy: 44, downMs: 500 }],
+      ],
+    ),
+  ],
+  [
     'a pulled delete of several siblings does not lower the limit of removals by more than one (R13)',
     formedScenario(
       4_107_369,

@@ -86,6 +86,11 @@ export class WriteOrderWatermarks {
    * it (O11 off-with-old-members).
    */
   isOrderingOff = false
+  /**
+   * Whether this run has found that the store lacks earlier writes of this daemon. Peers send them
+   * back, so they are no more in order than the writes of others.
+   */
+  wasRolledBack = false
 
   constructor(context: CausalContextView) {
     this.#context = context
