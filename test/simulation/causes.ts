@@ -4,6 +4,8 @@ import type { SimNode } from '../harness/sim-node.ts'
 export class Causes {
   /** Nodes that have lost durable data: by damage, a restore, an empty disk or their departure. */
   readonly lostDisks = new Set<SimNode>()
+  /** Nodes whose disk was copied to another node, which may hold commits that they have lost since. */
+  readonly cloned = new Set<SimNode>()
   /** A replica has lost data and runs on, so it no longer knows all that it has known. */
   hasAmnesia = false
   /** A replica has claimed what is false, or a dot has had two contents. */

@@ -20,7 +20,7 @@ export class DamageInjector {
   readonly #checks: FleetChecks
   readonly #causes: Causes
   readonly #host: DamageHost
-  readonly #copies = new Map<number, DiskImage>()
+  readonly #copies = new Map<number, { of: SimNode; image: DiskImage }>()
   /** What each disk had when the latest run on it began. */
   readonly #runImages = new Map<SimNode, DiskImage>()
   /** Restarts of the nodes with bad memory. */
@@ -53,7 +53,8 @@ export class DamageInjector {
     switch (step.do) {
       case 'restoreDisk': {
         const copy = this.#copies.get(step.copy)
-        return copy && this.#replaceDisk(node, copy, step.downMs)
+        if (copy !== undefined && copy.of !== node) this.#causes.cloned.add(copy.of)
+        return copy && this.#replaceDisk(node, copy.image, step.downMs)
       }
       case 'wipeDisk':
         return this.#replaceDisk(node, undefined, step.downMs)
@@ -95,7 +96,7 @@ export class DamageInjector {
   #copyDisk(id: number, node: SimNode): void {
     // A copy of a corrupt store would be a second witness, and the guards tolerate only one.
     if (node.broken) return
-    this.#copies.set(id, node.disk.image())
+    this.#copies.set(id, { of: node, image: node.disk.image() })
     this.#checks.copied(node)
   }
 

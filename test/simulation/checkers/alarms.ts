@@ -15,6 +15,8 @@ export class AlarmChecker implements Observer {
   readonly #causes: Causes
   /** A node has evicted by a wrong clock. What no peer had of that is lost (E19). */
   #hasRevoked = false
+  /** Nodes that have received items in their first sync without knowing their watermarks. */
+  readonly #syncedUnverified = new Set<SimNode>()
 
   constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
@@ -22,6 +24,9 @@ export class AlarmChecker implements Observer {
   }
 
   after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
+    const { meta, replica } = node.live
+    if (meta.completeAsOf === 0 && replica.size > 0 && !replica.watermarks.state.isVerified)
+      this.#syncedUnverified.add(node)
     for (const effect of effects) {
       if (effect.type !== 'log') continue
       const { fields, level, message } = effect
@@ -71,20 +76,22 @@ export class AlarmChecker implements Observer {
         const isUnexpected = (one: SimNode): boolean =>
           one !== node && (list.get(one.id)?.isOverdue ?? true)
         const excused = [...lostDisks, ...this.#fleet.peers.filter(isUnexpected)]
-        return hasFalseClaims || forgetting.size > 0 || excused.some(isWriter)
+        return hasFalseClaims || this.#hasRevoked || forgetting.size > 0 || excused.some(isWriter)
       }
       case 'ORDER_PRESUMED':
         return this.#mayBeUnverified
       case 'REMOVALS_HELD':
       case 'REMOVALS_APPLIED':
-        // Without watermarks, a restart forgets how many mutations a catch-up has missed.
-        return hasAmnesia || (node.run > 1 && this.#mayBeUnverified)
+        // Without watermarks, neither a restart nor a first sync knows how many mutations it has missed.
+        if ((node.run > 1 || this.#syncedUnverified.has(node)) && this.#mayBeUnverified) return true
+        // A full peer reports an overwrite whose value it has skipped as a removal.
+        return hasAmnesia || this.#causes.shortOfMemory.size > 0
       case 'RANGE_DOUBTED':
       case 'RANGE_BELIEVED':
       case 'DOT_CONFLICT':
         return hasFalseClaims
       case 'STORE_ROLLED_BACK':
-        return hasFalseClaims || lostDisks.has(node)
+        return hasFalseClaims || lostDisks.has(node) || this.#causes.cloned.has(node)
       case 'DIVERGED':
         return this.#mayBeLost
       case 'EXPIRY_REVOKED':

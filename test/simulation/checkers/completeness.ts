@@ -14,6 +14,7 @@ import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import { quickHash } from '../../harness/quick-hash.ts'
 import { START_WALL_MS } from '../../harness/sim-node.ts'
+import { isLeaf } from '../../harness/sim-network.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 import { intervalOf } from '../scenario.ts'
@@ -107,6 +108,8 @@ export class CompletenessChecker implements Observer {
     const isFounder = node === this.#fleet.running[0]
     const isSynced =
       linked.length === 0 ||
+      // The only member has no room for the writes of its leaves. It says `complete-as-of`.
+      (isFounder && node.live.replica.memory.isSkippingItems && linked.every(isLeaf)) ||
       this.#fleet.peers.some((peer) => peer !== node && this.#covers(node, peer, since, !isFounder))
     check(
       isSynced,

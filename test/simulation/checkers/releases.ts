@@ -2,10 +2,19 @@
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
+import type { SimNode } from '../../harness/sim-node.ts'
+
+const DECISION = 'all members can read it'
 
 export function releaseChecker(fleet: SimCluster): Observer {
+  /** Members whose record had not arrived where the switch was decided. They count as later joiners. */
+  const tooLate = new Set<SimNode>()
   return {
-    after(node) {
+    after(node, _event, effects) {
+      if (effects.some((one) => one.type === 'log' && one.message.endsWith(DECISION))) {
+        for (const other of fleet.peers)
+          if (fleet.roster.lists.of(node).get(other.id) === undefined) tooLate.add(other)
+      }
       const { format, watermarks } = node.live.replica
       for (const other of fleet.peers) {
         if (other.isOlder && node.live.isGreeted(other.id)) {
@@ -15,7 +24,7 @@ export function releaseChecker(fleet: SimCluster): Observer {
             () => `${node.id} does not say that order is off`,
           )
         }
-        if (format === 1 || other.format === 2 || other.gone) continue
+        if (format === 1 || other.format === 2 || other.gone || tooLate.has(other)) continue
         const isListed = fleet.roster.lists.of(node).get(other.id)?.isOverdue === false
         check(!isListed, 'switch', () => `${node.id} has switched before ${other.id} can follow`)
       }
