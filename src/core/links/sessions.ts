@@ -65,7 +65,10 @@ export class AntiEntropySessions {
   constructor(engine: EngineContext, deps: Dependencies) {
     this.#engine = engine
     this.#deps = deps
-    this.rollback = new RollbackDetector(engine.options.peerHash)
+    this.rollback = new RollbackDetector(
+      engine.options.peerHash,
+      engine.replica.watermarks.rolledBackRuns,
+    )
     this.tentativeRemovals = new TentativeRemovalChecker(engine, {
       onRevoked: () => this.#restartAll(),
     })
@@ -373,7 +376,6 @@ export class AntiEntropySessions {
     if (this.#engine.loss.isRecovering || this.#engine.policy.isReadOnly) return
     const { wall } = this.#engine.now()
     if (!this.rollback.detect(missingDots, this.#deps.writes.writerState?.actor, wall)) return
-    this.#engine.replica.watermarks.wasRolledBack = true
     this.#engine.count('storeRolledBack', 1)
     this.#engine.emit({
       type: 'log',

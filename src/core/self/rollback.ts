@@ -21,9 +21,12 @@ export interface DetectedRollback {
 
 export class RollbackDetector {
   readonly #peerHash: string
+  readonly #lostRuns: Set<ActorId>
   #rollback: DetectedRollback | undefined
 
-  constructor(peerHash: Uint8Array) {
+  /** `lostRuns` gets the actors of which writes are missing. */
+  constructor(peerHash: Uint8Array, lostRuns = new Set<ActorId>()) {
+    this.#lostRuns = lostRuns
     this.#peerHash = toBinaryString(peerHash)
   }
 
@@ -37,12 +40,14 @@ export class RollbackDetector {
    * them. Returns true only for the first detection.
    */
   detect(missingDots: DotsByActor, currentActor: ActorId | undefined, wall: number): boolean {
-    if (this.#rollback !== undefined) return false
     let dots = 0
     for (const [actor, seen] of missingDots) {
-      if (actor.endsWith(this.#peerHash) && actor !== currentActor) dots += intervals.count(seen)
+      if (!actor.endsWith(this.#peerHash) || actor === currentActor) continue
+      this.#lostRuns.add(actor)
+      dots += intervals.count(seen)
     }
-    if (dots > 0) this.#rollback = { at: wall, dots }
-    return dots > 0
+    if (dots === 0 || this.#rollback !== undefined) return false
+    this.#rollback = { at: wall, dots }
+    return true
   }
 }

@@ -111,9 +111,8 @@ function buildWatermarksForUnverifiedReplica(
 }
 
 /**
- * Whether an actor belongs to this daemon and has no missing writes. If the store is damaged or was
- * rolled back, only the latest run's actor qualifies: losing the last writes of an earlier run
- * leaves no gap.
+ * Whether an actor belongs to this daemon and has no missing writes. If the store is damaged, only
+ * the latest run's actor qualifies: losing the last writes of an earlier run leaves no gap.
  */
 function isLocalActorWithoutGaps(
   { context, watermarks }: Replica,
@@ -122,7 +121,8 @@ function isLocalActorWithoutGaps(
   gaps = intervals.gaps(context.get(actor)),
 ): boolean {
   const { isDamaged, lastRun } = watermarks.state
-  if (isDamaged || watermarks.wasRolledBack) return actor === lastRun
+  if (watermarks.rolledBackRuns.has(actor)) return false
+  if (isDamaged) return actor === lastRun
   return peerHashOfActor(actor) === peerHash && gaps.length === 0
 }
 

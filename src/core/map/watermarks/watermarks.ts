@@ -87,10 +87,10 @@ export class WriteOrderWatermarks {
    */
   isOrderingOff = false
   /**
-   * Whether this run has found that the store lacks earlier writes of this daemon. Peers send them
-   * back, so they are no more in order than the writes of others.
+   * Earlier runs of this daemon of which the store has lost writes, as far as this run has found.
+   * Peers send those writes back, so they are no more in order than the writes of others.
    */
-  wasRolledBack = false
+  readonly rolledBackRuns = new Set<ActorId>()
 
   constructor(context: CausalContextView) {
     this.#context = context
