@@ -13,6 +13,12 @@ import type { KeyState } from './key-state.ts'
 import type { PeerView } from './peer-view.ts'
 import type { RepairCandidates } from './ranges/range-reconciliation.ts'
 
+/**
+ * A session remembers so many of its changed keys, to count each once. A first sync can bring
+ * millions; of the further keys, one that changes twice counts twice.
+ */
+const REMEMBERED_KEYS_MAX = 65_536
+
 export class SessionProgress {
   readonly #channel: SessionChannel
   readonly #peerView: PeerView
@@ -90,8 +96,7 @@ export class SessionProgress {
     }
     result.itemsReceived += merged.itemsAdded
     result.itemsRemoved += merged.itemsRemoved
-    if (merged.itemsAdded + merged.itemsRemoved > 0) this.#changedKeys.add(state.key)
-    result.keysChanged = this.#changedKeys.size
+    if (merged.itemsAdded + merged.itemsRemoved > 0) this.#countChangedKey(state.key)
     const inlineBytes = this.#inlineBytes
     if (merged.itemsAdded > 0 && state.items.some((item) => item.envelopeBytes > inlineBytes)) {
       this.receivedLargeItem = true
@@ -120,9 +125,14 @@ export class SessionProgress {
   /** Counts the items removed because the peer listed them as superseded (O5 superseded-log). */
   recordSupersededItems(items: readonly Item[]): void {
     const { result } = this.#channel
-    for (const { key } of items) this.#changedKeys.add(key)
+    for (const { key } of items) this.#countChangedKey(key)
     result.itemsRemoved += items.length
-    result.keysChanged = this.#changedKeys.size
+  }
+
+  #countChangedKey(key: string): void {
+    if (this.#changedKeys.has(key)) return
+    if (this.#changedKeys.size < REMEMBERED_KEYS_MAX) this.#changedKeys.add(key)
+    this.#channel.result.keysChanged++
   }
 
   /**
