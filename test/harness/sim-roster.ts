@@ -69,6 +69,7 @@ export class SimRoster {
     if (this.isNamed) return namedMapEngineOptions(ofDefault, { map: ofDefault.map, role, members })
     if (options.isLegacy !== true) return ofDefault
     delete ofDefault.members
+    delete ofDefault.census
     return { ...ofDefault, formatMax: 1, searches: false, first: config.first && node.run === 1 }
   }
 

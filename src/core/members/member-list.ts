@@ -38,6 +38,8 @@ import type { MemberFields, MemberRecord } from './record.ts'
  * long, a failed member may still look reachable.
  */
 const NOTICED_WITHIN_MS = 60_000
+/** As a fraction of `forgetAfterMs`. Members notice an absence at different times. */
+const RESENT_AFTER = 0.5
 /**
  * How many members are remembered after being dropped as unreachable; the oldest is evicted first.
  * They are remembered because they may still be running, and have writes that are missing here.
@@ -529,6 +531,10 @@ export class MemberList {
 
   #setReachable(entry: Entry, isReachable: boolean, now: Now): void {
     if (entry.isReachable === isReachable) return
+    // Peers may have dropped a member that was away for so long. Its record may be unchanged, and
+    // then nothing else would send it to them again.
+    if (this.computeMemberAges(entry, now).silentMs > RESENT_AFTER * this.#options.forgetAfterMs)
+      this.#changed.add(entry.record.peer)
     entry.isReachable = isReachable
     this.revision++
     if (isReachable) {

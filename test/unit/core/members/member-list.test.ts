@@ -205,6 +205,25 @@ describe('the member list', () => {
     assert.ok(Math.abs(fresh.get(b.id)!.lastSeen - wall) < 5_000)
   })
 
+  it('lists a member again that it has dropped, although a restarted neighbour has not', () => {
+    const { fleet, lists, nodes, isExact } = begin({ nodes: 4, topology: chain })
+    const [a, b, c, d] = nodes
+    fleet.partition(b, c)
+    fleet.partition(c, d)
+    fleet.pass(5_000)
+    // The downtime of `c` does not count towards the absence of the others.
+    fleet.crash(c)
+    fleet.pass(2 * HOUR_MS)
+    fleet.heal()
+    fleet.partition(b, c)
+    fleet.restart(c)
+    fleet.pass(10_000)
+    assert.deepEqual([lists.of(d).get(a.id), lists.of(c).get(a.id)?.isOverdue], [undefined, false])
+    fleet.heal()
+    fleet.pass(10_000)
+    isExact()
+  })
+
   it('does not re-add an expired member from the stale list of a restarted daemon', () => {
     const { fleet, lists, nodes } = begin({ nodes: 3 })
     const [a, b, c] = nodes
@@ -212,7 +231,7 @@ describe('the member list', () => {
     fleet.pass(5_000)
     fleet.crash(b)
     fleet.pass(HOUR_MS - 2_000)
-    assert.deepEqual(lists.of(a).expire(fleet.now(a)), [c.id])
+    assert.equal(lists.of(a).get(c.id), undefined)
     fleet.restart(b)
     fleet.pass(5_000)
     assert.deepEqual([lists.of(a).get(c.id), lists.reachableFrom(a)], [undefined, [a.id, b.id]])
