@@ -1,10 +1,16 @@
 /**
  * Compression of the pieces of a message (`frames.ts`).
  *
- * Each piece is one raw deflate stream. Its dictionary is the 32 KiB of the same message before it. So no state spans two messages,
- * or two maps, and one call of zlib handles at most one piece: a few milliseconds, whatever the size of the message.
+ * A piece is one zstd frame, or one raw deflate stream whose dictionary is the 32 KiB of the same message before it. So no state spans
+ * two messages, or two maps, and one call of zlib handles at most one piece: a few milliseconds, whatever the size of the message.
  */
-import { deflateRawSync, inflateRawSync } from 'node:zlib'
+import zlib from 'node:zlib'
+
+export type Codec = 'deflate' | 'zstd'
+
+/** Node has zstd from 22.15 on. */
+export const CODECS: readonly Codec[] =
+  'zstdCompressSync' in zlib ? ['deflate', 'zstd'] : ['deflate']
 
 /** The window of deflate. */
 const DICTIONARY_BYTES = 32 * 1024
@@ -15,6 +21,12 @@ const DICTIONARY_BYTES = 32 * 1024
 const LEVEL = 6
 /** Below the default, zlib makes shorter blocks. The binary lists at the end of a chunk then get their own Huffman codes: 2 % less. */
 const MEM_LEVEL = 6
+/** On JSON it compresses about as well as `LEVEL`, in a third of the time. */
+const ZSTD_LEVEL = 3
+/** A window of one piece. A receiver allocates no more. */
+const ZSTD_WINDOW_LOG = 16
+/** The small pieces of a slow link need the dictionary of deflate, and there time matters less. */
+const ZSTD_PIECE_BYTES_MIN = 16 * 1024
 /** A smaller message fits in one packet anyway. */
 const MESSAGE_BYTES_MIN = 1024
 /** A piece that compresses less is sent as it is. */
@@ -31,7 +43,8 @@ export interface MessagePiece {
   bytes: Uint8Array
   /** The offset in the message at which the next piece begins. */
   end: number
-  isDeflated: boolean
+  /** Absent if the piece is not compressed. */
+  codec?: Codec
 }
 
 /** How the latest pieces of a flow compressed. */
@@ -49,7 +62,7 @@ export function sliceUncompressedPiece(
   pieceBytes: number,
 ): MessagePiece {
   const end = Math.min(offset + pieceBytes, message.byteLength)
-  return { bytes: message.subarray(offset, end), end, isDeflated: false }
+  return { bytes: message.subarray(offset, end), end }
 }
 
 /** The sending side of one link. Each flow backs off by itself, so a map of photos does not affect a map of text. */
@@ -57,10 +70,12 @@ export class Compressor {
   /** The input of zlib so far. */
   processedBytes = 0
   readonly #inflatedBytesMax: number
+  readonly #hasZstd: boolean
   readonly #flows = new Map<number, CompressionStats>()
 
-  /** @param inflatedBytesMax the largest piece that the peer accepts */
-  constructor(inflatedBytesMax: number) {
+  /** The largest piece that the peer accepts, and the codecs that both ends have. */
+  constructor(inflatedBytesMax: number, codecs: readonly Codec[]) {
+    this.#hasZstd = codecs.includes('zstd')
     this.#inflatedBytesMax = inflatedBytesMax
   }
 
@@ -81,12 +96,13 @@ export class Compressor {
     const stretched = Math.floor(pieceBytes * Math.min(history.ratio, STRETCH_MAX))
     const input = message.subarray(offset, offset + Math.min(stretched, this.#inflatedBytesMax))
     const dictionary = message.subarray(Math.max(offset - DICTIONARY_BYTES, 0), offset)
-    const bytes = deflateRawSync(input, { level: LEVEL, memLevel: MEM_LEVEL, dictionary })
+    const codec = this.#hasZstd && input.byteLength >= ZSTD_PIECE_BYTES_MIN ? 'zstd' : 'deflate'
+    const bytes = compress(codec, input, dictionary)
     this.processedBytes += input.byteLength
     const ratio = input.byteLength / bytes.byteLength
     if (ratio >= RATIO_MIN) {
       this.#flows.set(flow, { ratio, backoff: 0, skipBytes: 0 })
-      return { bytes, end: offset + input.byteLength, isDeflated: true }
+      return { bytes, end: offset + input.byteLength, codec }
     }
     const backoff = Math.min(2 * history.backoff || 1, BACKOFF_MAX)
     this.#flows.set(flow, { ratio: 1, backoff, skipBytes: backoff * plain.bytes.byteLength })
@@ -99,22 +115,40 @@ export class Compressor {
   }
 }
 
-/** Inflates the piece that follows the `earlier` ones of its message. It stops as soon as the output exceeds `bytesMax`. */
+function compress(codec: Codec, input: Uint8Array, dictionary: Uint8Array): Uint8Array {
+  if (codec === 'deflate')
+    return zlib.deflateRawSync(input, { level: LEVEL, memLevel: MEM_LEVEL, dictionary })
+  const { ZSTD_c_compressionLevel: level, ZSTD_c_windowLog: windowLog } = zlib.constants
+  const params = { [level]: ZSTD_LEVEL, [windowLog]: ZSTD_WINDOW_LOG }
+  return zlib.zstdCompressSync(input, { params })
+}
+
+/** Inflates the piece that follows the preceding ones of its message. It stops as soon as the output is too long. */
 export function inflateMessagePiece(
-  deflated: Uint8Array,
+  codec: Codec,
+  compressed: Uint8Array,
   precedingPieces: readonly Uint8Array[],
-  bytesMax: number,
+  maxOutputLength: number,
 ): Uint8Array | 'too-large' | 'malformed' {
-  const tail: Uint8Array[] = []
-  for (let at = precedingPieces.length - 1, room = DICTIONARY_BYTES; at >= 0 && room > 0; at--) {
-    tail.unshift(precedingPieces[at]!.subarray(-room))
-    room -= tail[0]!.byteLength
-  }
   try {
-    return inflateRawSync(deflated, { dictionary: Buffer.concat(tail), maxOutputLength: bytesMax })
+    if (codec === 'zstd') {
+      const params = { [zlib.constants.ZSTD_d_windowLogMax]: ZSTD_WINDOW_LOG }
+      return zlib.zstdDecompressSync(compressed, { params, maxOutputLength })
+    }
+    const dictionary = dictionaryAfter(precedingPieces)
+    return zlib.inflateRawSync(compressed, { dictionary, maxOutputLength })
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE'
       ? 'too-large'
       : 'malformed'
   }
+}
+
+function dictionaryAfter(pieces: readonly Uint8Array[]): Uint8Array {
+  const tail: Uint8Array[] = []
+  for (let at = pieces.length - 1, room = DICTIONARY_BYTES; at >= 0 && room > 0; at--) {
+    tail.unshift(pieces[at]!.subarray(-room))
+    room -= tail[0]!.byteLength
+  }
+  return Buffer.concat(tail)
 }

@@ -17,8 +17,8 @@
  * It acknowledges everything up to the position (`flow-control.ts`). Unless `pingAfterMs` is 0 it is also a ping, which is
  * acknowledged at once. Only the first acknowledgement of a link has features, and releases up to 0.4.0 ignore them.
  *
- * Feature bit 0 says that the sender accepts deflated pieces (`compression.ts`). Bit 3 of a header then marks such a piece. All
- * limits of pieces and messages apply to the inflated size.
+ * Feature bit 0 says that the sender accepts deflated pieces (`compression.ts`), which bit 3 of a header then marks. Feature bit 1
+ * and header bit 4 do the same for zstd. All limits of pieces and messages apply to the inflated size.
  *
  * A frame that breaks these rules is a PROTOCOL_VIOLATION. After it nobody can tell where the next frame begins, so the link
  * ends.
@@ -29,7 +29,8 @@ import { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane } from '../transport.ts'
-import { inflateMessagePiece } from './compression.ts'
+import { CODECS, inflateMessagePiece } from './compression.ts'
+import type { Codec } from './compression.ts'
 
 /**
  * Largest frame without its length prefix, bytes. Small enough that a control message waits only some milliseconds behind a
@@ -46,8 +47,8 @@ const PREFIX_BYTES_MAX = 3
 const BULK_BIT = 1
 const LAST_BIT = 2
 const ACK_HEADER = 4
-const DEFLATED_BIT = 8
-const INFLATES_FEATURE = 1
+const HEADER_BITS: Record<Codec, number> = { deflate: 8, zstd: 16 }
+const FEATURE_BITS: Record<Codec, number> = { deflate: 1, zstd: 2 }
 
 type Bytes = Uint8Array | Uint8ArrayList
 
@@ -61,10 +62,10 @@ export function encodeFrame(
   lane: Lane,
   last: boolean,
   piece: Uint8Array,
-  isDeflated = false,
+  codec?: Codec,
 ): Uint8ArrayList {
   const header =
-    (lane === 'bulk' ? BULK_BIT : 0) | (last ? LAST_BIT : 0) | (isDeflated ? DEFLATED_BIT : 0)
+    (lane === 'bulk' ? BULK_BIT : 0) | (last ? LAST_BIT : 0) | (codec ? HEADER_BITS[codec] : 0)
   const frame = new Uint8ArrayList(Uint8Array.of(header), piece)
   return encode.single(frame, { maxDataLength: FRAME_BYTES_MAX })
 }
@@ -72,17 +73,18 @@ export function encodeFrame(
 export interface Ack {
   position: number
   pingAfterMs: number
-  /** The sender accepts deflated pieces from now on. */
-  inflates?: boolean
+  /** What the sender can decompress from now on. */
+  codecs?: readonly Codec[]
 }
 
 /** The frame with its length prefix, and its length without. */
-export function encodeAck({ position, pingAfterMs, inflates }: Ack): {
+export function encodeAck({ position, pingAfterMs, codecs = [] }: Ack): {
   bytes: Uint8ArrayList
   size: number
 } {
   const parts = [Uint8Array.of(ACK_HEADER), varint.encode(position), varint.encode(pingAfterMs)]
-  if (inflates === true) parts.push(Uint8Array.of(INFLATES_FEATURE))
+  const features = codecs.reduce((bits, codec) => bits | FEATURE_BITS[codec], 0)
+  if (features !== 0) parts.push(Uint8Array.of(features))
   const frame = new Uint8ArrayList(...parts)
   return { bytes: encode.single(frame), size: frame.byteLength }
 }
@@ -96,7 +98,8 @@ export function decodeAck(frame: Uint8ArrayList): Ack | undefined {
     const pingAfterMs = varint.decode(frame, pingAt)
     const featuresAt = pingAt + varint.encodingLength(pingAfterMs)
     const features = featuresAt < frame.byteLength ? frame.get(featuresAt) : 0
-    return { position, pingAfterMs, inflates: (features & INFLATES_FEATURE) !== 0 }
+    const codecs = CODECS.filter((codec) => (features & FEATURE_BITS[codec]) !== 0)
+    return { position, pingAfterMs, codecs }
   } catch {
     throw protocolViolationError('a malformed acknowledgement')
   }
@@ -124,14 +127,14 @@ export class FrameAssembler {
 
   readonly #pieceBytesMin: number
   readonly #limits: { messageBytesMax: number }
-  readonly #knownBits: number
+  readonly #codecs: readonly Codec[]
 
   constructor(
     pieceBytesMin = PIECE_BYTES,
     limits = { messageBytesMax: MESSAGE_BYTES_MAX },
-    inflates = false,
+    codecs: readonly Codec[] = [],
   ) {
-    this.#knownBits = BULK_BIT | LAST_BIT | (inflates ? DEFLATED_BIT : 0)
+    this.#codecs = codecs
     this.#pieceBytesMin = pieceBytesMin
     this.#limits = limits
   }
@@ -146,12 +149,14 @@ export class FrameAssembler {
     if (frame.byteLength < HEADER_BYTES) throw protocolViolationError('an empty frame')
     const bytes = frame.subarray()
     const header = bytes[0] ?? 0
-    if ((header & ~this.#knownBits) !== 0)
+    const codecBits = header & ~(BULK_BIT | LAST_BIT)
+    const codec = this.#codecs.find((one) => HEADER_BITS[one] === codecBits)
+    if (codecBits !== 0 && codec === undefined)
       throw protocolViolationError(`unknown frame header ${header}`)
     const lane: Lane = (header & BULK_BIT) === 0 ? 'control' : 'bulk'
     const unfinished = this.#unfinished[lane]
     const body = bytes.subarray(HEADER_BYTES)
-    const piece = (header & DEFLATED_BIT) === 0 ? body : this.#inflate(body, unfinished.pieces)
+    const piece = codec === undefined ? body : this.#inflate(codec, body, unfinished.pieces)
     if ((header & LAST_BIT) === 0) {
       if (piece.byteLength < this.#pieceBytesMin || piece.byteLength > PIECE_BYTES) {
         throw protocolViolationError(
@@ -172,8 +177,8 @@ export class FrameAssembler {
     return (header & LAST_BIT) === 0 ? undefined : this.#assembleMessage(lane)
   }
 
-  #inflate(deflated: Uint8Array, earlier: readonly Uint8Array[]): Uint8Array {
-    const piece = inflateMessagePiece(deflated, earlier, PIECE_BYTES)
+  #inflate(codec: Codec, compressed: Uint8Array, earlier: readonly Uint8Array[]): Uint8Array {
+    const piece = inflateMessagePiece(codec, compressed, earlier, PIECE_BYTES)
     if (piece === 'malformed') throw protocolViolationError('a piece that cannot be inflated')
     if (piece === 'too-large')
       throw protocolViolationError(`a piece that inflates to more than ${PIECE_BYTES} bytes`)

@@ -17,7 +17,8 @@ import type { Connection, MessageStream, Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
 import { FailureDetector } from '../failure-detection/failure-detector.ts'
-import { Compressor } from './compression.ts'
+import { CODECS, Compressor } from './compression.ts'
+import type { Codec } from './compression.ts'
 import { FlowControl } from './flow-control.ts'
 import {
   decodeAck,
@@ -195,8 +196,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     return this.#acks !== undefined
   }
 
-  get #offersCompression(): boolean {
-    return this.#acks !== undefined && this.#tuning.compression === true
+  get #offeredCodecs(): readonly Codec[] {
+    return this.#acks !== undefined && this.#tuning.compression === true ? CODECS : []
   }
 
   get hasInboundStream(): boolean {
@@ -294,14 +295,14 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#acks = { flow, detector, gossip }
     this.#frameAt = this.#receivedAt = performance.now()
     // Tells the peer how often to ping, and measures the idle round-trip time.
-    this.#sendAck(flow, pingAfterMs, this.#offersCompression)
+    this.#sendAck(flow, pingAfterMs, this.#offeredCodecs)
   }
 
   async #receive(source: ReturnType<typeof read>): Promise<void> {
     const assembler = new FrameAssembler(
       this.#acks && PIECE_BYTES_MIN,
       this.#limits,
-      this.#offersCompression,
+      this.#offeredCodecs,
     )
     this.#assembler = assembler
     const rate = this.#limits.readBytesPerSecond
@@ -344,8 +345,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     if (flow.recordReceivedAndCheckAckDue(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0)
       this.#sendAck(flow, 0)
     if (ack === undefined) return
-    if (ack.inflates === true && this.#offersCompression)
-      this.#compressor ??= new Compressor(PIECE_BYTES)
+    if (ack.codecs?.includes('deflate') === true && this.#offeredCodecs.length > 0)
+      this.#compressor ??= new Compressor(PIECE_BYTES, ack.codecs)
     const hasAdvanced = ack.position > flow.ackedBytes
     if (!flow.onAck(ack.position, this.#frameAt)) {
       throw badFrame('an acknowledgement of more than was sent')
@@ -360,13 +361,13 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Sends an acknowledgement, which is also a ping unless `pingAfterMs` is 0. Returns the position after it. */
-  #sendAck(flow: FlowControl, pingAfterMs: number, acceptsCompression = false): number {
+  #sendAck(flow: FlowControl, pingAfterMs: number, codecs: readonly Codec[] = []): number {
     const stream = this.#outbound
     if (stream?.writeStatus !== 'writable') return flow.sentBytes
     const { bytes, size } = encodeAck({
       position: flow.takeAckPosition(),
       pingAfterMs,
-      inflates: acceptsCompression,
+      codecs,
     })
     flow.recordSent(size, performance.now())
     stream.send(bytes)

@@ -119,7 +119,7 @@ export class SendQueue {
     const flows = this.#lanes[lane]
     const message = flows.nextMessage
     if (message === undefined) return
-    const { bytes, end, isDeflated } =
+    const { bytes, end, codec } =
       lane === 'bulk' && compressor !== undefined
         ? compressor.compressPiece(
             flows.flowIdOfNextMessage,
@@ -129,7 +129,7 @@ export class SendQueue {
           )
         : sliceUncompressedPiece(message, flows.offset, payloadBytesMax)
     const last = end === message.byteLength
-    chunk.bytes.append(encodeFrame(lane, last, bytes, isDeflated))
+    chunk.bytes.append(encodeFrame(lane, last, bytes, codec))
     chunk.payloadBytes += end - flows.offset
     chunk.frameBytes += HEADER_BYTES + bytes.byteLength
     if (last) {

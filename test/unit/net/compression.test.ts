@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
-import { deflateRawSync, inflateRawSync } from 'node:zlib'
-import { Compressor } from '../../../src/net/link/compression.ts'
+import zlib, { deflateRawSync, inflateRawSync } from 'node:zlib'
+import { CODECS, Compressor } from '../../../src/net/link/compression.ts'
+import type { Codec } from '../../../src/net/link/compression.ts'
 import { encodeAck, encodeFrame, PIECE_BYTES, splitFrames } from '../../../src/net/link/frames.ts'
 import { Link, MEMBER_LIMITS } from '../../../src/net/link/link.ts'
 import type { LinkLimits } from '../../../src/net/link/link.ts'
@@ -95,6 +96,27 @@ describe('compression on a link', () => {
     assert.deepEqual(inflateRawSync(frame!.subarray(1)), message)
   })
 
+  /** The headers of the pieces of a large message, without the bits of lane and end. */
+  async function codecBitsFor(codecs: readonly Codec[]): Promise<number[]> {
+    const { near, far, arrived } = await new MemoryConnection().peerOpens()
+    const { link } = linkOn(near, true)
+    far.send(encodeAck({ position: 0, pingAfterMs: 0, codecs }).bytes)
+    await turns()
+    arrived.length = 0
+    link.send('bulk', Buffer.alloc(100 * KiB))
+    await turns()
+    return [...new Set(Array.from(splitFrames(arrived), (frame) => frame.get(0) & ~3))]
+  }
+
+  it('uses zstd for large pieces where Node has it', async () => {
+    const bits = await codecBitsFor(['deflate', 'zstd'])
+    assert.equal(bits.includes(16), 'zstdCompressSync' in zlib)
+  })
+
+  it('only deflates for a peer that offers no zstd, as 0.5.0 and Node 20 do', async () => {
+    assert.deepEqual(await codecBitsFor(['deflate']), [8])
+  })
+
   it('shrinks a mix of text and random bytes, and barely enlarges purely random data', async () => {
     const { carry } = await linked()
     const parts = [documents(100_000), randomBytes(100_000), Buffer.alloc(2 * MiB), randomBytes(9)]
@@ -103,14 +125,14 @@ describe('compression on a link', () => {
   })
 
   it('backs off only for the flow that sends incompressible data, and resumes once its data is compressible', () => {
-    const compressor = new Compressor(PIECE_BYTES)
+    const compressor = new Compressor(PIECE_BYTES, CODECS)
     const [text, random] = [documents(32 * KiB), randomBytes(32 * KiB)]
-    const isDeflated = (flow: number, message: Buffer): boolean =>
-      compressor.compressPiece(flow, message, 0, PIECE_BYTES).isDeflated
-    for (let i = 0; i < 200; i++) assert.ok(!isDeflated(1, random))
+    const isCompressed = (flow: number, message: Buffer): boolean =>
+      compressor.compressPiece(flow, message, 0, PIECE_BYTES).codec !== undefined
+    for (let i = 0; i < 200; i++) assert.ok(!isCompressed(1, random))
     assert.ok(compressor.processedBytes <= 20 * random.length)
-    assert.ok(isDeflated(2, text))
-    const later = Array.from({ length: 20 }, () => isDeflated(1, text))
+    assert.ok(isCompressed(2, text))
+    const later = Array.from({ length: 20 }, () => isCompressed(1, text))
     assert.deepEqual(later.slice(-3), [true, true, true])
   })
 
@@ -142,14 +164,14 @@ describe('compression on a link', () => {
 
   describe('(hand-crafted frames)', () => {
     const zeros = (bytes: number, last: boolean): Uint8Array =>
-      encodeFrame('bulk', last, deflateRawSync(Buffer.alloc(bytes)), true).subarray()
+      encodeFrame('bulk', last, deflateRawSync(Buffer.alloc(bytes)), 'deflate').subarray()
     const times = (count: number, frame: Uint8Array): Buffer =>
       Buffer.concat(Array<Uint8Array>(count).fill(frame))
 
     async function receiving(bytes: Uint8Array, limits = {}, compression = true) {
       const { near, far } = await new MemoryConnection().peerOpens()
       const receiver = linkOn(near, compression, limits)
-      far.send(encodeAck({ position: 0, pingAfterMs: 0, inflates: true }).bytes)
+      far.send(encodeAck({ position: 0, pingAfterMs: 0, codecs: ['deflate'] }).bytes)
       far.send(bytes)
       return receiver
     }
@@ -173,7 +195,7 @@ describe('compression on a link', () => {
             'bulk',
             true,
             deflateRawSync(documents(KiB)).subarray(0, 99),
-            true,
+            'deflate',
           ).subarray(),
       ],
       [
@@ -187,6 +209,29 @@ describe('compression on a link', () => {
         const { ends, messages } = await receiving(frames(), { messageBytesMax: 100_000 })
         await turns()
         assert.deepEqual([ends, messages], [[`violation: the peer sent ${what}`], []])
+      })
+    }
+
+    /** By RFC 8878: a frame with a window of 2^`windowLog` bytes, and blocks that each repeat one byte. */
+    function zstdRuns(windowLog: number, blocks: number): Uint8Array {
+      const block = (isLast: boolean): number[] => {
+        const header = ((32 * KiB) << 3) | 0b010 | Number(isLast)
+        return [header & 0xff, (header >> 8) & 0xff, header >> 16, 0]
+      }
+      const body = Array.from({ length: blocks }, (_, n) => block(n === blocks - 1)).flat()
+      const frame = Uint8Array.of(0x28, 0xb5, 0x2f, 0xfd, 0, (windowLog - 10) << 3, ...body)
+      return encodeFrame('bulk', true, frame, 'zstd').subarray()
+    }
+
+    for (const [title, what, frame] of [
+      ['bomb', 'a piece that inflates to more than 65535 bytes', zstdRuns(16, 10_000)],
+      ['frame with a large window', 'a piece that cannot be inflated', zstdRuns(26, 1)],
+    ] as const) {
+      it(`rejects a zstd ${title}`, async () => {
+        const { ends } = await receiving(frame)
+        await turns()
+        const reason = CODECS.includes('zstd') ? what : 'unknown frame header 19'
+        assert.deepEqual(ends, [`violation: the peer sent ${reason}`])
       })
     }
 
