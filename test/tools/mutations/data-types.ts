@@ -161,7 +161,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a key gets an end, and its subkeys get none that is later',
     world,
     file: 'data-types/format1/writing.js',
-    find: `(itemExpiry) => until !== 0 && mayKeepExpiry(itemExpiry)`,
+    find: `(old) => until !== 0 && mayKeep(old)`,
     replace: `() => until !== 0`,
   },
   {
@@ -169,8 +169,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'to remove the end of a key writes only those subkeys again that have one',
     world,
     file: 'data-types/format1/writing.js',
-    find: `(itemExpiry) => until !== 0 && mayKeepExpiry(itemExpiry)`,
-    replace: `(itemExpiry) => (until === 0 ? itemExpiry === 0 : mayKeepExpiry(itemExpiry))`,
+    find: `(old) => until !== 0 && mayKeep(old)`,
+    replace: `(old) => (until === 0 ? old === 0 : mayKeep(old))`,
   },
   {
     name: 'K11',

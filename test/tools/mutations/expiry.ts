@@ -51,8 +51,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'EXPIRE is only for one of the visible incarnations',
     world,
     file: 'data-types/write/format2.js',
-    find: `of expiryTimesByIncarnation(txn, key, txn.wall).keys()) {`,
-    replace: `of [chooseKeyLifetime(txn, key, true).incarnation]) {`,
+    find: `: expiryTimesByIncarnation(start, key, start.wall).keys())`,
+    replace: `: [chooseKeyLifetime(start, key, true).incarnation])`,
   },
   {
     name: 'E2 replace',
