@@ -1,10 +1,16 @@
 /** Each daemon of the fleet: its state and its replication lag. */
+import { useState } from 'preact/hooks'
 import { formatNumber } from '../../text/quantities.ts'
 import type { Member, PeerStatus, Status } from '../../api/daemon.ts'
 import { memberState } from './member-state.ts'
+import type { Level } from './member-state.ts'
 import type { NameOf } from '../names.ts'
 import { Sign } from '../signs.tsx'
 import { isMissing } from './verdict.ts'
+
+/** A longer list begins with its exceptions, and is folded, so that the findings below it stay in sight. */
+const ROWS_MAX = 25
+const URGENCY: Record<Level, number> = { bad: 0, busy: 1, good: 2, quiet: 3 }
 
 interface Context {
   status: Status
@@ -25,6 +31,12 @@ export function Members({ members, ...context }: Context & { members: readonly M
     ...(missing === 0 ? [] : [`${formatNumber(missing)} missing`]),
     ...(behind === 0 ? [] : [`${formatNumber(behind)} behind`]),
   ]
+  const [showsAll, setShowsAll] = useState(false)
+  const urgencyOf = (member: Member): number =>
+    URGENCY[memberState(member, peers.get(member.peer ?? ''), context).level]
+  const sorted =
+    members.length > ROWS_MAX ? members.toSorted((a, b) => urgencyOf(a) - urgencyOf(b)) : members
+  const rows = showsAll ? sorted : sorted.slice(0, ROWS_MAX)
   return (
     <section class="panel">
       <h3>
@@ -53,7 +65,7 @@ export function Members({ members, ...context }: Context & { members: readonly M
             </tr>
           </thead>
           <tbody>
-            {members.map((member) => (
+            {rows.map((member) => (
               <Row
                 key={member.peer ?? member.addresses[0]}
                 member={member}
@@ -64,6 +76,14 @@ export function Members({ members, ...context }: Context & { members: readonly M
           </tbody>
         </table>
       </div>
+      {rows.length < members.length && (
+        <p>
+          The first {formatNumber(rows.length)} of {formatNumber(members.length)}.{' '}
+          <button type="button" onClick={() => setShowsAll(true)}>
+            Show all
+          </button>
+        </p>
+      )}
     </section>
   )
 }

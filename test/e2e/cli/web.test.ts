@@ -212,6 +212,27 @@ describe('hearsay web', function () {
       await tab.close()
     })
 
+    it('lists the exceptions among 1,000 daemons first, and the rest on request', async () => {
+      const members = Array.from({ length: 1_000 }, (_, n) => ({
+        peer: `peer-${n}`,
+        name: `edge-${n}`,
+        state: n === 900 ? 'away' : 'known',
+        addresses: [],
+      }))
+      const tab = await page.context().newPage()
+      try {
+        await tab.route('**/v1/members', (route) => route.fulfill({ json: { members } }))
+        await tab.goto(new URL('/', link).href)
+        await tab.getByText('1,000 · 1 missing').waitFor()
+        const names = tab.locator('table.members tbody th')
+        assert.deepEqual([await names.first().textContent(), await names.count()], ['edge-900', 25])
+        await tab.getByRole('button', { name: 'Show all' }).click()
+        await tab.getByText('edge-999').waitFor()
+      } finally {
+        await tab.close()
+      }
+    })
+
     it('creates a sorted set and a list, and shows them in their order', async () => {
       const add = async (fields: Record<string, string>, button: string): Promise<void> => {
         for (const [name, text] of Object.entries(fields)) {
