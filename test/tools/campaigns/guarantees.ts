@@ -2,21 +2,16 @@
  * `npm run campaign -- guarantees`: records what clients of a real fleet see under faults, and
  * checks each guarantee of the README against that history. Needs root, `ip` and `tc`.
  */
-import { mkdtempSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
 import { Option } from 'commander'
-import type { ProcessCluster } from '../../harness/daemons.ts'
 import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
 import { check, hasPassed } from './guarantees/checkers/all.ts'
 import type { Result } from './guarantees/checkers/all.ts'
 import { History } from './guarantees/history.ts'
 import { PLANTS } from './guarantees/plants.ts'
+import { print, saveEvidence } from './guarantees/report.ts'
 import { run } from './guarantees/run.ts'
 import type { RunOptions } from './guarantees/run.ts'
-
-const VIOLATIONS_SHOWN = 3
 
 const { seeds, selfTest, ...options } = program(
   'npm run campaign -- guarantees',
@@ -56,27 +51,11 @@ async function runSeed(options: RunOptions): Promise<{ isPassed: boolean; isFoun
       const isPassed = !isAborted && results.every(hasPassed)
       const seconds = Math.round((performance.now() - began) / 1_000)
       console.log(`${title} ${isPassed ? 'passed' : 'FAILED'} after ${seconds} s`)
-      if (!isPassed && !selfTest) console.log(`history and logs: ${saveEvidence(fleet, history)}`)
+      if (!isPassed && !selfTest)
+        console.log(`history and logs: ${saveEvidence(fleet.daemons, history)}`)
       return { isPassed, isFound: results.some(isFinding) }
     },
   )
-}
-
-function print({ name, counts, unchecked, violations }: Result): void {
-  const verdict = violations.length > 0 ? 'FAILED' : unchecked.length > 0 ? 'unchecked' : 'ok'
-  const cases = [...counts, ...unchecked.map((kind) => [kind, 0])].map((one) => one.join(' '))
-  console.log(`  ${name.padEnd(14)}${verdict.padEnd(10)}${cases.join(', ')}`)
-  for (const violation of violations.slice(0, VIOLATIONS_SHOWN)) console.log(`    ${violation}`)
-  if (violations.length > VIOLATIONS_SHOWN) console.log(`    ${violations.length} in all`)
-}
-
-function saveEvidence(fleet: ProcessCluster, history: History): string {
-  const dir = mkdtempSync(path.join(tmpdir(), 'hearsay-guarantees-'))
-  // The logs have wall-clock times.
-  const header = JSON.stringify({ timeOrigin: performance.timeOrigin })
-  writeFileSync(path.join(dir, 'history.jsonl'), `${header}\n${history.toJsonLines()}`)
-  for (const { name, log } of fleet.daemons) writeFileSync(path.join(dir, `${name}.log`), log)
-  return dir
 }
 
 await campaign(async () => {

@@ -11,6 +11,7 @@ const IN_THIS_FOLDER = [
   'forward',
   'guarantees',
   'import-trial',
+  'large-fleet',
   'nightly',
   'pods',
   'power-loss',

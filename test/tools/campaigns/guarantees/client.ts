@@ -11,8 +11,7 @@ import { WireClient } from '../../../harness/redis.ts'
 import type { WireReply } from '../../../harness/redis.ts'
 import { TIMEOUT_MS } from '../timeouts.ts'
 import { alarmsInStatus } from './alarms.ts'
-import { writersOf } from './cluster.ts'
-import type { Cluster } from './cluster.ts'
+import type { Cast } from './cluster.ts'
 import { changesOf, readCommands, SCRIPT, viewOfReplies } from './commands.ts'
 import { now } from './history.ts'
 import type { Event, FieldsOf, History, Replica, WriteId } from './history.ts'
@@ -35,13 +34,13 @@ export class Client {
   readonly http: ControlClient
   /** Of the latest batch. */
   token: Token | undefined
-  readonly #cluster: Cluster
+  readonly #cluster: Cast
   readonly #history: History
   readonly #requests: RequestSender
   readonly #redisSocket: string
   readonly #idle: WireClient[] = []
 
-  constructor(cluster: Cluster, history: History, replica: Replica) {
+  constructor(cluster: Cast, history: History, replica: Replica) {
     const { client, dir, socket } = cluster.daemon(replica.daemon)
     this.replica = replica
     this.http = client.map(replica.map)
@@ -106,13 +105,15 @@ export class Client {
     if (confirm !== undefined) pipeline.push(['WAIT', `${confirm.wait}`, `${confirm.timeoutMs}`])
     const count = Number((await this.redis(pipeline)).at(-1)!.text)
     if (confirm === undefined || count === 0) return
-    const among = writersOf(map).filter((one) => one !== daemon)
+    const among = this.#cluster.writersOf(map).filter((one) => one !== daemon)
     this.#history.add('confirmation', { daemon, map, via: 'WAIT', n, count, among })
   }
 
   async readRedis(): Promise<Event<'read'>> {
     const start = now()
-    const { order, replies } = await this.multi(readCommands(writersOf(this.replica.map)))
+    const { order, replies } = await this.multi(
+      readCommands(this.#cluster.writersOf(this.replica.map)),
+    )
     const view = viewOfReplies(replies)
     return this.#history.add('read', { ...this.replica, via: 'Redis', view, order }, start)
   }
@@ -167,7 +168,7 @@ export class Client {
     const reader = this.#cluster.daemon('reader').peerId
     const answer = await this.http.convergedLeaves({ timeoutMs, connected: true })
     const { listed, absent } = answer.leaves
-    const isListed = listed > Number(writersOf(this.replica.map).includes('writer'))
+    const isListed = listed > Number(this.#cluster.writersOf(this.replica.map).includes('writer'))
     const hasReader = reader !== '' && isListed && !absent.some(({ peer }) => peer === reader)
     if (!answer.converged || !hasReader) return undefined
     return [reader, ...answer.peers.map(({ peer }) => peer)]

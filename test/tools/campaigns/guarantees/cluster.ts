@@ -29,7 +29,21 @@ export interface ClusterOptions {
   powerLoss?: boolean | undefined
 }
 
-export class Cluster {
+export type Reachable = Pick<TestDaemon, 'client' | 'dir' | 'socket' | 'peerId'>
+
+/** The daemons of a fleet, as its clients know them. */
+export interface Cast {
+  readonly members: readonly string[]
+  mapsOf(daemon: string): string[]
+  writersOf(map: string): string[]
+  daemon(name: string): Reachable
+  nameOf(peer: string): Promise<string>
+}
+
+export class Cluster implements Cast {
+  readonly members = MEMBERS
+  readonly mapsOf = mapsOf
+  readonly writersOf = writersOf
   readonly #fleet: ProcessCluster
   readonly #network: Namespaces
   readonly #history: History

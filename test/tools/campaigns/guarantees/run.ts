@@ -8,7 +8,7 @@ import { alarmsInLog } from './alarms.ts'
 import { check } from './checkers/all.ts'
 import type { Client } from './client.ts'
 import { Cluster, DAEMONS, MAPS, MEMBERS } from './cluster.ts'
-import type { ClusterOptions } from './cluster.ts'
+import type { Cast, ClusterOptions } from './cluster.ts'
 import { drawRound } from './faults.ts'
 import type { History } from './history.ts'
 import { readRace } from './races.ts'
@@ -83,7 +83,7 @@ async function form(stage: Stage): Promise<void> {
 }
 
 /** Order and completeness must return while writes go on. */
-async function untilRecovered({ workload }: Stage): Promise<void> {
+async function untilRecovered({ workload }: Stage<Cast>): Promise<void> {
   for (const client of workload.clients) {
     const { daemon, map } = client.replica
     await eventually(`${daemon} to say kept and complete of ${map}`, async () => {
@@ -110,7 +110,7 @@ async function collectVerdicts(stage: Stage): Promise<void> {
 }
 
 /** Only reads statuses: `converged` would start the repairs that must happen by themselves. */
-async function untilSettled(stage: Stage): Promise<void> {
+export async function untilSettled(stage: Stage<Cast>): Promise<void> {
   for (const map of MAPS) {
     const clients = stage.workload.clients.filter(({ replica }) => replica.map === map)
     let digests: string[] = []
@@ -125,7 +125,7 @@ async function untilSettled(stage: Stage): Promise<void> {
   await stage.workload.stop()
 }
 
-async function readFinal({ history, workload }: Stage, client: Client): Promise<void> {
+export async function readFinal({ history, workload }: Stage<Cast>, client: Client): Promise<void> {
   const { map } = client.replica
   const { view } = await client.readRedis()
   const watcher = workload.watchers.get(client)!

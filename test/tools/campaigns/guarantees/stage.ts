@@ -1,29 +1,29 @@
 /** A cluster with its workload and its history, and the conditions that a run waits for. */
 import { Seeded } from '../../../harness/seeded.ts'
 import { eventually } from '../timeouts.ts'
-import { mapsOf } from './cluster.ts'
-import type { Cluster } from './cluster.ts'
+import type { Cast, Cluster } from './cluster.ts'
 import { isConfirmedBy, now } from './history.ts'
 import type { History } from './history.ts'
 import { Workload } from './workload.ts'
+import type { WorkloadOptions } from './workload.ts'
 
 /** More keys than `repair.removalsMax`, and seconds of traffic on a slow link. */
 const BULK = { keys: 1_500, valueBytes: 300, keysPerWrite: 100 }
 
-export class Stage {
-  readonly cluster: Cluster
+export class Stage<C extends Cast = Cluster> {
+  readonly cluster: C
   readonly history: History
   readonly workload: Workload
 
-  constructor(cluster: Cluster, history: History, seed: number) {
+  constructor(cluster: C, history: History, seed: number, options?: WorkloadOptions) {
     this.cluster = cluster
     this.history = history
-    this.workload = new Workload(cluster, history, seed)
+    this.workload = new Workload(cluster, history, seed, options)
   }
 
   /** Reads each map of a daemon through both protocols. */
   async read(daemon: string): Promise<void> {
-    for (const map of mapsOf(daemon)) {
+    for (const map of this.cluster.mapsOf(daemon)) {
       await this.workload.client(daemon, map).readRedis()
       await this.workload.client(daemon, map).readHttp()
     }
@@ -74,7 +74,7 @@ export class Stage {
   }
 
   async untilReady(daemon: string): Promise<void> {
-    for (const map of mapsOf(daemon)) {
+    for (const map of this.cluster.mapsOf(daemon)) {
       const { http } = this.workload.client(daemon, map)
       await eventually(`${daemon} to copy ${map}`, async () => (await http.ready()).ready)
     }

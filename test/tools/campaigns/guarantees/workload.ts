@@ -3,8 +3,7 @@ import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Seeded } from '../../../harness/seeded.ts'
 import { Client, WRITE_FORMS } from './client.ts'
-import { mapsOf, MEMBERS, writersOf } from './cluster.ts'
-import type { Cluster } from './cluster.ts'
+import type { Cast } from './cluster.ts'
 import { now } from './history.ts'
 import type { History } from './history.ts'
 import { positionIn } from './model.ts'
@@ -18,22 +17,34 @@ const CONFIRM_CHANCE = 0.15
 /** Above `gossip.inlineBytes`: such a write is pulled, so later ones overtake it. */
 const LARGE = { bytes: 17_000, chance: 0.04 }
 const WATCH_EVENTS_MAX = 400
-const PEER_TIMEOUT_MS = { underFaults: 400, calm: 5_000 }
+const TIMEOUT_UNDER_FAULTS_MS = 400
 
 export const QUESTIONS = ['peers', 'fleet', 'leaves', 'after', 'fresh'] as const
+
+export interface WorkloadOptions {
+  /** Factors for the pauses. */
+  slowdown?: Partial<typeof PAUSE_MS>
+  questions?: readonly (typeof QUESTIONS)[number][]
+  calmTimeoutMs?: number
+}
 
 export class Workload {
   readonly clients: Client[] = []
   readonly watchers = new Map<Client, Watcher>()
   /** Every write asks for confirmation, and requests wait long enough for a slow machine. */
   isCalm = false
-  readonly #cluster: Cluster
+  readonly #cluster: Cast
   readonly #history: History
   readonly #seed: number
+  readonly #options: Required<WorkloadOptions>
+  /** The clients that do more than write. */
+  readonly #readers: Client[] = []
+  readonly #writers = new Map<Client, Step>()
   readonly #active = new Loops()
   readonly #passive = new Loops()
 
-  constructor(cluster: Cluster, history: History, seed: number) {
+  constructor(cluster: Cast, history: History, seed: number, options: WorkloadOptions = {}) {
+    this.#options = { slowdown: {}, questions: QUESTIONS, calmTimeoutMs: 5_000, ...options }
     this.#cluster = cluster
     this.#history = history
     this.#seed = seed
@@ -43,8 +54,9 @@ export class Workload {
     return this.clients.find(({ replica }) => replica.daemon === daemon && replica.map === map)!
   }
 
-  start(daemon: string): void {
-    for (const map of mapsOf(daemon)) {
+  start(daemon: string, { onlyWrites = false } = {}): void {
+    const { slowdown, questions } = this.#options
+    for (const map of this.#cluster.mapsOf(daemon)) {
       const client = new Client(this.#cluster, this.#history, { daemon, map })
       const watcher = new Watcher(client, this.#history)
       this.clients.push(client)
@@ -55,9 +67,13 @@ export class Workload {
           const began = now()
           await this.attempt(client, () => step(random))
           const backoff = Math.min(BACKOFF.factor * (now() - began), BACKOFF.msMax)
-          return Math.max(random.int(0, 2 * PAUSE_MS[job]), backoff)
+          return Math.max(random.int(0, 2 * PAUSE_MS[job]), backoff) * (slowdown[job] ?? 1)
         })
       }
+      if (this.#cluster.writersOf(map).includes(daemon))
+        repeat(this.#active, 'write', this.#addWriter(client))
+      if (onlyWrites) continue
+      this.#readers.push(client)
       repeat(this.#passive, 'read', (random) =>
         random.chance(0.5) ? client.readRedis() : client.readHttp(),
       )
@@ -66,10 +82,15 @@ export class Workload {
       )
       repeat(this.#active, 'question', async (random) => {
         await client.status()
-        await this.ask(client, random.pick(QUESTIONS), random.pick(writersOf(map)))
+        await this.ask(client, random.pick(questions), random.pick(this.#cluster.writersOf(map)))
       })
-      if (writersOf(map).includes(daemon)) repeat(this.#active, 'write', this.#writer(client))
     }
+  }
+
+  /** One write besides those of the loop. */
+  write(client: Client): Promise<void> {
+    const random = new Seeded(this.#seed, `write ${this.#history.of('write').length}`)
+    return this.attempt(client, () => this.#writers.get(client)!(random))
   }
 
   /** Ends writes and questions. Reads and watches go on. */
@@ -90,13 +111,26 @@ export class Workload {
       const after = this.#clientsOf(map).find(({ token }) => token?.writer === writer)?.token
       if (after !== undefined) await client.readHttp({ timeoutMs, after })
     } else {
-      await client.askConverged(MEMBERS.includes(daemon) ? question : 'peers', timeoutMs)
+      await client.askConverged(
+        this.#cluster.members.includes(daemon) ? question : 'peers',
+        timeoutMs,
+      )
       this.#probe(map)
     }
   }
 
   get #timeoutMs(): number {
-    return this.isCalm ? PEER_TIMEOUT_MS.calm : PEER_TIMEOUT_MS.underFaults
+    return this.isCalm ? this.#options.calmTimeoutMs : TIMEOUT_UNDER_FAULTS_MS
+  }
+
+  /** The writes of a client are numbered, so each waits for the one before. */
+  #addWriter(client: Client): Step {
+    const write = this.#writer(client)
+    let latest: Promise<unknown> = Promise.resolve()
+    const step: Step = (random) =>
+      (latest = latest.catch(() => undefined).then(() => write(random)))
+    this.#writers.set(client, step)
+    return step
   }
 
   #writer(client: Client): Step {
@@ -108,7 +142,7 @@ export class Workload {
       // After a failure only the daemon knows whether the write has happened.
       const n = 1 + (position ?? positionIn((await client.readRedis()).view, daemon))
       const payload = 'v'.repeat(random.chance(LARGE.chance) ? LARGE.bytes : 1)
-      const peers = writersOf(map).length - 1
+      const peers = this.#cluster.writersOf(map).length - 1
       const confirm =
         this.isCalm || random.chance(CONFIRM_CHANCE)
           ? { wait: random.int(1, daemon === 'writer' ? 1 : peers), timeoutMs: this.#timeoutMs }
@@ -120,10 +154,10 @@ export class Workload {
     }
   }
 
-  /** Reads every replica right after a verdict, before replication can make a false one true. */
+  /** Reads the replicas right after a verdict, before replication can make a false one true. */
   #probe(map: string): void {
     const away = this.#history.of('outage').filter(({ end }) => end === Infinity)
-    for (const client of this.#clientsOf(map)) {
+    for (const client of this.#readers.filter(({ replica }) => replica.map === map)) {
       if (away.some(({ daemon }) => daemon === client.replica.daemon)) continue
       void this.attempt(client, () => client.readHttp())
     }
@@ -147,10 +181,10 @@ export class Workload {
 
 type Step = (random: Seeded) => Promise<unknown>
 
-class Loops {
+export class Loops {
   readonly #abort = new AbortController()
   readonly #running: Promise<void>[] = []
-  readonly signal = this.#abort.signal
+  readonly signal: AbortSignal = this.#abort.signal
 
   constructor() {
     setMaxListeners(0, this.signal)
