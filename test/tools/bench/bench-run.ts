@@ -42,7 +42,9 @@ export interface Notes {
   (figure: string, unit: string, value: number, goal?: string): void
 }
 
-export interface Turn<S extends System = System> {
+type Named = Pick<System, 'name'>
+
+export interface Turn<S extends Named = System> {
   system: S
   repetition: number
   note: Notes
@@ -60,6 +62,8 @@ export interface Options {
   quick: boolean
   repetitions: number
   rivals: readonly System[]
+  /** Whether other systems take part, if they are installed. */
+  hasRivals?: boolean
   pin: boolean
   /** Called with each measurement as it is made. */
   measured(measurement: Measurement): void
@@ -70,6 +74,7 @@ export interface Options {
 export class Bench {
   readonly quick: boolean
   readonly rivals: readonly System[]
+  readonly hasRivals: boolean
   readonly measurements: Measurement[] = []
   readonly failures: Failure[] = []
   readonly #options: Options
@@ -79,6 +84,7 @@ export class Bench {
     this.#options = options
     this.quick = options.quick
     this.rivals = options.rivals
+    this.hasRivals = options.hasRivals ?? false
   }
 
   /** `quick` in a quick run, otherwise `full`. */
@@ -116,7 +122,7 @@ export class Bench {
   }
 
   /** One turn, for figures that hardly differ between repetitions. */
-  async once<S extends System>(
+  async once<S extends Named>(
     setting: string,
     system: S,
     work: (turn: Turn<S>) => Promise<void>,
@@ -142,7 +148,7 @@ export class Bench {
     }
   }
 
-  async #turn<S extends System>(
+  async #turn<S extends Named>(
     setting: string,
     system: S,
     repetition: number,

@@ -80,6 +80,7 @@ import { startWorkload } from './workloads/start.ts'
 import { redisWorkload } from './workloads/redis.ts'
 import { leavesWorkload } from './workloads/leaves.ts'
 import { outboxWorkload } from './workloads/outbox.ts'
+import { fleetWorkload } from './workloads/fleet.ts'
 
 const WORKLOADS: readonly Workload[] = [
   writesWorkload,
@@ -106,6 +107,7 @@ const WORKLOADS: readonly Workload[] = [
   bulkWorkload,
   leavesWorkload,
   outboxWorkload,
+  fleetWorkload,
 ]
 const REPETITIONS = 3
 
@@ -131,7 +133,7 @@ function optionsOf(): Options {
   const ids = WORKLOADS.map(({ id }) => id)
   return program(
     'npm run bench --',
-    'Real daemons against goals, and against redis, etcd and NATS where they are installed.',
+    'Real daemons against goals, and against redis, etcd, NATS and Serf where they are installed.',
   )
     .option('--quick', 'small counts, hearsay alone, not pinned', false)
     .option('--only <names>', 'of the workloads', choicesOf(ids), ids)
@@ -262,6 +264,7 @@ async function main(): Promise<void> {
     quick: flags.quick,
     repetitions: settings.repetitions,
     rivals,
+    hasRivals: !alone,
     pin: settings.pinned && flags.profile === undefined,
     measured: (measurement) => json('measurement', measurement),
     progress: (text) => screen.show(text),

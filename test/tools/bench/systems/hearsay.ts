@@ -217,6 +217,7 @@ export function otherBuild(directory: string): System {
     version: execFileSync(process.execPath, [program, '--version'], { encoding: 'utf8' }).trim(),
     durability: hearsay.durability,
     isHearsay: true,
+    root: path.resolve(directory),
     open: (count) => openOn(onLoopback(count), {}, program),
     openOn: (hosts) => openOn(hosts, {}, program),
   }

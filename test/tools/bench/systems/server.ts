@@ -39,6 +39,11 @@ export class Server {
     return pid
   }
 
+  /** The latest part of its output. */
+  get log(): string {
+    return this.#log
+  }
+
   launch(): void {
     const stdio = ['ignore', 'pipe', 'pipe'] as const
     const [program, ...args] = this.#command

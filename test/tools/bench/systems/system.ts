@@ -68,6 +68,8 @@ export interface System {
   readonly durability: string
   /** Whether it is a build of hearsay. Another build takes part wherever any rival does. */
   readonly isHearsay?: boolean
+  /** The checkout of another build. */
+  readonly root?: string
   /** Starts a fleet in which all nodes know each other. */
   open(count: number): Promise<Cluster>
   /** The same, with one node on each host. Only systems that accept writes on every node have it. */
