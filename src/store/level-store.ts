@@ -314,13 +314,13 @@ class LevelStore implements Store {
   }
 
   /** Always synced: see the beginning of this file. */
-  commit(batch: StoreBatch, _options: { sync: boolean }): Promise<void> {
-    const turn = this.#enqueue(batch)
+  commit(batch: StoreBatch, { flush = false }: { sync: boolean; flush?: boolean }): Promise<void> {
+    const turn = this.#enqueue(batch, flush)
     this.#tail = turn.catch(() => undefined)
     return turn
   }
 
-  async #enqueue(batch: StoreBatch): Promise<void> {
+  async #enqueue(batch: StoreBatch, flush: boolean): Promise<void> {
     this.#assertOpen()
     const empty = batch.puts.length === 0 && batch.deletes.length === 0
     // LevelDB copies the batch here, so the caller may use its buffers again when `commit` returns.
@@ -335,6 +335,8 @@ class LevelStore implements Store {
     const write = async (): Promise<void> => {
       await prepared.batch.write({ sync: true })
       await this.#syncDirectoryIfChanged()
+      // The batch is durable. A store that cannot flush fails its next commit.
+      if (flush) await this.#flush().catch(() => undefined)
     }
     try {
       await this.#share.commit(write, prepared.bytes, this.#flush)

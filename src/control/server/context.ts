@@ -3,9 +3,11 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Daemon, DaemonMap, MapReader } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import {
+  LARGE_VALUE_BYTES,
   outOfMemoryMessage,
   RequestMemoryBudget,
   MemoryReservation,
+  TRANSIT_COPIES,
 } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
@@ -51,6 +53,8 @@ export class ControlContext {
   readonly #streams = new Set<AbortController>()
   readonly #memory: () => RequestMemoryBudget
   readonly #disconnects: ThrottledLog
+  /** The announced sizes of the large bodies of unanswered requests. */
+  #largeBodyBytes = 0
   closing = false
 
   constructor(
@@ -109,6 +113,21 @@ export class ControlContext {
     const reservation = new MemoryReservation(this.#memory)
     onRequestEnd(reply, () => reservation.release())
     return reservation
+  }
+
+  /**
+   * Whether a body may arrive beside the large ones in progress, of which one is being written. A
+   * lone one always may: its write is refused if the daemon is too small for it.
+   */
+  admitBody(reply: FastifyReply, bytes: number): boolean {
+    if (bytes <= LARGE_VALUE_BYTES) return true
+    // A body that waits has two copies: its chunks, and their concatenation.
+    const waiting = 2 * this.#largeBodyBytes
+    const shortfall = this.#memory().transitShortfall(bytes, TRANSIT_COPIES.local)
+    if (waiting > 0 && shortfall + waiting > 0) return false
+    this.#largeBodyBytes += bytes
+    onRequestEnd(reply, () => (this.#largeBodyBytes -= bytes))
+    return true
   }
 
   /** Accounts for the large values of one response, until that is over. */

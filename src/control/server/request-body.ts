@@ -8,7 +8,7 @@ import type { App } from '../schemas/openapi.ts'
 
 /** Reserves memory before the body is read; the largest allowed size if its length is unknown. Returns an error if there is not enough. */
 export function reserveBody(
-  { input }: ControlContext,
+  context: ControlContext,
   request: FastifyRequest,
   reply: FastifyReply,
   bytesMax: number,
@@ -18,7 +18,9 @@ export function reserveBody(
   const bytes = chunked ? bytesMax : Number(announced ?? 0)
   // The web framework refuses it because of its length, before any of it is read.
   if (bytes > bytesMax) return undefined
-  if (!input.reserve(bytes)) return overloadedError('too many large values are arriving at once')
+  const { input } = context
+  if (!(chunked || context.admitBody(reply, bytes)) || !input.reserve(bytes))
+    return overloadedError('too many large values are arriving at once')
   onRequestEnd(reply, () => input.reserve(-bytes))
   return undefined
 }

@@ -20,11 +20,12 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { NAME } from '../../api/maps.ts'
 import { isExemptFromMemoryLimit } from '../data-types/hooks/item-rules.ts'
 import { estimateItemBytes } from './item.ts'
 import type { Item } from './item.ts'
 import type { WriteRejection } from './write-rejection.ts'
-import { RequestMemoryBudget } from './request-memory.ts'
+import { RequestMemoryBudget, TRANSIT_COPIES } from './request-memory.ts'
 import { SkippedItems } from './skipped-items.ts'
 
 /** The sizes in bytes to which local writes, and writes from peers, may grow a map. */
@@ -173,12 +174,13 @@ export class MemoryLimiter {
     this.writesRefused++
     this.lastRejectedWriteBytes = bytes
     const cause = this.hasHardLimits
-      ? 'this map is nearly full, and this write would make it larger: delete keys, or give it more room'
+      ? 'this map is nearly full, and this write would make it larger: if it is an outbox, check that "hearsay forward" delivers; else give it more room'
       : 'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon with more memory'
     const message = `${cause} ("hearsay doctor" says how). Reads, deletes and other writes still work`
-    const absent = this.membersBlockingGc().slice(0, LISTED_MEMBERS_MAX).join(', ')
-    if (absent === '') return { code: 'MEMORY_FULL', message }
-    const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay remove NAME" (for a leaf with --revoke), or set expiry.evict to all`
+    const absent = this.membersBlockingGc().slice(0, LISTED_MEMBERS_MAX)
+    if (absent.length === 0) return { code: 'MEMORY_FULL', message }
+    const remove = `hearsay remove ${absent.find((name) => NAME.test(name)) ?? 'NAME'}`
+    const advice = `Expired keys cannot be freed without ${absent.join(', ')}: bring them back, remove each that will not return ("${remove}", for a leaf with --revoke), or set expiry.evict to all`
     return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
   }
 
@@ -197,6 +199,12 @@ export class MemoryLimiter {
     superseded: () => readonly Item[],
     maybeSuperseded = superseded,
   ): boolean {
+    const shortfall = this.#transitShortfall(item)
+    if (shortfall > 0) {
+      // A retry needs a map that is smaller by that much.
+      this.#skipItemForLackOfMemory(item, this.#limits.peers - change.bytes + shortfall, false)
+      return false
+    }
     if (
       this.#fits(change, estimateItemBytes(item), superseded) ||
       isExemptFromMemoryLimit(item, superseded)
@@ -242,7 +250,14 @@ export class MemoryLimiter {
     superseded: () => readonly Item[],
   ): boolean {
     const size = items.reduce((bytes, item) => bytes + estimateItemBytes(item), 0)
-    return this.#fits(change, size, superseded)
+    return (
+      this.#fits(change, size, superseded) &&
+      items.every((item) => this.#transitShortfall(item) <= 0)
+    )
+  }
+
+  #transitShortfall(item: Item): number {
+    return this.requests.transitShortfall(item.envelopeBytes, TRANSIT_COPIES.peer)
   }
 
   #fits(change: PendingChangeSize, addedBytes: number, superseded: () => readonly Item[]): boolean {

@@ -23,6 +23,8 @@ export interface FreeMemory {
    * minimum allowance, so that requests keep working.
    */
   isExhausted?: boolean
+  /** What the process may still take for a moment, beyond its limit too: for the copies of a large value. */
+  transit?: number
 }
 
 /**
@@ -35,6 +37,14 @@ export const SMALL_REQUEST_BYTES = 64 * 1024
  * several times more memory while it executes than while it waits.
  */
 const WAITING_SHARE = 1 / 8
+
+/** A value up to this size is never refused for its copies in transit. */
+export const LARGE_VALUE_BYTES = 1024 * 1024
+/**
+ * The copies of a large value at the peak of its commit, as measured: in the request or message, in
+ * the item and its record, and in LevelDB. A peer has fewer, so it accepts what an equal writer has.
+ */
+export const TRANSIT_COPIES = { local: 9, peer: 8 }
 
 export function outOfMemoryMessage(what: string, advice: string): string {
   return `this daemon has too little free memory for ${what}: ${advice}, or give the daemon more memory`
@@ -89,6 +99,12 @@ export class RequestMemoryBudget {
   /** Whether memory is too low for further long-lived allocations. */
   get isExhausted(): boolean {
     return this.#probeFreeMemory().isExhausted === true
+  }
+
+  /** How much memory is lacking for `copies` of a value in transit. Not positive if they fit. */
+  transitShortfall(valueBytes: number, copies: number): number {
+    if (valueBytes <= LARGE_VALUE_BYTES) return 0
+    return copies * valueBytes - (this.#probeFreeMemory().transit ?? Infinity)
   }
 
   get freeHeap(): number {

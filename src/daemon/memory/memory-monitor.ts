@@ -40,6 +40,10 @@ const MACHINE_SHARE = 0.75
  * whatever its size, and changes of peers may exceed the limit.
  */
 const MACHINE_RESERVE_BYTES = 192 * MiB
+/** What the process takes beside its maps and the values in transit. */
+const PROGRAM_BYTES = 80 * MiB
+/** Values in transit get at least this, however small the limit is: enough for one of 4 MiB. */
+const TRANSIT_BYTES_MIN = 37 * MiB
 /** How often a garbage collection may be requested, milliseconds: with a large map it takes up to a second. */
 const COLLECT_INTERVAL_MS = 60_000
 /** If the map is smaller than this share of what it was at the last one, the next is worth it at once. */
@@ -55,6 +59,11 @@ export function memoryLimit(setting: number | undefined, memory = processMemory)
   const machine = memory.machineMemory()
   const reserve = Math.min(MACHINE_RESERVE_BYTES, machine / 2)
   return Math.floor(Math.min(machine * MACHINE_SHARE, machine - reserve))
+}
+
+/** The memory of a machine whose default limit this is: what the whole process must stay within. */
+function machineMemoryFor(limit: number): number {
+  return Math.max(limit / MACHINE_SHARE, limit + Math.min(MACHINE_RESERVE_BYTES, limit))
 }
 
 export interface MemoryMonitorHost {
@@ -144,6 +153,8 @@ export class MemoryMonitor {
       heap: Math.max(heap - map, this.#requestsHeapMin),
       all: Math.max(Math.min(all - map, this.#limit / 2), REQUESTS_BYTES_MIN),
       isExhausted: heap < map,
+      // Not by measurement, which would count the garbage of the previous value.
+      transit: Math.max(machineMemoryFor(this.#limit) - PROGRAM_BYTES - map, TRANSIT_BYTES_MIN),
     }
   }
 

@@ -3,6 +3,7 @@
  * survives, even after restarts.
  */
 import assert from 'node:assert/strict'
+import { request } from 'node:http'
 import path from 'node:path'
 import type { Mutation } from '../../../src/api/daemon.ts'
 import { bytes, converged, until, useFleet } from '../../harness/daemons.ts'
@@ -68,6 +69,32 @@ describe('a daemon with little memory', function () {
     assert.equal(await redis.say('SET small value'), '+OK')
     assert.equal(await redis.say('DBSIZE'), ':2')
     redis.end()
+  })
+
+  it('refuses the values that would outgrow a machine of 256 MiB, and says why', async () => {
+    const { client } = await fleet().start({ wrap: ['env', 'HEARSAY_LIMITS_MEMORY=128MiB'] })
+    const put = (key: string, size = 16_000_000) => client.put(bytes(key), new Uint8Array(size))
+    for (const key of ['a', 'b', 'c']) await put(key)
+    await assert.rejects(put('a'), { code: 'MEMORY_FULL', message: /a value of 15 MiB/ })
+    await put('a', MiB)
+    await put('b')
+  })
+
+  it('takes few large uploads at once on such a machine, and tells the others to ask again', async () => {
+    const daemon = await fleet().start({ wrap: ['env', 'HEARSAY_LIMITS_MEMORY=128MiB'] })
+    const statuses: (number | undefined)[] = []
+    const uploads = ['a', 'b', 'c'].map((key) => {
+      const headers = { 'content-length': 16_000_000 }
+      const target = { socketPath: path.join(daemon.dir, 's'), path: `/v1/keys/${key}` }
+      const upload = request({ ...target, method: 'PUT', headers, agent: false }, (response) =>
+        statuses.push(response.statusCode),
+      )
+      upload.on('error', () => undefined).flushHeaders()
+      return upload
+    })
+    await until('a refusal', () => statuses.length > 0)
+    assert.deepEqual(statuses, [503])
+    for (const upload of uploads) upload.destroy()
   })
 
   it('rejects new keys when its heap is full, accepts overwrites and deletes, and can restart', async () => {

@@ -7,7 +7,11 @@
  */
 import type { Change } from '../../map/change.ts'
 import { KIND_EXPIRY_RECORD, estimateItemBytes } from '../../map/item.ts'
-import { outOfMemoryMessage, SMALL_REQUEST_BYTES } from '../../map/request-memory.ts'
+import {
+  outOfMemoryMessage,
+  SMALL_REQUEST_BYTES,
+  TRANSIT_COPIES,
+} from '../../map/request-memory.ts'
 import type { MemoryFootprint } from '../../map/request-memory.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import type { Mutation } from './transaction-view.ts'
@@ -73,11 +77,19 @@ export class WriteMemoryBudget {
       // The item that EXPIRE writes does not count towards the map's limit, because setting a TTL
       // is a way to free memory in a full map.
       if (item.kind !== KIND_EXPIRY_RECORD) this.itemBytes += sign * estimateItemBytes(item)
+      if (sign > 0) this.#requireTransitMemory(item.envelopeBytes)
     }
     const isSmall =
       this.#mutations.length <= SMALL_WRITE.mutations && this.itemBytes <= SMALL_WRITE.bytes
     if (sign < 0 || isSmall || this.#fitsInMemory) return
     throw new RequestMemoryExhausted('a write of this size', 'send several smaller ones')
+  }
+
+  #requireTransitMemory(bytes: number): void {
+    const { requests } = this.#change.replica.memory
+    if (requests.transitShortfall(bytes, TRANSIT_COPIES.local) <= 0) return
+    const what = `a value of ${Math.round(bytes / 2 ** 20)} MiB, which takes ${TRANSIT_COPIES.local} times as much while it is written`
+    throw new RefusedWrite('MEMORY_FULL', outOfMemoryMessage(what, 'split the value'))
   }
 
   /**

@@ -11,7 +11,7 @@ import { applyWrite } from '../../../harness/writes.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import { quickHash } from '../../../harness/quick-hash.ts'
 
-const LIMITS = { valueBytes: 1_000_000, siblings: 64 }
+const LIMITS = { valueBytes: 4_000_000, siblings: 64 }
 const VALUE_BYTES = 1_000
 
 describe('the memory limiter', () => {
@@ -52,6 +52,21 @@ describe('the memory limiter', () => {
     applyDelta(change, { dot: item, item, supersedes, announcedBytes: 0 })
     change.apply()
   }
+
+  it('takes a large value only with room for its copies in transit, and a small one always', () => {
+    const leaveForTransit = (transit: number): void =>
+      replica.memory.requests.setFreeMemoryProbe(() => ({ heap: Infinity, all: Infinity, transit }))
+    bound(1e9, 1e9)
+    leaveForTransit(4e6)
+    assert.deepEqual([write(put('a', 2e6)), write(put('a', 9e5))], ['MEMORY_FULL', 'done'])
+    gossip(itemOf('d', 1, 2e6))
+    assert.equal(replica.siblings('d').length, 0)
+    assert.equal(replica.memory.isSkippingItems, true)
+    assert.equal(replica.memory.hasRoomForSkippedItem(replica.bytes), false)
+    leaveForTransit(40e6)
+    gossip(itemOf('d', 1, 2e6))
+    assert.deepEqual([write(put('a', 2e6)), replica.siblings('d').length], ['done', 1])
+  })
 
   it('admits replicated items again once the limit is raised far enough', () => {
     bound(0, 0)
