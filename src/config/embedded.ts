@@ -17,6 +17,9 @@ const WITHOUT_DEFAULT = {
   limits: { memory: 1 },
 }
 
+/** Every release has required these. Later sections are optional, for the programs of earlier ones. */
+const REQUIRED = ['data', 'socket', 'repair', 'gossip', 'limits', 'expiry'] as const
+
 const typeOf = (value: unknown): string => (Array.isArray(value) ? 'list' : typeof value)
 
 /** Throws BAD_CONFIG. An unknown key only causes a warning, since programs have passed harmless ones. */
@@ -46,5 +49,9 @@ export function checkEmbeddedConfig(
   }
   const schema = settingsSchema({ dir: process.cwd(), home: processEnvironment().home })
   const usual = mergeSettings(defaultConfig(), WITHOUT_DEFAULT)
-  return check(given, schema as unknown as SchemaNode, usual, []) as DaemonConfig
+  const checked = check(given, schema as unknown as SchemaNode, usual, []) as DaemonConfig
+  const missing = REQUIRED.filter((key) => checked[key] === undefined)
+  if (missing.length === 0) return checked
+  const message = `the settings lack ${missing.join(', ')}. Begin with the defaults: { ...defaultConfig(data), … }`
+  throw new HearsayError('BAD_CONFIG', message)
 }

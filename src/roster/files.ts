@@ -159,7 +159,7 @@ export class RosterFiles {
         if (errorCodeOf(error) !== 'ENOENT')
           throw refuse(`${file} cannot be read (${errorCodeOf(error)})`)
         throw refuse(
-          `this machine does not have it: use the machine of "fleet init", or copy its admin.key to ${file}`,
+          `this machine does not have it: use the machine that began the fleet, or copy its admin.key to ${file}`,
         )
       },
     )

@@ -37,7 +37,9 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
     'a map is full, or nearly so',
     (_, map) =>
       suggestForwarding(map) +
-      (map === undefined ? '' : ` To raise its size: "hearsay map create ${map} --size SIZE".`),
+      (map === undefined
+        ? ''
+        : ` To raise its size, where the admin key is: "hearsay map create ${map} --size SIZE".`),
   ],
   'disk-low': ['its disk is full, or nearly so', 'Free some space on it.'],
   silent: [

@@ -4,8 +4,8 @@ import { formatByteSize, formatNumber, formatTimeSpan } from './quantities.ts'
 
 /** The first advice for a full map: deleting the keys of an outbox would lose them. */
 export function suggestForwarding(map: string | undefined): string {
-  const command = map === undefined ? 'hearsay forward' : `hearsay --map ${map} forward`
-  return `If it is an outbox, check that "${command}" runs on a member, and delivers.`
+  const which = map === undefined ? 'its map' : `--map ${map}`
+  return `If it is an outbox, check that a member runs forward for ${which}, and delivers ("hearsay help forward").`
 }
 
 /** The cells of a map's row, after its name. */

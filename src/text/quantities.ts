@@ -28,7 +28,8 @@ function formatDurationInTwoUnits(
 /** `3.4 MiB` */
 export function formatByteSize(bytes: number): string {
   const units = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
-  const power = bytes < 1024 ? 0 : Math.min(4, Math.floor(Math.log2(bytes) / 10))
+  // What would be rounded to 1024.0 takes the next unit.
+  const power = bytes < 1024 ? 0 : Math.min(4, Math.floor(Math.log2(bytes * (1024 / 1023.95)) / 10))
   if (power === 0) return bytes === 1 ? '1 byte' : `${bytes} bytes`
   return `${(bytes / 1024 ** power).toFixed(1)} ${units[power]}`
 }

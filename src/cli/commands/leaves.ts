@@ -76,7 +76,7 @@ function formatLeafList({ listed, connected, leaves: some, unheard }: LeafList):
   const totals = [
     `${formatCount(listed, 'leaf', 'leaves')}, ${formatNumber(connected)} connected${shown}`,
   ]
-  if (unheard.length > 0) {
+  if (unheard.length > 0 && connected < listed) {
     totals.push(
       `Leaves of ${sanitizeForTerminal(formatTruncatedList(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
     )

@@ -267,7 +267,7 @@ function printRevived(done: Revived, label: string, isMerge: boolean): void {
   )
   for (const line of formatKeyLines(lines)) printToStderr(line)
   printToStderr(
-    `${mayMerge ? '--merge completes hashes, sets and sorted sets. ' : ''}Add counts and lists by hand, once: "hearsay help backup"`,
+    `${mayMerge ? '--merge completes hashes, sets and sorted sets. ' : ''}Add counts and lists by hand, and only once, although a later run may name them again: "hearsay help backup"`,
   )
 }
 

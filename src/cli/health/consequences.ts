@@ -3,6 +3,7 @@
  * still get it as a problem, and the exit code is the same, because the cause remains a problem.
  */
 import type { Status } from '../../api/daemon.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 import { isUnresponsive } from '../output/peer-lines.ts'
 import type { Finding } from '../../api/web-ui.ts'
 
@@ -26,6 +27,8 @@ const EXPLANATIONS: Explanation[] = [
   ],
   [['answers'], ['gossip'], ({ peers }) => peers.every((one) => one.gossip || isUnresponsive(one))],
   [['maps full', 'memory'], ['leaves full'], areOnlyOwnMapsFull],
+  // The status of a named map has only the leaves that hold it.
+  [['memory'], ['leaves full'], ({ map }) => map !== undefined && map.name !== DEFAULT_MAP],
 ]
 
 /** Whether each leaf with a full map has that problem in its own map, which is full here too. */

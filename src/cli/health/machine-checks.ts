@@ -128,7 +128,7 @@ function suggestLowMemoryFix(
     heap: `Restart the daemon with more memory (NODE_OPTIONS=--max-old-space-size=${Math.ceil((2 * heapLimitBytes) / MiB)})`,
     'limits.memory': 'Raise limits.memory and restart the daemon',
     machine: 'Give the machine or container more memory',
-    size: `Give the map a larger size with "hearsay map create ${map?.name} --size SIZE" on a member`,
+    size: `Give the map a larger size with "hearsay map create ${map?.name} --size SIZE" on the member with the admin key`,
   }
   const { items = 0, bytes = 0 } = tombstones ?? {}
   if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes) {

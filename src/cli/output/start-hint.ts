@@ -37,7 +37,10 @@ export function formatHowToStartDaemon(
   // If a socket is not in the directory of a map, only the settings here can tell to which map it belongs.
   const isApart = defaultSocket(host, own.data) !== own.socket.path
   const isOwn = own.socket.path === socket && !(isApart && own.data === defaultDataDir(host))
-  const key = own.networkKey === undefined ? ' (with --network-key FILE, if it had one)' : ''
+  const key =
+    own.networkKey === undefined
+      ? ' (with the flags that it had, such as --listen and --network-key)'
+      : ''
   if (isOwn && (isDataDirectory(own.data) || !isDataDirectory(dir))) {
     if (isDataDirectory(own.data)) return `Start it with: ${hearsayd}${key}`
     if (linux && existsSync(SYSTEM_DATA)) return `Start it with: ${systemctl}`

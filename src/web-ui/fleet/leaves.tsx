@@ -50,7 +50,7 @@ export function LeavesView() {
         placeholder="Filter by name, member, version or problem"
         onInput={({ currentTarget }) => setSearch(currentTarget.value)}
       />
-      {list.unheard.length > 0 && (
+      {list.unheard.length > 0 && list.connected < list.listed && (
         <p>
           Leaves of {formatTruncatedList(list.unheard)} look offline: a member that is away or runs
           0.4.0 reports none.

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { cpSync, existsSync, writeFileSync } from 'node:fs'
 import { defaultConfig } from '../../../src/config/config.ts'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
+import { createDaemon } from '../../../src/daemon.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { until, utf8 } from '../../harness/control.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
@@ -65,6 +66,13 @@ describe('a starting daemon', () => {
     const warning = once(process, 'warning') as Promise<[Error]>
     await daemons.start('a', { bootstraps: ['127.0.0.1:1'] } as never)
     assert.match((await warning)[0].message, /^bootstraps: unknown .*did you mean bootstrap\?/)
+  })
+
+  it('rejects settings that do not begin with the defaults, and says so', async () => {
+    await assert.rejects(createDaemon({ data: daemons.path('a') } as never), {
+      code: 'BAD_CONFIG',
+      message: /lack socket, .*defaultConfig/,
+    })
   })
 
   it('requires `adopt` to bring data written in standalone mode into a cluster', async () => {

@@ -39,7 +39,7 @@ describe('if no daemon is running, the CLI', () => {
     return dir
   }
 
-  const KEY = ' (with --network-key FILE, if it had one)'
+  const KEY = ' (with the flags that it had, such as --listen and --network-key)'
 
   const hint = (socket: string, where = at()) =>
     formatHowToStartDaemon(socket, where, 'hearsayd').replace(KEY, '')

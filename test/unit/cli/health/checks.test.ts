@@ -251,7 +251,7 @@ describe('the health checks report', () => {
         map: { name: 'pump-1', role: 'member' },
         memory: { ...status.memory, nearlyFull: true, boundBy: 'size' },
       },
-      /^! The map is nearly full(?!.*delete).*"hearsay --map pump-1 forward"/,
+      /^! The map is nearly full(?!.*delete).*runs forward for --map pump-1/,
     ],
     [
       'a sole bootstrap address that does not answer',

@@ -53,7 +53,7 @@ describe('the advice of doctor', () => {
       },
     })
     const { problems } = evaluateChecks(withFullMap('pump-1'), NOW)
-    assert.match(problems.join('\n'), /^Full.*"hearsay --map pump-1 forward".*$/)
+    assert.match(problems.join('\n'), /^Full.*runs forward for --map pump-1.*$/)
     assert.equal(
       runChecks(withFullMap('pump-1'), NOW).filter(({ level }) => level === 'problem').length,
       2,

@@ -375,6 +375,7 @@ describe('the human-readable output formats', () => {
       [1, '1 byte'],
       [1023, '1023 bytes'],
       [1536, '1.5 KiB'],
+      [1024 ** 2 - 1, '1.0 MiB'],
       [3 * 1024 ** 3, '3.0 GiB'],
     ] as const
     for (const [bytes, words] of cases) assert.equal(formatByteSize(bytes), words)
