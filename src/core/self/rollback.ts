@@ -42,7 +42,7 @@ export class RollbackDetector {
   detect(missingDots: DotsByActor, currentActor: ActorId | undefined, wall: number): boolean {
     let dots = 0
     for (const [actor, seen] of missingDots) {
-      if (!actor.endsWith(this.#peerHash) || actor === currentActor) continue
+      if (!actor.endsWith(this.#peerHash) || actor === currentActor || seen.length === 0) continue
       this.#lostRuns.add(actor)
       dots += intervals.count(seen)
     }
