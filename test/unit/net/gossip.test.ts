@@ -23,6 +23,8 @@ function gossipsub(waiting: number) {
     connect: () => Promise.resolve(),
     createOutboundStream: () => Promise.resolve(),
     sendRpcInBatch: () => undefined,
+    forwardMessage: () => undefined,
+    mcache: { remove: () => undefined },
     sendRpc: (_peer: string, rpc: { messages: { data: Uint8Array }[]; control?: string }) => {
       sent.push(rpc.messages)
       controls.push(rpc.control)
