@@ -23,8 +23,8 @@ const FIRST_PORT = 14_001
 
 /** What the workload needs of either system. */
 interface Fleet {
-  /** Starts members at once, which know only the address of the first. */
-  add(count: number): Promise<void>
+  /** Starts a member that knows only the address of the first. */
+  add(): Promise<void> | void
   isWhole(): Promise<boolean> | boolean
   put(member: number, key: string): Promise<unknown>
   /** Payloads of gossip that all members have received: first copies, and further ones. */
@@ -40,7 +40,7 @@ function hearsayFleet({ root }: Pick<System, 'root'>): Fleet {
   const hosts = [new DaemonHost({ root }), new DaemonHost({ root })]
   const clients: ControlClient[] = []
   const addressOf = (index: number): string => `/ip4/127.0.0.1/tcp/${FIRST_PORT + index}`
-  const start = async (): Promise<void> => {
+  const add = async (): Promise<void> => {
     const index = clients.length
     const data = path.join(files.dir, `m${index}`)
     const socketPath = path.join(data, 's')
@@ -54,9 +54,10 @@ function hearsayFleet({ root }: Pick<System, 'root'>): Fleet {
       bootstrap: [addressOf(0)],
       networkKey,
     })
+    await until('its first sync', async () => (await clients[index]!.ready()).ready, WAIT)
   }
   return {
-    add: async (count) => void (await Promise.all(Array.from({ length: count }, start))),
+    add,
     async isWhole() {
       for (const client of clients) {
         const members = await client.members()
@@ -89,7 +90,7 @@ function hearsayFleet({ root }: Pick<System, 'root'>): Fleet {
 function serfFleet(): Fleet {
   const serf = new SerfFleet()
   return {
-    add: (count) => Promise.resolve(void Array.from({ length: count }, () => serf.add())),
+    add: () => serf.add(),
     isWhole: () => serf.isWhole(),
     put: (member, key) => serf.event(member, key, VALUE),
     close: () => serf.close(),
@@ -110,16 +111,14 @@ async function trafficOf(
 async function measure(bench: Bench, fleet: Fleet, members: number, note: Notes): Promise<void> {
   const settleMs = bench.size(1_000, 15_000)
   const grow = async (count: number): Promise<void> => {
-    await fleet.add(count)
+    // One after the other: many at once would starve each other on a small machine.
+    for (let added = 0; added < count; added++) await fleet.add()
     await until('a whole fleet', () => fleet.isWhole(), WAIT)
     await rest(settleMs)
   }
-  const forming = await trafficOf(members, async () => {
-    await grow(members)
-    // The first member prunes its surplus links, and the others complete theirs.
-    await rest(bench.size(0, 60_000))
-  })
-  note('forming the fleet', 'kB', forming.bytes / 1_000)
+  await grow(members)
+  // The first member prunes its surplus links, and the others complete theirs.
+  await rest(bench.size(0, 60_000))
 
   const idle = await trafficOf(members, () => rest(bench.size(1_000, 60_000)))
   const idleRate = idle.bytes / idle.seconds
