@@ -240,7 +240,7 @@ describe('the lightweight Node client', function () {
     assert.ok(loaded.includes('dist/src/client/client.js'), loaded.join('\n'))
     // The one package is a file of 2 KiB. The files of other parts import none of their neighbours.
     const light =
-      /^dist\/src\/(api|client|config|control|util)\/|^dist\/src\/[\w-]+\.js$|^dist\/src\/(core\/settings|roster\/limits|listeners\/socket-file|text\/addresses)\.js$|^node_modules\/leven\//
+      /^dist\/src\/(api|client|config|control|util)\/|^dist\/src\/[\w-]+\.js$|^dist\/src\/(core\/contract\/settings|roster\/limits|listeners\/socket-file|text\/addresses)\.js$|^node_modules\/leven\//
     const strange = loaded.filter((file) => !light.test(file))
     assert.deepEqual(strange, [])
     assert.ok(loaded.length <= 60, `${loaded.length} modules:\n${loaded.join('\n')}`)
