@@ -103,11 +103,14 @@ export class FleetAdmin implements Membership, MapMembership {
     this.#parts.members.refresh()
   }
 
+  /** What an operator has seen outlasts a crash or a lost link, so a report begins with a refresh. */
   members(): Member[] {
+    this.refreshMembers()
     return this.#parts.members.all()
   }
 
   summariseMembers(hasNonStringTypes: boolean): MemberSummary {
+    this.refreshMembers()
     return this.#parts.members.summarise(hasNonStringTypes)
   }
 

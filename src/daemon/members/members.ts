@@ -86,7 +86,7 @@ export class Members implements MemberView {
       mayConnect: (peer) => this.#host?.allows(peer) ?? true,
       isRemoved: (peer) => this.#host?.isRemoved?.(peer) === true,
       rosterMembers: () => roster?.listedMembers() ?? [],
-      awaitsRestoredFleet: () => this.#isFleetUnknown(),
+      awaitsRestoredFleet: () => this.#awaitsFleet,
       bootstrapLeadsOnlyHere: () => {
         const endpoints = this.#host?.transport.bootstrapEndpoints() ?? []
         return endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn)
@@ -148,6 +148,7 @@ export class Members implements MemberView {
 
   /** Whether other daemons may have data, or take this one's. If so, having no peer means being cut off. */
   expectsPeers(): boolean {
+    this.refresh()
     // A peer of which only the address book knows is listed, too.
     const isListed = this.all().some(
       ({ peer, state }) => peer !== undefined && state !== 'self' && state !== 'replaced',
@@ -192,7 +193,7 @@ export class Members implements MemberView {
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
     this.list.reportLegacy(host.transport.livenessOfOldReleasePeers().running)
     this.#recordPeerDetails(host, linked)
-    if (!this.#isFleetUnknown()) this.forgetUnknown()
+    if ([...linked.keys()].some((peer) => this.list.get(peer))) this.forgetUnknown()
     // Announced to the fleet, so that it stays replaced when its successor is gone, too.
     for (const { peer = '', replacedBy } of this.all()) {
       if (replacedBy === undefined || this.isPermanentlyGone(peer)) continue
@@ -210,14 +211,7 @@ export class Members implements MemberView {
     const listed = new Set(members.map(({ peer }) => peer))
     const silent = this.longAbsentMembers().filter(({ peer }) => !listed.has(peer))
     const summary = summariseMembers(members, hasNonStringTypes, silent)
-    return this.#isFleetUnknown() ? { ...summary, unknown: true } : summary
-  }
-
-  /** A linked member has told of the fleet, also before `refresh` has noted that. */
-  #isFleetUnknown(): boolean {
-    return (
-      this.#awaitsFleet && this.#host?.linked().some(({ peer }) => this.list.get(peer)) !== true
-    )
+    return this.#awaitsFleet ? { ...summary, unknown: true } : summary
   }
 
   /** Stops expecting members that only the restored backup suggests. Returns whether any were expected. */
