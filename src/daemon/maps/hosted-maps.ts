@@ -214,19 +214,28 @@ export class HostedMaps {
     this.#retryLater()
   }
 
-  /** A store needs room to open, and frees about as much. On a full disk there is room for one at a time. */
+  /**
+   * A store needs room to open, and frees about as much, so on a full disk they open one at a time.
+   * One that failed may hold that room in an orphan table until it opens: each success earns the
+   * others another try.
+   */
   async #openAll(missing: Map<string, { role: MapRole }>): Promise<void> {
-    const failed = new Map<string, MapRole>()
-    await this.#runInParallel(this.#prioritiseRequestedMaps(missing), ([name, { role }]) =>
-      this.#open(name, role).catch(() => void failed.set(name, role)),
-    )
+    let failed = await this.#tryToOpen(missing, PARALLEL_MAX)
     if (failed.size === 0) return
     await this.#reserve.lend(async () => {
-      for (const [name, role] of this.#prioritiseRequestedMaps(failed)) {
-        if (this.#isFrozen) return
-        await this.#open(name, role).catch((cause: unknown) => this.#noteFailure(name, cause))
-      }
+      for (let tried = Infinity; failed.size < tried; failed = await this.#tryToOpen(failed, 1))
+        tried = failed.size
     })
+    for (const [name, { cause }] of failed) this.#noteFailure(name, cause)
+  }
+
+  /** Empties `maps`, and returns those that failed. */
+  async #tryToOpen(maps: Map<string, { role: MapRole }>, concurrency: number) {
+    const failed = new Map<string, { role: MapRole; cause: unknown }>()
+    const open = ([name, { role }]: [string, { role: MapRole }]): Promise<void> =>
+      this.#open(name, role).catch((cause: unknown) => void failed.set(name, { role, cause }))
+    await this.#runInParallel(this.#prioritiseRequestedMaps(maps), open, concurrency)
+    return failed
   }
 
   /** Takes the maps out of `mapsToOpen` one by one. Those that a request waits for come first. */
@@ -244,11 +253,12 @@ export class HostedMaps {
   async #runInParallel<T>(
     todo: IterableIterator<T>,
     step: (one: T) => Promise<void>,
+    concurrency = PARALLEL_MAX,
   ): Promise<void> {
     const work = async (): Promise<void> => {
       for (const one of todo) if (!this.#isFrozen) await step(one)
     }
-    await Promise.all(Array.from({ length: PARALLEL_MAX }, work))
+    await Promise.all(Array.from({ length: concurrency }, work))
   }
 
   async #open(name: string, role: MapRole): Promise<void> {
