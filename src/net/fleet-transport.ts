@@ -31,6 +31,8 @@ export interface MemberView {
   getNameAndRelease(peer: PeerId): PeerNameAndRelease
   /** Whether some path leads to the peer. */
   isReachable(peer: PeerId): boolean
+  /** Whether a record names the link to the peer. If it closes, the whole fleet gets new records. */
+  isLinkAdvertised?(peer: PeerId): boolean
   /** Whether the peer has left or was replaced. Then it is not dialled. */
   isPermanentlyGone(peer: PeerId): boolean
 }

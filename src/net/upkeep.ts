@@ -65,7 +65,8 @@ export class TransportMaintenance {
   }
 
   #pruneSurplusLinks(): void {
-    const { self, dialFailures, counters, tuning } = this.#host
-    counters.linksGivenUp += pruneSurplusLinks(self, { ...this.#running, dialFailures }, tuning)
+    const { self, dialFailures, counters, tuning, options } = this.#host
+    const parts = { ...this.#running, dialFailures, members: options.members }
+    counters.linksGivenUp += pruneSurplusLinks(self, parts, tuning)
   }
 }

@@ -13,7 +13,7 @@
 import type { EngineContext } from '../context/engine-context.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
-import { CoordinatorRoute } from './coordinator-route.ts'
+import { nextHopToCoordinator } from './coordinator-route.ts'
 import { decodeFindings, encodeLaggards } from './fleet-convergence-check.ts'
 import type { FleetCheckOutcome, FleetConvergenceCheck } from './fleet-convergence-check.ts'
 import { TIMEOUT_MS_MAX } from './peer-convergence-check.ts'
@@ -53,7 +53,6 @@ interface ForwardedRequest {
 export class SharedFleetChecks {
   readonly #engine: EngineContext
   readonly #check: FleetConvergenceCheck
-  readonly #route: CoordinatorRoute | undefined
   /** By the id in `tourWant`. */
   readonly #forwarded = new Map<number, ForwardedRequest>()
   #lastForwardedId = 0
@@ -65,8 +64,6 @@ export class SharedFleetChecks {
   constructor(engine: EngineContext, check: FleetConvergenceCheck) {
     this.#engine = engine
     this.#check = check
-    const { members } = engine.options
-    this.#route = members && new CoordinatorRoute(members)
   }
 
   request(clientId: number, withinMs: number): void {
@@ -129,7 +126,11 @@ export class SharedFleetChecks {
     const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
     const request = { from, id, asOf: wall, startedAt: mono, deadlineAt: mono + within }
     this.#openRequestCount++
-    const to = hops < HOPS_MAX ? this.#route?.nextHop(this.#engine.peers.values()) : undefined
+    const { options, peers } = this.#engine
+    const to =
+      hops < HOPS_MAX && options.members
+        ? nextHopToCoordinator(options.members, peers.values())
+        : undefined
     if (to === undefined || to === from) {
       this.#enqueue(request)
       return this.#startDueChecks()

@@ -73,7 +73,10 @@ export function createEngineComponents(
   const holdBack = new HoldBackQueue(engine, reportGuard, {
     pullMissingWrites: (author) => schedule.pullMissingWrites(author),
   })
-  const neighbours: NeighbourTracker = new NeighbourTracker(engine, () => links.handshake.nonce)
+  const neighbours: NeighbourTracker = new NeighbourTracker(engine, {
+    nonce: () => links.handshake.nonce,
+    onNeighbourLostLink: () => members?.onNeighbourLostLink(),
+  })
   const broadcasts = new GossipBroadcaster(engine, holdBack, {
     mayPublish: () => links.mayGossip && !format.mayUndoUpgrade,
     originToName: () => neighbours.originToName(),

@@ -2,21 +2,28 @@
  * Replicates the member list between linked daemons.
  *
  * On a new link both sides send a digest of their list, and respond with their records in the
- * buckets that differ. After that only changed records are sent: each is forwarded to every peer
- * that has not sent it. Links are reliable, so nothing is retransmitted.
+ * buckets that differ. After that only changed records are sent, to every peer that has not sent
+ * them. Links are reliable, so nothing is retransmitted.
+ *
+ * A daemon with many links forwards the records of others only on advertised links, which connect
+ * all members, and not to a neighbour of their author. Otherwise they stay queued, in case the
+ * links change.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Now } from '../base/now.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { DispatchOutcome } from '../context/life-cycle.ts'
+import { MANY_LINKS } from '../members/advertised-links.ts'
 import type { NameAndRelease, MemberEntry, MemberList } from '../members/member-list.ts'
-import { decodeRecord, isNewer } from '../members/record.ts'
+import { decodeRecord, isNewer, MEMBERS_MAX } from '../members/record.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
 
 /** Debounces updates, because links change in bursts. */
 const SEND_AFTER_MS = 200
+/** How long a new neighbour has to become reachable through the links that it advertises. */
+const NEW_LINK_MS = 3_000
 const BUCKETS = 64
 const BUCKET_HASH_BYTES = 4
 /** A soft limit on a message's size: the last record may go over it. */
@@ -32,12 +39,18 @@ interface MemberListExchange {
   isSynced: boolean
   /** The members whose records must be sent to the peer. */
   unsent: Set<string>
+  /** Monotonic time. */
+  beganAt: number
+  /** The hash of the peer's own record, as it has sent it to all its neighbours. */
+  announcedHash?: string
 }
 
 export class MemberGossip {
   readonly #list: MemberList
   readonly #engine: EngineContext
   readonly #exchanges = new Map<Peer, MemberListExchange>()
+  /** The members whose records this daemon has written since it last sent any. */
+  readonly #written = new Set<string>()
   #delayMs = SEND_AFTER_MS
   /** Monotonic time when the changed records are sent next. */
   #sendAt = Infinity
@@ -54,7 +67,8 @@ export class MemberGossip {
   onPeerHello(peer: Peer): void {
     this.#list.linked(peer.id)
     if (!peer.hasMemberList) return
-    this.#exchanges.set(peer, { isSynced: false, unsent: new Set() })
+    const beganAt = this.#engine.now().mono
+    this.#exchanges.set(peer, { isSynced: false, unsent: new Set(), beganAt })
     this.#engine.send(peer, 'memberDigest', { buckets: this.#computeDigest() })
   }
 
@@ -93,7 +107,7 @@ export class MemberGossip {
   #onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined) return
-    this.#queueChangesForPeers()
+    this.#queueLocalChanges()
     const known: string[] = []
     for (const { record: bytes, knownMs, silentMs } of updates) {
       if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
@@ -102,6 +116,7 @@ export class MemberGossip {
       // From a leaf daemon, accept only its own record: it may not report on other daemons
       // (N3 holder-list).
       if (peer.isLeaf && record.peer !== peer.id) continue
+      if (record.peer === peer.id) exchange.announcedHash = record.hash
       this.#list.merge(
         record,
         { knownMs, silentMs: peer.isLeaf ? 0 : silentMs },
@@ -117,7 +132,9 @@ export class MemberGossip {
         this.#list.isUnsettled = true
       }
     }
-    this.#queueChangesForPeers()
+    // A merge changes this daemon's own record to refute another's.
+    const { peer: self } = this.#list.self.record
+    if (this.#queueChanges().includes(self)) this.#written.add(self)
     for (const member of known) exchange.unsent.delete(member)
     if (!endsSync) return
     exchange.isSynced = true
@@ -140,6 +157,11 @@ export class MemberGossip {
     this.afterEvents()
   }
 
+  /** A neighbour has lost a link, on which its record may not have arrived. */
+  onNeighbourLostLink(): void {
+    this.#sendAt = Math.min(this.#sendAt, this.#engine.now().mono + this.#delayMs)
+  }
+
   nextWakeupAt(): number {
     return this.#sendAt
   }
@@ -155,28 +177,58 @@ export class MemberGossip {
     if (this.#list.isUnsettled) this.#sendAt = Math.min(this.#sendAt, now.mono + this.#delayMs)
     if (now.mono < this.#sendAt) return
     this.#sendAt = Infinity
-    this.#updateReachability(now)
-    this.#queueChangesForPeers()
+    const hasManyLinks =
+      [...this.#exchanges.keys()].filter(({ isLeaf }) => !isLeaf).length >= MANY_LINKS
+    this.#updateReachability(now, hasManyLinks ? NEW_LINK_MS : 0)
+    this.#queueLocalChanges()
     for (const [peer, { unsent }] of this.#exchanges) {
-      const entries = [...unsent].flatMap((member) => this.#list.get(member) ?? [])
-      unsent.clear()
+      const due = hasManyLinks && unsent.size <= MEMBERS_MAX ? this.#dueFor(peer, unsent) : unsent
+      const entries = [...due].flatMap((member) => this.#list.get(member) ?? [])
+      for (const member of due) unsent.delete(member)
       if (entries.length > 0) this.#sendRecords(peer, entries, false)
     }
+    this.#written.clear()
   }
 
-  #updateReachability(now: Now): void {
-    const synced = [...this.#exchanges].flatMap(([{ id }, { isSynced }]) => (isSynced ? [id] : []))
+  #dueFor(peer: Peer, unsent: ReadonlySet<string>): string[] {
+    if (!this.#list.isLinkAdvertised(peer.id))
+      return [...this.#written].filter((member) => unsent.has(member))
+    return [...unsent].filter((member) => !this.#hasRecordFromAuthor(peer, member))
+  }
+
+  #hasRecordFromAuthor({ hello }: Peer, member: string): boolean {
+    const author = this.#engine.peers.get(member)
+    if (author?.neighbourNonces.has(hello!.nonce) !== true) return false
+    const hash = this.#exchanges.get(author)?.announcedHash
+    return hash !== undefined && hash === this.#list.get(member)?.record.hash
+  }
+
+  #updateReachability(now: Now, newLinkMs: number): void {
+    const synced: string[] = []
+    const waiting = new Set<string>()
+    for (const [{ id }, { isSynced, beganAt }] of this.#exchanges) {
+      if (isSynced) synced.push(id)
+      if (now.mono >= beganAt + newLinkMs) continue
+      waiting.add(id)
+      this.#sendAt = Math.min(this.#sendAt, beganAt + newLinkMs)
+    }
     const legacy = new Map<string, NameAndRelease>()
     for (const { id, hello, hasMemberList } of this.#engine.peers.values()) {
       if (hello !== undefined && !hasMemberList) legacy.set(id, hello)
     }
-    this.#list.settle({ synced, legacy }, now)
+    this.#list.settle({ synced, waiting, legacy }, now)
   }
 
-  #queueChangesForPeers(): void {
-    for (const member of this.#list.takeChanged()) {
-      for (const { unsent } of this.#exchanges.values()) unsent.add(member)
-    }
+  #queueLocalChanges(): void {
+    for (const member of this.#queueChanges()) this.#written.add(member)
+  }
+
+  /** Returns the members whose records have changed. */
+  #queueChanges(): string[] {
+    const changed = this.#list.takeChanged()
+    for (const { unsent } of this.#exchanges.values())
+      for (const member of changed) unsent.add(member)
+    return changed
   }
 
   #sendRecords(peer: Peer, entries: readonly MemberEntry[], isSync: boolean): void {

@@ -18,7 +18,6 @@ import type { DispatchOutcome, Component } from '../context/life-cycle.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkMessage } from '../wire/link.ts'
-import { spanningTreeOf } from '../members/spanning-tree.ts'
 import { decodeOrigin } from './codec.ts'
 import { selectRelayTargets } from './relay.ts'
 import type { RelayNeighbour, RelayView } from './relay.ts'
@@ -28,26 +27,28 @@ export const NONCE_BYTES = 8
 const ANNOUNCE_DELAY_MS = 200
 /** The limit of neighbours in one message; more than any daemon has. */
 const NEIGHBOURS_MAX = 4096
-/** How long the links of the spanning tree are kept. Computing them visits every member. */
-const TREE_AGE_MS_MAX = 1_000
 
 interface Member extends RelayNeighbour {
   id: string
 }
 
+interface Dependencies {
+  /** That of this daemon's hello. */
+  nonce(): string
+  onNeighbourLostLink(): void
+}
+
 export class NeighbourTracker implements Component {
   readonly #engine: EngineContext
-  readonly #nonce: () => string
+  readonly #deps: Dependencies
   /** When to send the neighbour list next, in monotonic time. Infinity if no send is pending. */
   #announceAt = Infinity
   /** Derived from the peers when it is needed, and dropped when they change. */
   #view: (RelayView<Member> & { hasSecondHop: boolean }) | undefined
-  #tree = { links: new Set<string>(), computedAt: -Infinity }
 
-  /** @param nonce that of this daemon's hello */
-  constructor(engine: EngineContext, nonce: () => string) {
+  constructor(engine: EngineContext, deps: Dependencies) {
     this.#engine = engine
-    this.#nonce = nonce
+    this.#deps = deps
   }
 
   /** Schedules sending this daemon's current list of neighbours to each of those neighbours. */
@@ -93,6 +94,8 @@ export class NeighbourTracker implements Component {
     for (let at = 0; at < text.length; at += NONCE_BYTES) {
       neighbours.add(text.slice(at, at + NONCE_BYTES))
     }
+    if ([...peer.neighbourNonces].some((nonce) => !neighbours.has(nonce)))
+      this.#deps.onNeighbourLostLink()
     peer.neighbourNonces = neighbours
     this.#view = undefined
     return 'done'
@@ -124,31 +127,22 @@ export class NeighbourTracker implements Component {
 
   #currentView(): RelayView<Member> & { hasSecondHop: boolean } {
     if (this.#view !== undefined) return this.#view
-    const self = this.#nonce()
+    const self = this.#deps.nonce()
     const neighbours = [...this.#engine.peers.values()].flatMap(
       ({ id, hello, isLeaf, neighbourNonces: links }) =>
         hello === undefined || isLeaf ? [] : [{ id, nonce: hello.nonce, links }],
     )
     const near = new Set([self, ...neighbours.map(({ nonce }) => nonce)])
     const hasSecondHop = neighbours.some(({ links }) => [...links].some((one) => !near.has(one)))
-    const isTreeLink = ({ id }: Member): boolean => this.#treeLinks().has(id)
+    const isTreeLink = ({ id }: Member): boolean => this.#isTreeLink(id)
     return (this.#view = { self, neighbours, isTreeLink, hasSecondHop })
   }
 
-  /** This daemon's parent and children in the spanning tree. */
-  #treeLinks(): ReadonlySet<string> {
-    const memberList = this.#engine.options.members
-    const { mono } = this.#engine.now()
-    if (memberList !== undefined && mono - this.#tree.computedAt >= TREE_AGE_MS_MAX) {
-      const self = memberList.self.record.peer
-      const links = new Set<string>()
-      for (const [peer, { parent }] of spanningTreeOf(memberList)) {
-        if (parent === self) links.add(peer)
-        else if (peer === self && parent !== undefined) links.add(parent)
-      }
-      this.#tree = { links, computedAt: mono }
-    }
-    return this.#tree.links
+  /** Whether a neighbour is this daemon's parent or child in the spanning tree. */
+  #isTreeLink(peer: string): boolean {
+    const { members, peerId } = this.#engine.options
+    const tree = members?.spanningTree
+    return tree?.get(peer)?.parent === peerId || tree?.get(peerId)?.parent === peer
   }
 
   /** Whether some neighbour may not receive the gossip of `author` directly. */

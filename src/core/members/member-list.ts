@@ -8,9 +8,7 @@
  * out that the members behind the hub are unreachable too. A leaf (a restricted daemon) can only be
  * the end of a path.
  *
- * To keep records small and stable, redundant links are not advertised. If A already reaches C
- * through B, then A does not advertise a new link to C. A closed link is withdrawn. So the
- * advertised links connect exactly the same daemons as the real links do.
+ * Only some links are advertised (`advertised-links.ts`).
  *
  * A member that is unreachable for `forgetAfterMs` is dropped from the list, unless the `keeps`
  * callback retains it. A dropped member may still be running, so this daemon notes it in a
@@ -23,6 +21,7 @@
 import { evictOldest } from '../base/evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
 import type { Now } from '../base/now.ts'
+import { completePaths, linksToAdvertise } from './advertised-links.ts'
 import {
   emptyMemberFields,
   decodeRecord,
@@ -32,6 +31,8 @@ import {
   shortId,
 } from './record.ts'
 import type { MemberFields, MemberRecord } from './record.ts'
+import { spanningTreeOf } from './spanning-tree.ts'
+import type { TreePosition } from './spanning-tree.ts'
 
 /**
  * How long the news of a member's failure is assumed to take to reach the whole fleet. For this
@@ -112,6 +113,8 @@ export interface MemberAges {
 export interface Neighbours {
   /** The linked daemons whose member lists have been merged into the local one. */
   synced: readonly string[]
+  /** Those of them that get time to advertise their new link themselves. */
+  waiting?: ReadonlySet<string>
   /** The linked daemons that run a release too old to exchange member lists. */
   legacy: ReadonlyMap<string, NameAndRelease>
 }
@@ -156,6 +159,8 @@ export class MemberList {
    * records, but names its own neighbours in peer exchange.
    */
   #legacyReported: ReadonlyMap<string, NameAndRelease> = new Map()
+  /** Computed when it is needed, and kept until the next `settle`. */
+  #spanningTree: ReadonlyMap<string, TreePosition> | undefined
   /**
    * Whether `setMapWriters` decides who is on this list, so that gossip cannot add members. True
    * for every map but `default`.
@@ -256,6 +261,17 @@ export class MemberList {
   /** Every member, including this daemon. */
   entries(): Iterable<Readonly<MemberEntry>> {
     return this.#entries.values()
+  }
+
+  get spanningTree(): ReadonlyMap<string, TreePosition> {
+    return (this.#spanningTree ??= spanningTreeOf(this.#entries.values()))
+  }
+
+  /** Whether the record of either end names the link to a neighbour. */
+  isLinkAdvertised(peer: string): boolean {
+    const [self, other] = [this.#self, this.#entries.get(peer)]
+    if (other === undefined) return false
+    return self.record.links.includes(other.shortId) || other.record.links.includes(self.shortId)
   }
 
   takeChanged(): string[] {
@@ -478,11 +494,9 @@ export class MemberList {
    * old-release members, chooses the links that this daemon advertises in its own record, and
    * recomputes which members are reachable.
    */
-  settle({ synced, legacy }: Neighbours, now: Now): void {
+  settle({ synced, waiting, legacy }: Neighbours, now: Now): void {
     this.#upsertOldReleaseMembers(legacy, now)
     const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
-    const idsOf = (peers: Iterable<string>): Set<string> =>
-      new Set([...peers].flatMap((peer) => this.#entries.get(peer)?.shortId ?? []))
     const reached = new Set([this.#self.shortId])
     const seen = new Set<string>()
     const walk = (from: string): void => {
@@ -496,15 +510,34 @@ export class MemberList {
         for (const leaf of entry.record.leaves) seen.add(leaf)
       }
     }
-    const own = this.#self.record
-    const links = neighboursToAdvertise(own.links, idsOf(synced), walk, (id) => reached.has(id))
+    const { record: own, shortId: self } = this.#self
+    const neighbours = synced
+      .flatMap((peer) => this.#entries.get(peer) ?? [])
+      .map(({ shortId: id, isLeaf = false, record }) => ({
+        id,
+        isLeaf,
+        advertisesSelf: record.links.includes(self),
+        mayWait: waiting?.has(record.peer) === true,
+      }))
+    const links = linksToAdvertise(
+      { id: self, links: own.links, hash: this.#options.hash },
+      neighbours,
+      { has: (id) => reached.has(id), add: walk },
+    )
+    for (const { id } of neighbours) walk(id)
     const isPresent = (id: string): boolean => reached.has(id) || seen.has(id)
-    const heard = idsOf([...legacy.keys(), ...this.#legacyReported.keys()])
-    const leaves = neighboursToAdvertise(own.leaves, heard, (id) => seen.add(id), isPresent)
+    const heard = new Set(
+      [...legacy.keys(), ...this.#legacyReported.keys()].flatMap(
+        (peer) => this.#entries.get(peer)?.shortId ?? [],
+      ),
+    )
+    const kept = own.leaves.filter((id) => heard.has(id))
+    const leaves = completePaths(kept, heard, { has: isPresent, add: (id) => seen.add(id) })
     this.#updateRecord(this.#self, { links, leaves })
     for (const entry of this.#entries.values())
       this.#setReachable(entry, isPresent(entry.shortId), now)
     this.#retireDepartedWriters(now)
+    this.#spanningTree = undefined
     this.isUnsettled = false
   }
 
@@ -657,25 +690,4 @@ export class MemberList {
  */
 export function hasDeparted({ record, isReachable, isForgotten }: MemberEntry): boolean {
   return !isReachable && (record.isGone || isForgotten)
-}
-
-/**
- * Chooses the neighbours to list in this daemon's member record. A neighbour that is already listed
- * stays listed while its link is open. A new neighbour is added only if it is not reachable through
- * the listed neighbours.
- */
-function neighboursToAdvertise(
-  advertised: readonly string[],
-  linked: ReadonlySet<string>,
-  markReachableFrom: (id: string) => void,
-  isReachable: (id: string) => boolean,
-): string[] {
-  const ids = advertised.filter((id) => linked.has(id))
-  for (const id of ids) markReachableFrom(id)
-  for (const id of linked) {
-    if (isReachable(id)) continue
-    ids.push(id)
-    markReachableFrom(id)
-  }
-  return ids
 }

@@ -2,7 +2,7 @@
  * A spanning tree of the reachable members, made of the links that their records advertise. Its
  * root is the member with the lowest id. Daemons with the same records compute the same tree.
  */
-import type { MemberList } from './member-list.ts'
+import type { MemberEntry } from './member-list.ts'
 
 export interface TreePosition {
   /** Absent for the root. */
@@ -12,10 +12,8 @@ export interface TreePosition {
 }
 
 /** A breadth-first search. Returns the positions by peer id. Leaves are not in the tree. */
-export function spanningTreeOf(list: MemberList): Map<string, TreePosition> {
-  const members = [...list.entries()].filter(
-    ({ isReachable, isLeaf }) => isReachable && isLeaf !== true,
-  )
+export function spanningTreeOf(entries: Iterable<MemberEntry>): Map<string, TreePosition> {
+  const members = [...entries].filter(({ isReachable, isLeaf }) => isReachable && isLeaf !== true)
   const peerOf = new Map(members.map(({ shortId, record }) => [shortId, record.peer]))
   const links = new Map(members.map(({ record }): [string, string[]] => [record.peer, []]))
   for (const { record } of members) {

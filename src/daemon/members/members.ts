@@ -136,6 +136,10 @@ export class Members implements MemberView {
     return this.list.get(peer)?.isReachable === true
   }
 
+  isLinkAdvertised(peer: PeerId): boolean {
+    return this.list.isLinkAdvertised(peer)
+  }
+
   isPermanentlyGone(peer: PeerId): boolean {
     return this.list.get(peer)?.record.isGone === true
   }

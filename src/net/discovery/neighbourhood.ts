@@ -94,6 +94,8 @@ export interface LinkView {
   upAt: number
   /** How many links the peer has, by its last report; absent without a report. */
   links: number | undefined
+  /** Whether the member list names the link. Such a link is pruned last. */
+  isAdvertised?: boolean
 }
 
 export interface LinkBounds {
@@ -120,8 +122,10 @@ export function selectLinksToPrune(
   const free = links
     .filter(({ peer, upAt }) => !ring.has(peer) && now - upAt >= bounds.graceMs)
     .filter((link) => link.links !== undefined && link.links > few)
+  return shuffled(free, random)
+    .sort((a, b) => Number(a.isAdvertised === true) - Number(b.isAdvertised === true))
+    .slice(0, PRUNED_AT_ONCE_MAX)
     .map(({ peer }) => peer)
-  return shuffled(free, random).slice(0, PRUNED_AT_ONCE_MAX)
 }
 
 export function shuffled<T>(all: readonly T[], random: () => number): T[] {

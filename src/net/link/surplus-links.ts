@@ -5,6 +5,7 @@ import type { Links } from './links.ts'
 import { selectLinksToPrune } from '../discovery/neighbourhood.ts'
 import type { PeerExchange } from '../discovery/peer-exchange.ts'
 import type { ExchangeSchedule } from '../discovery/exchange-schedule.ts'
+import type { MemberView } from '../fleet-transport.ts'
 import type { PeerId } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 
@@ -17,18 +18,20 @@ export interface SurplusParts {
   exchange: PeerExchange
   exchangeSchedule: ExchangeSchedule
   dialFailures: DialFailures
+  members?: MemberView | undefined
 }
 
 /** Returns how many links are pruned. Their peers are notified first, so that they connect to others for a while. */
 export function pruneSurplusLinks(
   self: PeerId,
-  { links, dialler, exchange, exchangeSchedule, dialFailures }: SurplusParts,
+  { links, dialler, exchange, exchangeSchedule, dialFailures, members }: SurplusParts,
   { linksWanted: wanted, linksMax: max, linkGraceMs: graceMs }: Libp2pTransportTuning,
 ): number {
   const views = [...links.entries()].map(([peer, { establishedAt: upAt }]) => ({
     peer,
     upAt,
     links: exchange.linkCountOf(peer),
+    isAdvertised: members?.isLinkAdvertised?.(peer) === true,
   }))
   const bounds = { wanted, max, graceMs }
   const pruned = selectLinksToPrune(self, views, bounds, performance.now(), Math.random)

@@ -259,6 +259,18 @@ describe('the overlay network', () => {
       }
     })
 
+    it('closes the links that the member list names last', () => {
+      const links = views(MAX + 5).map((one, at) => ({ ...one, isAdvertised: at >= 10 }))
+      for (let seed = 0; seed < 20; seed++) {
+        const dropped = selectLinksToPrune('self', links, bounds, now, seeded(seed))
+        assert.ok(
+          dropped.every((peer) => Number(peer.slice(1)) < 10),
+          dropped.join(),
+        )
+      }
+      assert.equal(given(views(MAX + 1, { isAdvertised: true })).length, 2)
+    })
+
     it('spares new links, and links to peers of low or unknown degree', () => {
       assert.deepEqual(given(views(MAX + 10, { upAt: now - 1000 })), [])
       assert.deepEqual(given(views(MAX + 10, { links: FEW })), [])
