@@ -188,7 +188,7 @@ export async function listen(
   if (tuning.exchangePeers) {
     const receive = (stream: Stream, { remotePeer }: Connection): Promise<void> =>
       exchange.receive(stream, remotePeer.toString())
-    await node.handle(PEERS_PROTOCOL, receive, { maxInboundStreams: 2 })
+    await node.handle(PEERS_PROTOCOL, receive, { maxInboundStreams: LINK_STREAMS_MAX })
   }
   await options.roster?.attach(node)
   await node.start()

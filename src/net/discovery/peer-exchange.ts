@@ -2,8 +2,9 @@
  * Peer exchange: peers report to each other with which others they are linked. So a fleet that began with one bootstrap peer does
  * not depend on it.
  *
- * When a link is up, and later periodically, each side opens a stream of PEERS_PROTOCOL, writes one length-prefixed JSON
- * object (`ExchangeMessage`), and closes it. There is no answer. The content is only a hint: it goes into the address book as a
+ * When a link is up, and later periodically, each side writes a length-prefixed JSON object (`ExchangeMessage`) on a stream of
+ * PEERS_PROTOCOL. A new stream costs some twenty packets, so it stays open for the next message, unless the peer reads only one.
+ * There is no answer. The content is only a hint: it goes into the address book as a
  * hint, and the peer at such an address must still be admitted and have the right peer id. A malformed message is dropped.
  * Unknown fields come from a later version, and are ignored.
  *
@@ -79,6 +80,8 @@ const ExchangeMessage = z.object({
   lostElsewhere: Lost,
   /** The sender keeps a member list. Absent up to 0.2.0. */
   memberList: z.boolean().optional(),
+  /** The sender reads a stream to its end, and may write more messages on this one. Absent up to 0.5.0. */
+  keepsStream: z.boolean().optional(),
 })
 
 type ExchangeMessage = z.infer<typeof ExchangeMessage>
@@ -114,6 +117,8 @@ export class PeerExchange {
   /** The latest message of each linked peer. */
   readonly #reports = new Map<PeerId, ExchangeMessage & Report>()
   readonly #sent = new Map<PeerId, Sent>()
+  /** The open streams on which no message is being written. */
+  readonly #idleStreams = new Map<PeerId, Stream>()
   /** Whether a peer without a member list has reported. Such peers need every message at once. */
   #hasMetLegacyPeer = false
 
@@ -144,6 +149,8 @@ export class PeerExchange {
   linkDown(peer: PeerId, isLost: boolean): void {
     this.#reports.delete(peer)
     this.#sent.delete(peer)
+    this.#idleStreams.get(peer)?.abort(new Error('the link is down'))
+    this.#idleStreams.delete(peer)
     if (isLost) this.legacy.recordLinkLoss(peer)
   }
 
@@ -192,9 +199,29 @@ export class PeerExchange {
       if (one.addresses.length > 0) addresses.set(one.peer, joinSortedAddresses(one))
     this.#sent.set(peer, { addresses, fields })
     try {
-      await writeExchangeMessage(connection, message)
+      await this.#write(peer, connection, message)
     } catch (error) {
       this.#sent.delete(peer)
+      throw error
+    }
+  }
+
+  async #write(peer: PeerId, connection: Connection, message: ExchangeMessage): Promise<void> {
+    const bytes = new TextEncoder().encode(JSON.stringify(message))
+    const signal = AbortSignal.timeout(DEADLINE_MS)
+    const idle = this.#idleStreams.get(peer)
+    this.#idleStreams.delete(peer)
+    const stream =
+      idle?.writeStatus === 'writable'
+        ? idle
+        : await connection.newStream(PEERS_PROTOCOL, { signal })
+    try {
+      await send(stream, encode.single(bytes, { maxDataLength: EXCHANGE_BYTES_MAX }), DEADLINE_MS)
+      const isKept = this.#reports.get(peer)?.keepsStream === true && message.leaving !== true
+      if (isKept && !this.#idleStreams.has(peer)) this.#idleStreams.set(peer, stream)
+      else await stream.close({ signal })
+    } catch (error) {
+      stream.abort(error instanceof Error ? error : new Error(String(error)))
       throw error
     }
   }
@@ -204,7 +231,7 @@ export class PeerExchange {
       links: neighbours.length,
       accepts: this.#deps.accepts(),
       ...this.legacy.unreachablePeersToAdvertise(neighbours),
-      ...(this.#deps.members === undefined ? {} : { memberList: true }),
+      ...(this.#deps.members === undefined ? {} : { memberList: true, keepsStream: true }),
     }
   }
 
@@ -258,10 +285,24 @@ export class PeerExchange {
     return shuffled(list, Math.random)
   }
 
-  /** Takes the message of a stream. Call it in the handler of the stream, before its first `await`. */
+  /** Takes the messages of a stream. Call it in the handler of the stream, before its first `await`. */
   async receive(stream: Stream, from: PeerId): Promise<void> {
-    const message = await readExchangeMessage(stream)
-    if (message === undefined) return
+    const source = read(stream)
+    const timer = setTimeout(() => stream.abort(new Error('peer exchange timed out')), DEADLINE_MS)
+    try {
+      for await (const bytes of decode(source, { maxDataLength: EXCHANGE_BYTES_MAX })) {
+        clearTimeout(timer)
+        const message = decodeExchangeMessage(bytes.subarray())
+        this.#take(message, from)
+        if (message.keepsStream !== true) break
+      }
+    } finally {
+      clearTimeout(timer)
+      await stream.close().catch((error: Error) => stream.abort(error))
+    }
+  }
+
+  #take(message: ExchangeMessage, from: PeerId): void {
     const isDelta = message.memberList === true && this.#deps.members !== undefined
     this.#hasMetLegacyPeer ||= !isDelta
     // The first message may arrive before the link is up on this side. What it says about others can be used anyway, and a
@@ -295,37 +336,7 @@ function truncateNameAndRelease({ name, release }: PeerNameAndRelease): PeerName
   }
 }
 
-async function writeExchangeMessage(
-  connection: Connection,
-  message: ExchangeMessage,
-): Promise<void> {
-  const bytes = new TextEncoder().encode(JSON.stringify(message))
-  const signal = AbortSignal.timeout(DEADLINE_MS)
-  const stream = await connection.newStream(PEERS_PROTOCOL, { signal })
-  try {
-    await send(stream, encode.single(bytes, { maxDataLength: EXCHANGE_BYTES_MAX }), DEADLINE_MS)
-    await stream.close({ signal })
-  } catch (error) {
-    stream.abort(error instanceof Error ? error : new Error(String(error)))
-    throw error
-  }
-}
-
 /** Throws SyntaxError or ZodError. */
 export function decodeExchangeMessage(bytes: Uint8Array): ExchangeMessage {
   return ExchangeMessage.parse(JSON.parse(new TextDecoder().decode(bytes)))
-}
-
-async function readExchangeMessage(stream: Stream): Promise<ExchangeMessage | undefined> {
-  const source = read(stream)
-  const timer = setTimeout(() => stream.abort(new Error('peer exchange timed out')), DEADLINE_MS)
-  try {
-    for await (const bytes of decode(source, { maxDataLength: EXCHANGE_BYTES_MAX })) {
-      return decodeExchangeMessage(bytes.subarray())
-    }
-    return undefined
-  } finally {
-    clearTimeout(timer)
-    await stream.close().catch((error: Error) => stream.abort(error))
-  }
 }

@@ -199,6 +199,17 @@ describe('peer exchange in a fleet', () => {
 
   const knows = (a: string, b: string): boolean => fleet.get(a)!.book.get(b) !== undefined
 
+  it('sends later messages on the stream of an earlier one', async () => {
+    await formMesh()
+    for (const label of ['first', 'second']) {
+      streams = 0
+      accepts = [label]
+      await round()
+      assert.deepEqual(fleet.get(ids[0]!)!.exchange.secretIdsAcceptedBy(ids[1]!), [label])
+    }
+    assert.equal(streams, 0)
+  }).timeout(60_000)
+
   it('opens a few streams for each member when one joins', async () => {
     await formMesh()
     for (const peer of ids.slice(0, SIZE)) await link(newcomer, peer)
