@@ -90,6 +90,4 @@ export interface FleetOptions {
   topology?: (a: SimNode, b: SimNode) => boolean
   /** Keeps a line for each event; on unless told otherwise. */
   trace?: boolean
-  /** No node fails. Nothing is kept on disks, and replicas share the items that come by gossip. For very many nodes. */
-  faultless?: boolean
 }

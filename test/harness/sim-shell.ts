@@ -110,7 +110,6 @@ export class SimShell {
   readonly #hash = new EventHash()
   /** For the faults of each node. */
   readonly #luck = new Map<SimNode, Seeded>()
-  readonly #shared = new WeakMap<Payload<SimNode>, Delta[] | undefined>()
   /** How many there were. */
   events = 0
   /** Ticks at this moment. */
@@ -255,7 +254,7 @@ export class SimShell {
         return this.#publish(node, effect.bytes)
       case 'commit':
         for (const { value } of effect.batch.puts) this.#hash.bytes(value)
-        if (this.#host.options.faultless !== true) node.disk.write(effect.batch)
+        node.disk.write(effect.batch)
         return this.#commit(node, effect.sync)
       case 'disconnect':
         this.#host.note(() => `${node.id} disconnects ${effect.peer}: ${effect.reason}`)
@@ -362,19 +361,13 @@ export class SimShell {
 
   take(node: SimNode, payload: Payload<SimNode>, from: SimNode): GossipVerdict {
     const { author, bytes } = payload
-    const deltas = this.#decoded(payload)
+    const deltas = decodeGossip(bytes, hash)
     if (deltas === undefined) {
       this.#host.note(() => `${node.id} refuses gossip`)
       return 'reject'
     }
     this.dispatch(node, { type: 'gossip', author: author.id, deltas, bytes: bytes.length })
     return { relayTo: node.engine?.relayTargets(author.id, bytes, from.id) ?? [] }
-  }
-
-  #decoded(payload: Payload<SimNode>): Delta[] | undefined {
-    if (this.#host.options.faultless !== true) return decodeGossip(payload.bytes, hash)
-    if (!this.#shared.has(payload)) this.#shared.set(payload, decodeGossip(payload.bytes, hash))
-    return this.#shared.get(payload)
   }
 
   #named(id: string): SimNode {

@@ -1,148 +1,237 @@
 /**
- * Large fleets: how far a write travels and what that costs, and how a fleet heals of which half was partitioned for an hour.
+ * A large fleet with member lists and the default intervals: what one member pays, and whether the promises hold under
+ * leases, churn and a partition.
  *
- *     npm run simulate -- --large 100,1000,10000
+ *     npm run simulate -- --large 100,1000
  *
- * The nodes are linked as daemons link themselves (`src/net/discovery/neighbourhood.ts`): two on either side of the ring, and others at
- * random until each has as many as a daemon wants. At most 100 of them write, 1,000 keys in all. Then the half of the ring is
- * partitioned, each half writes another 100 keys, and an hour later the links come back.
- *
- * Delays: 5 to 50 ms a hop, commits 1 to 5 ms. Message bytes, before framing and encryption. What a daemon would do
- * about lost links, dial others, is left out: the halves keep the links that they have. Repair intervals grow with the fleet, as an
- * operator would have them, so that an hour of silence does not cost an hour of computing.
+ * The nodes are linked as daemons link themselves (`meshOf`), but do not dial others in place of a lost link. A hop takes
+ * 5 to 50 ms, and a commit 1 to 5. The checkers of commits, order and alarms watch every event.
  */
-import { binary, SimCluster, SETTINGS } from '../harness/fleet.ts'
-import { summaryOf } from '../harness/fleet-text.ts'
+import { check } from '../harness/checks/check-failure.ts'
+import { FleetChecks } from '../harness/fleet-checks.ts'
+import { binary, SETTINGS } from '../harness/fleet.ts'
 import type { SimNode } from '../harness/fleet.ts'
+import { holdTheSame, RedisFleet, runOf } from '../harness/redis-fleet.ts'
 import { meshOf } from '../harness/sim-topologies.ts'
+import { Causes } from './causes.ts'
+import { AlarmChecker } from './checkers/alarms.ts'
+import { DAY_MS, MINUTE_MS } from './scenario.ts'
 
-const WRITERS_MAX = 100
-const KEYS = 1_000
-const KEYS_PER_HALF = 100
-const VALUE_BYTES = 256
-const PARTITION_MS = 3_600_000
-/** Time until all have met and compared. */
-const SETTLE_MS = 60_000
-const POLL_MS = 100
-const AGREED_MS_MAX = 3_600_000
+/** Each figure is the mean of so many events. */
+const REPEATS = 4
+const VALUE_BYTES = 100
+const SETTLE_MS = 10_000
+const LEASE_HOLDERS = 10
+const RENEW_MS = 10_000
+const CHURN_ROUNDS = 4
+/** The keys that an absent member may know are freed after `expiry.hold`. */
+const HOLD_MS = MINUTE_MS
+const PATIENCE_MS = 5 * MINUTE_MS
+
+/** Of an average member, in both directions, before framing and encryption. An event is net of the idle cost. */
+export interface Cost {
+  bytes: number
+  messages: number
+}
 
 export interface LargeResult {
-  nodes: number
-  repairIntervalMs: number
-  linksMean: number
-  writers: number
-  keys: number
+  members: number
+  idleSecond: Cost
+  write: Cost
+  join: Cost
+  restart: Cost
+  copiesOfWrite: number
   hopsMean: number
   hopsMax: number
-  copiesPerDelivery: number
-  /** Gossip bytes per key and node. */
-  gossipBytesPerKey: number
-  /** From the last write until all nodes have everything. */
-  everywhereMs: number
-  /** Bytes of one node in both directions while nothing happens. */
-  idleBytesPerSecond: number
-  /** From the moment when the links return until all nodes have everything. */
+  /** From the moment when the links between the halves return until all hold the same. */
   healedMs: number
-  /** All messages of repair until then, per node. The payload is that of KEYS_PER_HALF keys. */
-  healBytesPerNode: number
-  cpuSeconds: number
 }
 
-export function large(count: number, repairIntervalMs: number): LargeResult {
-  const from = process.cpuUsage()
-  const links = meshOf(count)
-  const { repair } = SETTINGS
-  const fleet = new SimCluster({
-    isLegacy: true,
-    seed: 1,
-    nodes: count,
-    settings: { ...SETTINGS, repair: { ...repair, interval: repairIntervalMs } },
-    faults: { linkDelay: [5, 50], gossipDelay: [5, 50], commitTime: [1, 5] },
-    topology: (a, b) => links[a.index]!.has(b.index),
-    trace: false,
-    faultless: true,
-  })
-  for (const node of fleet.nodes) fleet.start(node)
-  eachLink(fleet, links, (a, b) => fleet.connect(a, b))
-  fleet.pass(SETTLE_MS)
+/** Throws a `CheckFailure` if a promise is broken. */
+export function large(members: number, seed = 1, links?: number): LargeResult {
+  const fleet = new LargeFleet(members, seed, links)
+  const costs = fleet.measure()
+  fleet.churn()
+  const healedMs = fleet.partitionInHalf()
+  fleet.checkEnd()
+  return { members, ...costs, healedMs }
+}
 
-  const writers = fleet.nodes.slice(0, Math.min(count, WRITERS_MAX))
-  write(fleet, writers, KEYS, 'key')
-  const everywhereMs = untilAgreed(fleet)
-  const { copies, deliveries, bytes, deliveriesByHops } = fleet.gossip
-  const hops = deliveriesByHops.reduce((sum, at, distance) => sum + at * distance, 0)
+class LargeFleet {
+  readonly #fleet: RedisFleet
+  readonly #checks: FleetChecks
 
-  const idleFrom = fleet.network.bytes
-  eachLink(fleet, links, (a, b) => {
-    if (isFar(a, count) !== isFar(b, count)) fleet.partition(a, b)
-  })
-  fleet.pass(SETTLE_MS)
-  const halves = [fleet.nodes.slice(0, WRITERS_MAX / 2), fleet.nodes.slice(-WRITERS_MAX / 2)]
-  for (const [index, half] of halves.entries()) write(fleet, half, KEYS_PER_HALF, `half${index}`)
-  fleet.pass(PARTITION_MS)
-  const idleBytes = fleet.network.bytes - idleFrom
-
-  const healFrom = fleet.network.bytes
-  eachLink(fleet, links, (a, b) => fleet.connect(a, b))
-  const healedMs = untilAgreed(fleet)
-  const used = process.cpuUsage(from)
-  return {
-    nodes: count,
-    repairIntervalMs,
-    linksMean: links.reduce((sum, { size }) => sum + size, 0) / count,
-    writers: writers.length,
-    keys: KEYS,
-    hopsMean: hops / deliveries,
-    hopsMax: deliveriesByHops.length - 1,
-    copiesPerDelivery: copies / deliveries,
-    gossipBytesPerKey: bytes / KEYS / count,
-    everywhereMs,
-    idleBytesPerSecond: (2 * idleBytes) / count / ((PARTITION_MS + SETTLE_MS) / 1_000),
-    healedMs,
-    healBytesPerNode: (fleet.network.bytes - healFrom) / count,
-    cpuSeconds: (used.user + used.system) / 1e6,
+  constructor(nodes: number, seed: number, linksWanted: number | undefined) {
+    const links = meshOf(nodes, linksWanted)
+    const fleet = new RedisFleet({ seed, nodes, hold: HOLD_MS }, false, {
+      settings: { ...SETTINGS, expiry: { ...SETTINGS.expiry, hold: HOLD_MS } },
+      faults: { linkDelay: [5, 50], gossipDelay: [5, 50], commitTime: [1, 5] },
+      topology: (a, b) => links[a.index]!.has(b.index),
+    })
+    this.#fleet = fleet
+    this.#checks = new FleetChecks(fleet)
+    fleet.observers.push(new AlarmChecker(fleet, new Causes()))
   }
-}
 
-/** Nodes stand on the ring in the order of their index; half of it is far. */
-function isFar(node: SimNode, count: number): boolean {
-  return node.index >= count / 2
-}
+  measure(): Omit<LargeResult, 'members' | 'healedMs'> {
+    const fleet = this.#fleet
+    const joiners = fleet.random.some(fleet.nodes.slice(1), REPEATS)
+    fleet.found(fleet.nodes.filter((node) => !joiners.includes(node)))
+    this.#untilSettled()
+    fleet.pass(MINUTE_MS / 2)
 
-function eachLink(
-  fleet: SimCluster,
-  links: readonly ReadonlySet<number>[],
-  act: (a: SimNode, b: SimNode) => void,
-): void {
-  for (const [index, others] of links.entries()) {
-    for (const other of others) {
-      if (index < other) act(fleet.nodes[index]!, fleet.nodes[other]!)
+    const idleSecond = this.#costOf(30, () => fleet.pass(30_000))
+    const costOfEach = (nodes: SimNode[], act: (node: SimNode) => void): Cost =>
+      this.#costOf(nodes.length, () => nodes.forEach(act), idleSecond)
+    const join = costOfEach(joiners, (node) => this.#join(node))
+    const restart = costOfEach(fleet.random.some(fleet.nodes, REPEATS), (node) => {
+      fleet.crash(node)
+      fleet.pass(SETTLE_MS / 2)
+      fleet.restart(node)
+      fleet.pass(SETTLE_MS)
+    })
+    const write = costOfEach(fleet.random.some(fleet.nodes, 5 * REPEATS), (node) => {
+      this.#put(node, node.id)
+      fleet.pass(200)
+    })
+    this.#untilSettled()
+    const { copies, deliveries, deliveriesByHops } = fleet.gossip
+    const hops = deliveriesByHops.reduce((sum, count, distance) => sum + count * distance, 0)
+    return {
+      idleSecond,
+      write,
+      join,
+      restart,
+      copiesOfWrite: copies / deliveries,
+      hopsMean: hops / deliveries,
+      hopsMax: deliveriesByHops.length - 1,
     }
   }
-}
 
-/** Ten keys at a time, one writer after the other. */
-function write(fleet: SimCluster, writers: readonly SimNode[], keys: number, prefix: string): void {
-  for (let i = 0; i < keys; i++) {
-    const writer = writers[Math.floor(i / 10) % writers.length]!
-    const key = binary(`${prefix}${i}`)
-    fleet.write(writer, [{ op: 'put', key, value: new Uint8Array(VALUE_BYTES) }])
-    if (i % 10 === 9) fleet.pass(20)
+  /** It meets the member at its bootstrap address first, and learns of the others there. */
+  #join(node: SimNode): void {
+    const fleet = this.#fleet
+    fleet.start(node)
+    fleet.connect(
+      node,
+      fleet.running.find((other) => fleet.mayLink(node, other))!,
+    )
+    fleet.pass(1_000)
+    fleet.network.started(node)
+    fleet.pass(SETTLE_MS)
   }
-}
 
-function untilAgreed(fleet: SimCluster): number {
-  const from = fleet.time
-  while (!agreed(fleet)) {
-    if (fleet.time - from > AGREED_MS_MAX) throw new Error('the fleet does not agree')
-    fleet.pass(POLL_MS)
+  /** One member is down throughout, and another one at most times. Sessions expire, and leases are renewed. */
+  churn(): void {
+    const fleet = this.#fleet
+    const [absent, ...others] = fleet.random.some(fleet.nodes, 1 + CHURN_ROUNDS + LEASE_HOLDERS)
+    const holders = others.splice(CHURN_ROUNDS)
+    fleet.crash(absent!)
+    fleet.pass(SETTLE_MS)
+    for (const [round, victim] of others.entries()) {
+      fleet.crash(victim)
+      for (const holder of holders) {
+        fleet.command(holder, runOf(['SET', `lease/${holder.id}`, 'up', 'PX', String(DAY_MS)]))
+        fleet.command(holder, runOf(['SET', `session/${holder.id}/${round}`, 'up', 'PX', '2000']))
+        fleet.pass(RENEW_MS / holders.length)
+        this.#checkNobodyIsMissed(holder)
+      }
+      fleet.restart(victim)
+      fleet.pass(SETTLE_MS / 2)
+    }
+    this.#eventually('not freed', (node) => node.live.itemsExpired(fleet.now(node).wall) === 0)
+    fleet.restart(absent!)
+    this.#untilSettled()
   }
-  return fleet.time - from
-}
 
-function agreed(fleet: SimCluster): boolean {
-  const dots = Math.max(...fleet.nodes.map((node) => node.live.replica.context.dots))
-  if (fleet.nodes.some((node) => node.live.replica.context.dots !== dots)) return false
-  const first = summaryOf(fleet.nodes[0]!)
-  return fleet.nodes.every((node) => summaryOf(node) === first)
+  #checkNobodyIsMissed(observer: SimNode): void {
+    const list = this.#fleet.roster.lists.of(observer)
+    const missed = this.#fleet.running.find(({ id }) => list.get(id)?.isReachable !== true)
+    check(missed === undefined, 'false away', () => `${observer.id} misses ${missed!.id}`)
+  }
+
+  /** Returns how long it takes to heal. */
+  partitionInHalf(): number {
+    const fleet = this.#fleet
+    const half = fleet.nodes.slice(0, fleet.nodes.length / 2)
+    for (const node of half) {
+      for (const peer of fleet.nodes.slice(half.length))
+        if (fleet.mayLink(node, peer)) fleet.partition(node, peer)
+    }
+    for (const node of fleet.random.some(fleet.nodes, LEASE_HOLDERS)) this.#put(node, 'conflict')
+    this.#untilListsAreExact()
+    const from = fleet.time
+    fleet.network.heal()
+    this.#untilAgreed()
+    return fleet.time - from
+  }
+
+  checkEnd(): void {
+    const fleet = this.#fleet
+    this.#untilSettled()
+    this.#checks.agreement.settle()
+    check(fleet.order.commits.notKept === 0, 'order given up', () => 'within all bounds')
+    const verdicts: boolean[] = []
+    fleet.observers.push({
+      after(_node, _event, effects) {
+        for (const effect of effects)
+          if (effect.type === 'fleetConvergence') verdicts.push(effect.result.converged)
+      },
+    })
+    for (const node of fleet.nodes)
+      fleet.ask(node, (id) => ({ type: 'fleetConverged', id, withinMs: SETTLE_MS }))
+    fleet.pass(SETTLE_MS + 1_000)
+    const yes = verdicts.filter(Boolean).length
+    check(yes === fleet.nodes.length, 'never converged', () => `only ${yes} checks succeed`)
+  }
+
+  #put(node: SimNode, key: string): void {
+    this.#fleet.write(node, [{ op: 'put', key: binary(key), value: new Uint8Array(VALUE_BYTES) }])
+  }
+
+  #costOf(events: number, act: () => void, idleSecond: Cost = { bytes: 0, messages: 0 }): Cost {
+    const { network, gossip, nodes, time } = this.#fleet
+    const total = (): Cost => ({
+      bytes: network.bytes + gossip.bytes,
+      messages: network.messages + gossip.copies,
+    })
+    const before = total()
+    act()
+    const [after, seconds] = [total(), (this.#fleet.time - time) / 1_000]
+    const share = (unit: keyof Cost): number =>
+      ((2 * (after[unit] - before[unit])) / nodes.length - seconds * idleSecond[unit]) / events
+    return { bytes: share('bytes'), messages: share('messages') }
+  }
+
+  #untilSettled(): void {
+    const fleet = this.#fleet
+    this.#untilListsAreExact()
+    this.#untilAgreed()
+    this.#eventually(
+      'never complete',
+      (node) => node.live.completeness(fleet.now(node)).state === 'complete',
+    )
+  }
+
+  #untilListsAreExact(): void {
+    const fleet = this.#fleet
+    this.#poll('members', SETTLE_MS, () => fleet.roster.lists.difference(fleet)?.slice(0, 200))
+  }
+
+  #untilAgreed(): void {
+    const [first] = this.#fleet.running
+    this.#eventually('agreement', (node) => holdTheSame(node, first!))
+  }
+
+  #eventually(property: string, holds: (node: SimNode) => boolean): void {
+    this.#poll(property, 100, () => this.#fleet.running.find((node) => !holds(node))?.id)
+  }
+
+  #poll(property: string, everyMs: number, problem: () => string | undefined): void {
+    const deadline = this.#fleet.time + PATIENCE_MS
+    for (let found = problem(); found !== undefined; found = problem()) {
+      check(this.#fleet.time < deadline, property, () => found)
+      this.#fleet.pass(everyMs)
+    }
+  }
 }

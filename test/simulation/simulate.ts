@@ -62,7 +62,7 @@ function optionsOf(): Options {
     .option('--keep <list>', 'with --replay: only these steps, or "none"', steps)
     .option('--calm <list>', 'with --replay: without these faults', listOf, [])
     .option('--challenge', 'measure the broadcast challenge instead', false)
-    .option('--large <list>', 'measure fleets of so many nodes instead', wholeNumbers(1), [])
+    .option('--large <list>', 'measure fleets of so many members instead', wholeNumbers(20), [])
 
     .parse()
     .opts()
@@ -126,14 +126,14 @@ const CHALLENGES: readonly (readonly [nodes: number, repairIntervalMs: number])[
   [25, 30_000],
 ]
 
-/** Of a large fleet, milliseconds. */
-function intervalFor(nodes: number): number {
-  return nodes <= 100 ? 5_000 : nodes <= 1_000 ? 30_000 : 120_000
+function rounded(_name: string, value: unknown): unknown {
+  return typeof value === 'number' ? Number(value.toPrecision(3)) : value
 }
 
 const options = optionsOf()
 if (options.large.length > 0) {
-  for (const nodes of options.large) console.log(large(nodes, intervalFor(nodes)))
+  for (const nodes of options.large)
+    console.log(JSON.stringify(large(nodes, options.from), rounded))
 } else if (options.challenge) {
   for (const [nodes, intervalMs] of CHALLENGES) console.log(challenge(nodes, intervalMs))
 } else {
