@@ -7,6 +7,7 @@ import { program } from '../../harness/program.ts'
 const IN_THIS_FOLDER = [
   'costs',
   'damage',
+  'dissemination',
   'edge',
   'forward',
   'guarantees',

@@ -83,7 +83,7 @@ function packageFile(architecture: string, name: string): string {
 }
 
 function previousDeb(): string {
-  const root = path.resolve(built({ builds: cache, old: PREVIOUS, transactions: 0 }), '../..')
+  const root = path.resolve(built({ builds: cache, old: PREVIOUS }), '../..')
   const deb = path.join(root, `dist/packages/hearsay_${PREVIOUS}_amd64.deb`)
   if (!existsSync(deb)) buildPackages(root, 'x64')
   return deb

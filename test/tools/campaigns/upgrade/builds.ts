@@ -15,7 +15,7 @@ export interface Plan {
 }
 
 /** The `hearsayd` of a release. */
-export function built({ builds, old }: Plan, version = old): string {
+export function built({ builds, old }: Omit<Plan, 'transactions'>, version = old): string {
   const root = path.resolve(builds, version)
   if (!existsSync(path.join(root, 'dist/program'))) {
     mkdirSync(root, { recursive: true })
