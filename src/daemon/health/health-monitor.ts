@@ -53,8 +53,7 @@ export class HealthMonitor {
    * whoever asks then has to learn what else is wrong.
    */
   async diskSizes(data: Pick<StoreDirectory, 'store' | 'path'>): Promise<DiskSizes> {
-    this.#reading ??= this.#readDiskSizes(data).finally(() => (this.#reading = undefined))
-    const reading = this.#reading
+    const reading = this.measureDisk(data)
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, SIZES_TIMEOUT_MS)
       void reading.finally(() => {
@@ -63,6 +62,11 @@ export class HealthMonitor {
       })
     })
     return this.#disk
+  }
+
+  /** Call it at the start too. Otherwise the first status of a busy daemon would say that nothing is free. Never rejects. */
+  measureDisk(data: Pick<StoreDirectory, 'store' | 'path'>): Promise<void> {
+    return (this.#reading ??= this.#readDiskSizes(data).finally(() => (this.#reading = undefined)))
   }
 
   async #readDiskSizes({ store, path }: Pick<StoreDirectory, 'store' | 'path'>): Promise<void> {

@@ -194,7 +194,7 @@ export class HostedMap implements DaemonMap {
 
   /** Connects the map with its peers. Throws LISTEN_FAILED. */
   async start(): Promise<void> {
-    const { transport, options } = this.#parts
+    const { transport, options, data } = this.#parts
     await transport.start(
       createTransportHandlers({
         driver: this.driver,
@@ -207,6 +207,7 @@ export class HostedMap implements DaemonMap {
       }),
     )
     if (!this.#hasFailed) this.membership.start(this.driver, this.health)
+    await this.health.measureDisk(data)
   }
 
   /**

@@ -98,6 +98,14 @@ describe('the status of a daemon', () => {
     assert.ok(peer.linkedMs! >= 0 && bootstrap[0]?.startsWith(peer.address), peer.address)
   })
 
+  it('has the free space of the start if the disk cannot be read for the first status', async () => {
+    const daemon = await daemons.start('hidden')
+    renameSync(daemons.path('hidden'), daemons.path('renamed'))
+    const { freeBytes } = (await daemon.status()).store
+    renameSync(daemons.path('renamed'), daemons.path('hidden'))
+    assert.ok(freeBytes > 0)
+  })
+
   it('is still served while the disk has failed, and reports the failure', async () => {
     const daemon = await daemons.start('away')
     await daemon.put(utf8('k'), utf8('v'))
