@@ -48,6 +48,7 @@ export class RosterNetwork implements RosterPort {
   /** The roster to which the revisions in `#sentRevision` belong. */
   #sentRoster: Roster | undefined
   #node: RosterNode | undefined
+  #forwardsTo: (peer: PeerId) => boolean = () => true
   #isRegistered = false
   #timer: NodeJS.Timeout | undefined
 
@@ -131,8 +132,9 @@ export class RosterNetwork implements RosterPort {
     return Promise.any(probes).catch(() => undefined)
   }
 
-  async attach(node: RosterNode): Promise<void> {
+  async attach(node: RosterNode, forwardsTo: (peer: PeerId) => boolean): Promise<void> {
     this.#node = node
+    this.#forwardsTo = forwardsTo
     // The handshake carries no receipts, and the roster may have changed since.
     node.addEventListener('connection:open', () => this.broadcastUpdates())
     node.addEventListener('peer:identify', ({ detail: { peerId, protocols, connection } }) => {
@@ -161,7 +163,7 @@ export class RosterNetwork implements RosterPort {
     if (node.status === 'started') await node.services.identifyPush.push()
   }
 
-  /** Sends each connected member and leaf what it has not been sent yet. A failed attempt is repeated at the next call. */
+  /** Sends members and leaves what they have not been sent yet. A link that has failed, or was left out, is tried at the next call. */
   broadcastUpdates(): void {
     this.leaves.broadcastUpdates()
     if (this.#node === undefined || !this.hasRoster) return
@@ -182,7 +184,9 @@ export class RosterNetwork implements RosterPort {
     const peer = connection.remotePeer.toString()
     if (roster === undefined || connection.status !== 'open' || this.#sending.has(peer)) return
     const { revision } = roster
-    if (this.#lastSentRevision(roster, peer) === revision) return
+    const sent = this.#lastSentRevision(roster, peer)
+    // The first exchange of a roster also tells whether the peer has the same admin key.
+    if (sent === revision || (sent > 0 && !this.#forwardsTo(peer))) return
     this.#sending.add(peer)
     try {
       await this.#exchangeRosterOn(await connection.newStream(ROSTER_PROTOCOL), peer)

@@ -56,6 +56,7 @@ export class LargeCluster implements Cast {
     const settings: HostedSettings = {
       name,
       data: dir,
+      joinWait: true,
       socket: { path: socket },
       extraSockets: MAPS.map((map) => {
         return { path: path.join(dir, `${map}.sock`), protocol: 'redis', access: 'full', map }
