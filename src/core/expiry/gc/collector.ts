@@ -43,6 +43,7 @@ import { LostTtlExtensionDetector } from './lost-ttl-extensions.ts'
 import { MemberWatcher } from './member-changes.ts'
 import { ReconnectRound } from './reconnect-round.ts'
 import { GcRoundProtocol } from './round.ts'
+import { turnDelayMs } from './turns.ts'
 import { makeDeleteKeyIncarnationsCommand } from './write-commands.ts'
 
 /** The minimum pause between two GC rounds. A daemon without peers uses the shorter one below. */
@@ -232,8 +233,11 @@ export class GarbageCollector {
       return
     const { bytes } = incarnations.garbageSize(change.wall)
     if (bytes === 0) return
-    this.#wantsOnDemandRound =
-      bytes - this.#garbageLeftBytes > GARBAGE_HIGH_FRACTION * memory.capacity
+    if (bytes - this.#garbageLeftBytes > GARBAGE_HIGH_FRACTION * memory.capacity) {
+      const turnAt = this.#engine.now().mono + turnDelayMs(this.#engine.options.members)
+      this.#onDemandBackoffUntil = Math.max(this.#onDemandBackoffUntil, turnAt)
+      this.#wantsOnDemandRound = true
+    }
     const actor = this.#writes.lastDot?.actor
     for (const item of change.added) {
       if (this.#wantsOnDemandRound || item.actor !== actor) continue
@@ -314,6 +318,7 @@ export class GarbageCollector {
     // key can be collected without waiting for them (`isolated-group.ts`).
     this.#periodicRoundAt ??=
       mono +
+      turnDelayMs(options.members) +
       (this.#isAnyMemberUnreachable() ? Math.min(interval, ROUND_PAUSE_MS) : interval) *
         (0.5 + options.random.float() / 2)
     const isScheduled = mono >= Math.min(this.#periodicRoundAt, this.#nextOnDemandGcAt())
@@ -389,9 +394,11 @@ export class GarbageCollector {
     const { options, replica } = this.#engine
     const { mono, wall } = this.#engine.now()
     const interval = Math.max(gcIntervalMs(options), this.#minRoundIntervalMs())
-    this.#periodicRoundAt = mono + interval * (2 + options.random.float())
+    const turnMs = turnDelayMs(options.members)
+    this.#periodicRoundAt = mono + turnMs + interval * (2 + options.random.float())
     this.#overlapsOtherRound ||= this.#isRoundRunning
-    this.#pauseUntil = this.#onDemandBackoffUntil = mono + ROUND_PAUSE_MS
+    this.#pauseUntil = mono + ROUND_PAUSE_MS
+    this.#onDemandBackoffUntil = this.#pauseUntil + turnMs
     if (this.#isAnyMemberUnreachable()) this.#reconnectRound.onJoinedRemoteRound()
     else this.#reconnectRound.cancel()
     this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes

@@ -3,18 +3,17 @@
  *
  * Only the daemon that runs a round keeps its confirmations, and it may restart or go offline. So
  * several daemons run one. But each round floods the fleet, so their number must not grow with it.
- * Hubs always do. The others take turns, the longest running first, and skip theirs once they have
+ * Hubs always do. The others take turns (`turns.ts`), and skip theirs once they have
  * joined a few rounds. So the same daemons gather the confirmations of one return after another.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { EngineContext } from '../../context/engine-context.ts'
 import type { Peer } from '../../peers/peer.ts'
+import { turnDelayMs } from './turns.ts'
 
 /** The mean delay of the first round, in which the returning member opens its other links. */
 const DELAY_MS = 1_000
-/** With each such step, the turn comes for twice as many members. */
-const TURN_STEP_MS = 500
 const ENOUGH_ROUNDS = 3
 /** A peer with at most this many links is taken for a spoke, and this daemon for its hub. */
 const SPOKE_LINKS_MAX = 2
@@ -36,11 +35,10 @@ export class ReconnectRound {
   }
 
   plan(mono: number): void {
-    const { random, settings } = this.#engine.options
+    const { random, settings, members } = this.#engine.options
     const earliest = this.#lastDecidedAt + settings.expiry.purgeInterval
     this.#dueAt = Math.max(mono + DELAY_MS * (0.5 + random.float()), earliest)
-    this.#turnAt =
-      Math.max(mono + DELAY_MS, earliest) + TURN_STEP_MS * Math.log2(1 + this.#seniorMemberCount())
+    this.#turnAt = Math.max(mono + DELAY_MS, earliest) + turnDelayMs(members, 1)
     this.#joinedRoundCount = 0
   }
 
@@ -63,19 +61,6 @@ export class ReconnectRound {
     this.#dueAt = Infinity
     this.#lastDecidedAt = mono
     return isHub || this.#joinedRoundCount < ENOUGH_ROUNDS
-  }
-
-  /** The version of a member's record starts at the wall-clock time when the member started. */
-  #seniorMemberCount(): number {
-    const { members } = this.#engine.options
-    if (members === undefined) return 0
-    const own = members.self.record
-    return members
-      .expected()
-      .filter(
-        ({ isReachable, record: { version, peer } }) =>
-          isReachable && (version === own.version ? peer < own.peer : version < own.version),
-      ).length
   }
 }
 

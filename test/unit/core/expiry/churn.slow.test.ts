@@ -30,8 +30,31 @@ function setExpiring(fleet: RedisFleet, node: SimNode, key: string): void {
 
 const heldBy = (node: SimNode): number => node.live.replica.size
 
+function roundsFromNowOn(fleet: RedisFleet): ReadonlySet<string> {
+  const rounds = new Set<string>()
+  fleet.observers.push({
+    before: (_node, event) => {
+      const message = event.type === 'message' ? decodeLinkMessage(event.bytes) : ''
+      if (typeof message !== 'string' && message.type === 'roundAsk')
+        rounds.add(toHex(toBinaryString(message.body.round)))
+    },
+  })
+  return rounds
+}
+
 describe('garbage collection under churn', function () {
   this.timeout(300_000)
+
+  it('runs a handful of rounds for the first key with a TTL while one of 60 members is down', () => {
+    const fleet = formed(60)
+    fleet.faults.linkDelay = [20, 50]
+    fleet.crash(fleet.nodes.at(-1)!)
+    fleet.pass(10_000)
+    const rounds = roundsFromNowOn(fleet)
+    setExpiring(fleet, fleet.nodes[1]!, 'k')
+    fleet.pass(4_000)
+    assert.ok(rounds.size >= 1 && rounds.size <= 7, `${rounds.size} rounds`)
+  })
 
   for (const size of [16, 48]) {
     it(`runs a handful of rounds after a restart while one of ${size} members is down`, () => {
@@ -42,14 +65,7 @@ describe('garbage collection under churn', function () {
         fleet.crash(node)
         fleet.pass(10_000)
       }
-      const rounds = new Set<string>()
-      fleet.observers.push({
-        before: (_node, event) => {
-          const message = event.type === 'message' ? decodeLinkMessage(event.bytes) : ''
-          if (typeof message !== 'string' && message.type === 'roundAsk')
-            rounds.add(toHex(toBinaryString(message.body.round)))
-        },
-      })
+      const rounds = roundsFromNowOn(fleet)
       fleet.restart(nodes[3]!)
       fleet.pass(9_000)
       assert.ok(rounds.size >= 3 && rounds.size <= 7, `${rounds.size} rounds`)
