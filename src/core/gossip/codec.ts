@@ -16,10 +16,12 @@ import type { Delta } from '../map/delta.ts'
 import { decodeItem, ENCODED_ITEM_BYTES_MAX } from '../map/item.ts'
 import type { Hash, Item } from '../map/item.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
-import { Gossip, GossipOrigin } from '../wire/messages.ts'
+import { Gossip, GossipOrigin, Post } from '../wire/messages.ts'
 import type { Delta as WireDelta } from '../wire/messages.ts'
 import { isValidCounter } from '../dots/dot.ts'
 
+/** In protobuf: field 2, with a length. */
+const AUDIENCE_TAG = 0x12
 /** The limit of deltas per payload. */
 const DELTAS_MAX = 4096
 
@@ -67,6 +69,18 @@ export function decodeOrigin(payload: Uint8Array): string | undefined {
     return nonce.length === 0 ? undefined : toBinaryString(nonce)
   } catch {
     return undefined
+  }
+}
+
+/** Whether a Pub/Sub payload has only the subscriptions of its daemon, and no message. */
+export function isSubscriptionList(payload: Uint8Array): boolean {
+  // Messages are not decoded twice: only this kind begins with the field `audience`.
+  if (payload[0] !== AUDIENCE_TAG) return false
+  try {
+    const { said, sharded, fragment } = Post.decode(payload)
+    return said.length + sharded.length === 0 && fragment === undefined
+  } catch {
+    return false
   }
 }
 

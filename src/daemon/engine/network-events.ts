@@ -1,8 +1,8 @@
 /** Network events: changes and messages of peers for the map, and what clients of other daemons published. */
-import { decodeGossip } from '../../core/gossip/codec.ts'
+import { decodeGossip, isSubscriptionList } from '../../core/gossip/codec.ts'
 import type { Hash } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
-import type { PeerId, Transport, TransportHandlers } from '../../net/transport.ts'
+import type { GossipVerdict, PeerId, Transport, TransportHandlers } from '../../net/transport.ts'
 import type { CoreDriver } from './core-driver.ts'
 
 /** The Redis server follows the network of each map, for Pub/Sub. */
@@ -30,6 +30,10 @@ export interface NetworkEventsHost {
 
 export function createTransportHandlers(host: NetworkEventsHost): TransportHandlers {
   const { driver, transport, isGossipEnabled } = host
+  const relay = (author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict => {
+    const relayTo = driver.view.relayTargets(author, bytes, from)
+    return relayTo.length === 0 ? 'ignore' : { relayTo }
+  }
   return {
     linkUp: (peer, _address, role) => {
       host.onPeerConnected(peer)
@@ -51,13 +55,13 @@ export function createTransportHandlers(host: NetworkEventsHost): TransportHandl
       if (deltas === undefined) return 'reject'
       if (!driver.view.isGreeted(from)) return 'ignore'
       driver.queue({ type: 'gossip', author, deltas, bytes: bytes.length })
-      const relayTo = driver.view.relayTargets(author, bytes, from)
-      return relayTo.length === 0 ? 'ignore' : { relayTo }
+      return relay(author, bytes, from)
     },
     pubsub: (author, bytes, from) => {
       if (!isGossipEnabled || !driver.view.isGreeted(from)) return 'ignore'
       if (host.redis()?.receive(author, bytes) === false) return 'reject'
-      // Anti-entropy brings no lost message, so it is worth more copies than a write.
+      // A list of subscriptions is repeated, but a lost message is not, so that is worth more copies.
+      if (isSubscriptionList(bytes)) return relay(author, bytes, from)
       return driver.view.needsForwarding(author) ? 'forward' : 'ignore'
     },
     // The earlier process continues. The later one needs its own identity.

@@ -1,5 +1,6 @@
 /** How network events reach the engine, and which gossip is forwarded. */
 import assert from 'node:assert/strict'
+import { Post } from '../../../src/core/wire/messages.ts'
 import { encodeGossip } from '../../../src/core/gossip/codec.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { CoreEvent } from '../../../src/core/contract/events.ts'
@@ -82,6 +83,14 @@ describe("the daemon's network event handlers", () => {
       assert.equal(take('near', GOSSIP!, 'b'), 'ignore', name)
       assert.equal(take('far', NO_GOSSIP, 'b'), 'reject', name)
     }
+  })
+
+  it('relay a list of subscriptions like a write, unless a message travels with it', () => {
+    const { pubsub } = handlers()
+    const list = Post.encode({ audience: { channels: [], patterns: [] } })
+    const message = Post.encode({ said: [{ channel: Uint8Array.of(1), text: Uint8Array.of(2) }] })
+    assert.deepEqual(pubsub('far', list, 'b'), { relayTo: ['c'] })
+    assert.equal(pubsub('far', Buffer.concat([list, message]), 'b'), 'forward')
   })
 
   it('ignore gossip if the sender has not completed its handshake, or if gossip is disabled', () => {
