@@ -15,6 +15,8 @@ const item = makeRegister({ ...at, key: binary('k'), value: Buffer.from('v') }, 
 const [GOSSIP] = encodeGossip([{ dot: at, item, supersedes: [], announcedBytes: 0 }], 1024, 4096)
 const NO_GOSSIP = Uint8Array.of(255)
 
+const MESSAGE = Post.encode({ said: [{ channel: Uint8Array.of(1), text: Uint8Array.of(2) }] })
+
 describe("the daemon's network event handlers", () => {
   let events: CoreEvent[]
   let told: string[]
@@ -79,18 +81,18 @@ describe("the daemon's network event handlers", () => {
     const { gossip, pubsub } = handlers()
     for (const [name, take] of Object.entries({ gossip, pubsub })) {
       const onward = take === pubsub ? 'forward' : { relayTo: ['c'] }
-      assert.deepEqual(take('far', GOSSIP!, 'b'), onward, name)
-      assert.equal(take('near', GOSSIP!, 'b'), 'ignore', name)
+      const payload = take === pubsub ? MESSAGE : GOSSIP!
+      assert.deepEqual(take('far', payload, 'b'), onward, name)
+      assert.equal(take('near', payload, 'b'), 'ignore', name)
       assert.equal(take('far', NO_GOSSIP, 'b'), 'reject', name)
     }
   })
 
   it('relay a list of subscriptions like a write, unless a message travels with it', () => {
     const { pubsub } = handlers()
-    const list = Post.encode({ audience: { channels: [], patterns: [] } })
-    const message = Post.encode({ said: [{ channel: Uint8Array.of(1), text: Uint8Array.of(2) }] })
+    const list = Post.encode({ audience: { channels: [], patterns: [], shards: [] } })
     assert.deepEqual(pubsub('far', list, 'b'), { relayTo: ['c'] })
-    assert.equal(pubsub('far', Buffer.concat([list, message]), 'b'), 'forward')
+    assert.equal(pubsub('far', Buffer.concat([list, MESSAGE]), 'b'), 'forward')
   })
 
   it('ignore gossip if the sender has not completed its handshake, or if gossip is disabled', () => {
