@@ -16,6 +16,7 @@ import type { Now } from '../base/now.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { DispatchOutcome, Component } from '../context/life-cycle.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
+import { MANY_LINKS } from '../members/advertised-links.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkMessage } from '../wire/link.ts'
 import { decodeOrigin } from './codec.ts'
@@ -25,6 +26,12 @@ import type { RelayNeighbour, RelayView } from './relay.ts'
 export const NONCE_BYTES = 8
 /** Debounces announcements, because links change in bursts. */
 const ANNOUNCE_DELAY_MS = 200
+/**
+ * Beyond a full mesh, a new link that others do not know yet costs only a few copies. So it is
+ * announced with the next urgent change, or after this time, unless the list has grown by a quarter.
+ */
+const NEW_LINKS_DELAY_MS = 60_000
+const GROWTH_URGENT = 1.25
 /** The limit of neighbours in one message; more than any daemon has. */
 const NEIGHBOURS_MAX = 4096
 
@@ -43,6 +50,11 @@ export class NeighbourTracker implements Component {
   readonly #deps: Dependencies
   /** When to send the neighbour list next, in monotonic time. Infinity if no send is pending. */
   #announceAt = Infinity
+  /** When all neighbours must get the list at the latest. */
+  #announceToAllAt = Infinity
+  #announcedCount = 0
+  /** The neighbours that have got no list yet. */
+  readonly #uninformed = new Set<Peer>()
   /** Derived from the peers when it is needed, and dropped when they change. */
   #view: (RelayView<Member> & { hasSecondHop: boolean }) | undefined
 
@@ -52,13 +64,16 @@ export class NeighbourTracker implements Component {
   }
 
   /** Schedules sending this daemon's current list of neighbours to each of those neighbours. */
-  scheduleAnnouncement(): void {
+  scheduleAnnouncement(toAllWithinMs = 0): void {
+    const { mono } = this.#engine.now()
     this.#view = undefined
-    this.#announceAt = Math.min(this.#announceAt, this.#engine.now().mono + ANNOUNCE_DELAY_MS)
+    this.#announceAt = Math.min(this.#announceAt, mono + ANNOUNCE_DELAY_MS)
+    this.#announceToAllAt = Math.min(this.#announceToAllAt, mono + toAllWithinMs)
   }
 
-  onPeerHello(): void {
-    this.scheduleAnnouncement()
+  onPeerHello(peer: Peer): void {
+    this.#uninformed.add(peer)
+    this.scheduleAnnouncement(NEW_LINKS_DELAY_MS)
   }
 
   onLinkDown(): void {
@@ -71,14 +86,21 @@ export class NeighbourTracker implements Component {
 
   onTick({ mono }: Now): void {
     if (mono < this.#announceAt) return
-    this.#announceAt = Infinity
-    if (!this.#engine.policy.forwardsGossip) return
     const members = [...this.#engine.peers.values()].filter(
-      ({ hello, isLeaf }) => hello !== undefined && !isLeaf,
+      ({ hello, isLeaf }) => hello !== undefined && !isLeaf && this.#engine.policy.forwardsGossip,
     )
+    const isForAll =
+      mono >= this.#announceToAllAt ||
+      members.length < MANY_LINKS ||
+      members.length >= GROWTH_URGENT * this.#announcedCount ||
+      !this.#currentView().hasSecondHop
     const text = members.map(({ hello, isSuspect }) => (isSuspect ? '' : hello!.nonce)).join('')
     const nonces = fromBinaryString(text)
-    for (const peer of members) this.#engine.send(peer, 'neighbours', { nonces })
+    for (const peer of members)
+      if (isForAll || this.#uninformed.has(peer)) this.#engine.send(peer, 'neighbours', { nonces })
+    this.#uninformed.clear()
+    if (isForAll) [this.#announceToAllAt, this.#announcedCount] = [Infinity, members.length]
+    this.#announceAt = this.#announceToAllAt
   }
 
   /** Records a peer's announcement. */

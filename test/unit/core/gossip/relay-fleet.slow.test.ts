@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { FleetOptions } from '../../../harness/fleet.ts'
+import { eventText } from '../../../harness/fleet-text.ts'
 import { meshOf, topologyOf } from '../../../harness/sim-topologies.ts'
 import type { Topology } from '../../../harness/sim-topologies.ts'
 
@@ -40,6 +41,23 @@ for (const [name, options] of [
     it('reach 40 members with 16 links each, in hardly more than two copies', () => {
       const copies = copiesOfWrites(settledFleet(meshOf(40, 16), options))
       assert.ok(copies < 2.3, `${copies} copies`)
+    })
+
+    it('reach all members before they have announced their links to those that joined', () => {
+      const fleet = settledFleet(meshOf(40, 12), options)
+      const joiners = fleet.nodes.slice(-3)
+      for (const node of joiners) fleet.crash(node)
+      fleet.pass(90_000)
+      let lists = 0
+      fleet.observers.push({
+        before(node, event) {
+          if (!joiners.includes(node) && eventText(event).startsWith('neighbours')) lists++
+        },
+      })
+      for (const node of joiners) fleet.restart(node)
+      fleet.pass(5_000)
+      copiesOfWrites(fleet)
+      assert.ok(lists < 6 * fleet.nodes.length, `${lists} lists`)
     })
 
     it('cross the single links between four sites', () => {
