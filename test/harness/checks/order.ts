@@ -22,6 +22,8 @@ import { isExpiryRecordSubkey } from '../../../src/core/data-types/keys/subkeys.
 import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
 
 interface Mutation extends Dot {
+  /** The expiry of its item; 0 for none. */
+  expiry: number
   /** Whether it adds an item that only another mutation can remove. One with an expiry of its own is purged. */
   isLasting: boolean
   endsWrite: boolean
@@ -109,14 +111,19 @@ export class OrderOracle implements Observer {
 
   wrote(node: SimNode, deltas: readonly Delta[]): void {
     const { actor } = deltas[0]!.dot
+    const { wall } = this.#fleet.now(node)
     const { mutations } = this.#runs.get(actor) ?? this.#begin(node, actor)
     for (const delta of deltas) {
       const mutation: Mutation = {
         actor,
         counter: delta.dot.counter,
+        expiry: delta.item?.expiry ?? 0,
         isLasting: delta.item?.expiry === 0,
         endsWrite: delta === deltas.at(-1),
-        supersedes: delta.supersedes.flatMap((dot) => this.#mutationOf(dot) ?? []),
+        // An eviction takes an item that has expired. A replica whose clock is slow purges it later (R12).
+        supersedes: delta.supersedes
+          .flatMap((dot) => this.#mutationOf(dot) ?? [])
+          .filter(({ expiry }) => expiry === 0 || expiry > wall),
         supersededBy: [],
       }
       mutations[mutation.counter] = mutation

@@ -9,17 +9,24 @@ import type { SimNode } from '../../harness/sim-node.ts'
 export class ReaderChecker implements Observer {
   readonly #fleet: SimCluster
   readonly #readers: ReadonlySet<string>
+  /** Nodes that have had no event since their start. */
+  readonly #unwoken = new Set<SimNode>()
 
   constructor(fleet: SimCluster) {
     this.#fleet = fleet
     this.#readers = new Set(fleet.readers.map(({ id }) => id))
   }
 
+  started(node: SimNode): void {
+    this.#unwoken.add(node)
+  }
+
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
     if (node.role === 'reader')
       return check(node.live.actor === undefined, 'dots', () => `${node.id} writes`)
-    // Any event runs the timers that are due.
-    const isDue = node.tickAt <= this.#fleet.time || node.tickAt === Infinity
+    // Any event runs the timers that are due, and the first one the upkeep of what was loaded.
+    const isDue =
+      this.#unwoken.delete(node) || node.tickAt <= this.#fleet.time || node.tickAt === Infinity
     if (isDue || !('peer' in event) || !this.#readers.has(event.peer)) return
     for (const effect of effects) {
       check(

@@ -169,4 +169,12 @@ export const VERDICTS: readonly Story[] = [
     steps:
       '1: SET sensor 1 PX 3600000 | pass 500 | split 1 | crash 1 | clock 1 86400000 | start 1 | room 1 400 | 1: SET other 1 | pass 6000 | crash 1 | clock 1 0 | room 1 0 | start 1 | heal | expect other 1 | expect sensor 1',
   },
+  {
+    name: 'a member with a slow clock keeps order while it holds an expired value that a full one has evicted (R12)',
+    nodes: 3,
+    expiry: { grace: 61_000 },
+    world: { logBytes: 0 },
+    steps:
+      'clock 1 -3000000 | 0: SET sensor 1 PX 2000 | pass 500 | room 2 400 | pass 5000 | split 1 | gossip 1 | put 2 1 1 4 | pass 40000 | only 0 1 | pass 5000',
+  },
 ]
