@@ -60,17 +60,17 @@ export class MemberLists {
 
   /** Undefined if each running node counts exactly those as reachable to which links lead. */
   difference(fleet: { peers: SimNode[]; network: SimNetwork<SimNode> }): string | undefined {
+    const components = new Map<SimNode, Set<SimNode>>()
     for (const node of fleet.peers.filter(({ awake }) => awake)) {
-      const connected = new Set([node])
-      for (const one of connected)
+      const connected = components.get(node) ?? new Set([node])
+      for (const one of components.has(node) ? [] : connected) {
+        components.set(one, connected)
         for (const peer of fleet.network.peersOf(one))
           if (peer.role !== 'reader') connected.add(peer)
-      const real = [...connected]
-        .map(({ id }) => id)
-        .sort()
-        .join()
+      }
+      const real = Array.from(connected, ({ id }) => id).sort()
       const listed = this.reachableFrom(node).join()
-      if (listed !== real) return `${node.id} reaches ${real}, and lists ${listed}`
+      if (listed !== real.join()) return `${node.id} reaches ${real.join()}, and lists ${listed}`
     }
     return undefined
   }

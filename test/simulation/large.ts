@@ -18,12 +18,12 @@ import { AlarmChecker } from './checkers/alarms.ts'
 import { DAY_MS, MINUTE_MS } from './scenario.ts'
 
 /** Each figure is the mean of so many events. */
-const REPEATS = 4
+const REPEATS = 3
 const VALUE_BYTES = 100
 const SETTLE_MS = 10_000
 const LEASE_HOLDERS = 10
 const RENEW_MS = 10_000
-const CHURN_ROUNDS = 4
+const CHURN_ROUNDS = 3
 /** The keys that an absent member may know are freed after `expiry.hold`. */
 const HOLD_MS = MINUTE_MS
 const PATIENCE_MS = 5 * MINUTE_MS

@@ -149,6 +149,7 @@ interface Entry extends MemberEntry {
 export class MemberList {
   readonly #options: MemberListOptions
   readonly #entries = new Map<string, Entry>()
+  readonly #byShortId = new Map<string, Entry>()
   readonly #self: Entry
   /** Members that were dropped from the list as unreachable, oldest first. Not sent to peers. */
   readonly #droppedMembers = new Map<string, DroppedMember>()
@@ -496,13 +497,12 @@ export class MemberList {
    */
   settle({ synced, waiting, legacy }: Neighbours, now: Now): void {
     this.#upsertOldReleaseMembers(legacy, now)
-    const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
     const reached = new Set([this.#self.shortId])
     const seen = new Set<string>()
     const walk = (from: string): void => {
       for (const todo = [from]; todo.length > 0;) {
         const id = todo.pop()!
-        const entry = reached.has(id) ? undefined : byShortId.get(id)
+        const entry = reached.has(id) ? undefined : this.#byShortId.get(id)
         if (entry === undefined) continue
         reached.add(id)
         if (entry.isLeaf === true) continue
@@ -650,6 +650,7 @@ export class MemberList {
       unreachableAt: mono,
     }
     this.#entries.set(record.peer, entry)
+    this.#byShortId.set(entry.shortId, entry)
     this.#droppedMembers.delete(record.peer)
     this.#setRecord(entry, record)
     this.revision++
@@ -673,6 +674,7 @@ export class MemberList {
   #remove(entry: Entry): void {
     const { record, firstSeen, lastSeen } = entry
     this.#entries.delete(record.peer)
+    this.#byShortId.delete(entry.shortId)
     this.#changed.delete(record.peer)
     if (!hasDeparted(entry) && !this.hasHolders)
       this.#rememberDroppedMember({ record, firstSeen, lastSeen })
