@@ -19,7 +19,7 @@ const { seed, members, links } = program(
 )
   .addOption(seedOption('--seed <s>', 'of the clients'))
   .option('--members <n>', 'how many', wholeNumber(10), 100)
-  .option('--links <n>', 'that each wants', wholeNumber(4), 24)
+  .option('--links <n>', 'that each wants', wholeNumber(4), 8)
   .parse()
   .opts<{ seed: number; members: number; links: number }>()
 

@@ -19,7 +19,7 @@ export interface LargeClusterOptions {
   members: number
   /** The setting `connections.wanted`. */
   links: number
-  /** Short timers, so that a fault of some seconds outlasts them. Many members would starve. */
+  /** Short timers, so that a fault of some seconds outlasts them. Many members need long ones, or they starve. */
   isHurried: boolean
 }
 
@@ -63,7 +63,9 @@ export class LargeCluster implements Cast {
       }),
       listen: [`/ip4/${this.#network.options(host).host}/tcp/${FIRST_PORT + index}`],
       connections: { wanted: links, ...(isHurried && { pingAfter: 2_000, dialBackoffMax: 1_000 }) },
-      ...(isHurried && { expiry: { purgeInterval: 5_000 }, drainTimeout: 1_000 }),
+      ...(isHurried
+        ? { expiry: { purgeInterval: 5_000 }, drainTimeout: 1_000 }
+        : { repair: { interval: 15_000 } }),
     }
     const client = new ControlClient({ socketPath: socket, timeoutMs: TIMEOUT_MS })
     return { host, dir, socket, settings, client, peerId: '' } satisfies Member

@@ -36,11 +36,15 @@ export function checkLargeFleet(history: History): Result[] {
     }))
 }
 
+/** Each member sends requests, and each request costs every member, on one machine. The pauses grow with that. */
+function loadOf({ members }: LargeCluster): number {
+  return members.length ** 2
+}
+
 /** Throws if a condition that must come does not. */
 export async function run(cluster: LargeCluster, history: History, seed: number): Promise<void> {
   const { members } = cluster
-  // All share one machine, so the rate of requests does not grow with the fleet.
-  const slowdown = { write: 4 * members.length, question: members.length / 3, read: 4, watch: 4 }
+  const slowdown = { write: loadOf(cluster) / 3, question: loadOf(cluster) / 36, read: 4, watch: 4 }
   const calmTimeoutMs = 500 * members.length
   const stage = new Stage(cluster, history, seed, { slowdown, calmTimeoutMs, questions: QUESTIONS })
   const renewals = new Loops()
@@ -110,7 +114,7 @@ function renewLeases(
   random: Seeded,
 ) {
   const client = workload.client(name, 'default')
-  const pauseMs = 1_000 * cluster.members.length
+  const pauseMs = 50 * loadOf(cluster)
   let isFirst = true
   loops.add(async () => {
     const began = performance.now()
