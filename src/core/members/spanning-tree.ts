@@ -2,7 +2,14 @@
  * A spanning tree of the reachable members, made of the links that their records advertise. Its
  * root is the member with the lowest id. Daemons with the same records compute the same tree.
  */
-import type { MemberEntry } from './member-list.ts'
+import type { MemberRecord } from './record.ts'
+
+interface Member {
+  record: MemberRecord
+  shortId: string
+  isReachable: boolean
+  isLeaf?: boolean
+}
 
 export interface TreePosition {
   /** Absent for the root. */
@@ -12,7 +19,7 @@ export interface TreePosition {
 }
 
 /** A breadth-first search. Returns the positions by peer id. Leaves are not in the tree. */
-export function spanningTreeOf(entries: Iterable<MemberEntry>): Map<string, TreePosition> {
+export function spanningTreeOf(entries: Iterable<Member>): Map<string, TreePosition> {
   const members = [...entries].filter(({ isReachable, isLeaf }) => isReachable && isLeaf !== true)
   const peerOf = new Map(members.map(({ shortId, record }) => [shortId, record.peer]))
   const links = new Map(members.map(({ record }): [string, string[]] => [record.peer, []]))
