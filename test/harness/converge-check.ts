@@ -21,6 +21,7 @@ import { hash } from './fleet.ts'
 import type { SimCluster, SimNode } from './fleet.ts'
 
 interface Seen {
+  run: number
   context: Map<string, Intervals>
   held: Set<string>
 }
@@ -46,12 +47,14 @@ export class ConvergeCheck {
   readonly #fleet: SimCluster
   readonly #questions = new Map<number, Question>()
   readonly #isExcused: () => boolean
+  readonly #lostDisks: ReadonlySet<SimNode>
   #writes = 0
   yes = 0
   no = 0
 
   /** `isExcused`: whether a replica may have lied. */
-  constructor(fleet: SimCluster, isExcused = (): boolean => false) {
+  constructor(fleet: SimCluster, isExcused = (): boolean => false, lostDisks = new Set<SimNode>()) {
+    this.#lostDisks = lostDisks
     this.#isExcused = isExcused
     this.#fleet = fleet
     fleet.observers.push({
@@ -123,14 +126,19 @@ export class ConvergeCheck {
     this.yes++
     if (this.#isExcused()) return
     const members = this.#fleet.nodes.filter((one) => named.has(one.id))
-    for (const one of members) {
+    // It may have confirmed, and lost its disk before the others did.
+    const isReplaced = (one: SimNode): boolean =>
+      this.#lostDisks.has(one) && one.run !== question.seen.get(one)?.run
+    for (const one of members.filter((member) => !isReplaced(member))) {
       for (const other of members) {
         const before = question.seen.get(other)
         if (before !== undefined) checkAgainst(one, other, before, this.#fleet.now(one).wall)
       }
     }
     // A daemon that the answer does not cover may send one of them something new meanwhile.
-    const isWhole = this.#fleet.nodes.every((one) => one.engine !== undefined && named.has(one.id))
+    const isWhole = this.#fleet.nodes.every(
+      (one) => one.engine !== undefined && named.has(one.id) && !isReplaced(one),
+    )
     if (!isWhole || !question.quiet || this.#writes !== question.writes) return
     const [first, ...others] = members.map(summaryOf)
     const mayPurge = members.some(({ live }) =>
@@ -156,7 +164,7 @@ function seenBy(node: SimNode): Seen {
   const { replica } = node.live
   const held = new Set<string>()
   for (const item of replica.fromDot('', 0)) held.add(dotToLookupKey(item))
-  return { context: new Map(replica.context), held }
+  return { run: node.run, context: new Map(replica.context), held }
 }
 
 /** Compares what `node` has now with what `other` had then. */

@@ -29,6 +29,8 @@ export class ReaderChecker implements Observer {
       this.#unwoken.delete(node) || node.tickAt <= this.#fleet.time || node.tickAt === Infinity
     if (isDue || !('peer' in event) || !this.#readers.has(event.peer)) return
     for (const effect of effects) {
+      // A full member looks for something to evict after any event.
+      if (effect.type === 'commit' && node.live.replica.memory.isSkippingItems) continue
       check(
         this.#isHarmless(effect),
         'influence',

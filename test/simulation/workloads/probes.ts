@@ -30,7 +30,7 @@ export class Probes implements Observer {
   constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
     this.#causes = causes
-    this.converge = new ConvergeCheck(fleet, () => causes.hasFalseClaims)
+    this.converge = new ConvergeCheck(fleet, () => causes.hasFalseClaims, causes.lostDisks)
   }
 
   ask(probe: Probe, node: SimNode, other: SimNode): void {
