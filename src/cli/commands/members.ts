@@ -22,8 +22,8 @@ comparison, and from 5s on the age of the oldest. For this daemon it is what
 it lacks itself, and since when.
 
   connected        connected to this daemon
-  known            reached through other daemons: behind a hub, or in a fleet of
-                   more than 25
+  known            reached through other daemons: normal behind a hub, and in a
+                   fleet that is larger than connections.wanted
   away             it was here before, and no path leads to it now
   refused          it runs, but it refuses this daemon, or this daemon refuses
                    it
