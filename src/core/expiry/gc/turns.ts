@@ -2,6 +2,8 @@
  * Each GC round floods the fleet, and all members see the same reason for one at the same time. So
  * they take turns, the longest running first. The others have joined a round before their turn
  * comes, however many they are (E6 confirm-before-collect).
+ *
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import type { MemberList } from '../../members/member-list.ts'
 
