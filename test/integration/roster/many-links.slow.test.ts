@@ -5,6 +5,8 @@ import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { until } from '../../harness/waits.ts'
 
 const MEMBERS = 10
+/** All members share one event loop. */
+const PATIENT = { waitMs: 90_000 }
 const rosterOf = (daemon: Daemon) => daemon.membership.roster!
 
 describe('the roster among members with many links', function () {
@@ -24,13 +26,13 @@ describe('the roster among members with many links', function () {
       all.push(await daemons.start(`m${index}`, { ...settings, join: ticket }))
     }
     const isFullMesh = (): boolean => all.every((one) => one.peers().length === all.length - 1)
-    await until('a full mesh', isFullMesh)
+    await until('a full mesh', isFullMesh, PATIENT)
 
     for (const member of ['m1', 'm2', 'm3']) {
       all.splice(1, 1)
       const { unconfirmed } = await rosterOf(admin).remove({ member, timeoutMs: 60_000 })
       assert.deepEqual(unconfirmed, [])
-      await until('all to have shut it out', isFullMesh)
+      await until('all to have shut it out', isFullMesh, PATIENT)
     }
     await until('each to have all receipts', () =>
       all.every((one) =>
