@@ -284,7 +284,7 @@ expiry:
 connections:
   # How many connections to other daemons this one opens by itself. If the fleet has at most one daemon more than this, all are
   # connected with each other, and a change reaches each daemon once. In a larger fleet each daemon is connected with some others,
-  # chosen at random; they pass changes on, and each change arrives up to about three times. Connections beyond 5/3 of this are closed.
+  # chosen at random; they pass changes on, and each change arrives up to about four times. Connections beyond 5/3 of this are closed.
   # More connections need more memory, and a change that is written here is sent once to each. From 6 to 1000.
   wanted: 24
   # Largest number of connections to other daemons, in both directions. A hub needs one for each spoke; further ones are refused,
