@@ -86,9 +86,10 @@ export class NeighbourTracker implements Component {
 
   onTick({ mono }: Now): void {
     if (mono < this.#announceAt) return
-    const members = [...this.#engine.peers.values()].filter(
-      ({ hello, isLeaf }) => hello !== undefined && !isLeaf && this.#engine.policy.forwardsGossip,
-    )
+    const { policy, peers } = this.#engine
+    const members = policy.forwardsGossip
+      ? [...peers.values()].filter(({ hello, isLeaf }) => hello !== undefined && !isLeaf)
+      : []
     const isForAll =
       mono >= this.#announceToAllAt ||
       members.length < MANY_LINKS ||
@@ -99,7 +100,10 @@ export class NeighbourTracker implements Component {
     for (const peer of members)
       if (isForAll || this.#uninformed.has(peer)) this.#engine.send(peer, 'neighbours', { nonces })
     this.#uninformed.clear()
-    if (isForAll) [this.#announceToAllAt, this.#announcedCount] = [Infinity, members.length]
+    if (isForAll) {
+      this.#announceToAllAt = Infinity
+      this.#announcedCount = members.length
+    }
     this.#announceAt = this.#announceToAllAt
   }
 

@@ -10,8 +10,8 @@ import type { Hash } from '../map/item.ts'
 
 /**
  * A member advertises one of so many links although it is redundant, up to `REDUNDANT_LINKS_MAX`.
- * Otherwise a failure would cut the advertised graph, and all members along the cut would write
- * new records.
+ * Otherwise a failure would partition the advertised graph, and each member with a link between
+ * the components would write a new record.
  */
 const LINKS_PER_ADVERTISED = 3
 const REDUNDANT_LINKS_MAX = 4
@@ -54,8 +54,9 @@ export function linksToAdvertise(
   if (missing > 0) {
     // At random: the first links are those of the ring, which alone would make long paths.
     const rankOf = (id: string): string => toBinaryString(self.hash(fromBinaryString(self.id + id)))
-    others.sort((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1))
-    for (const id of others.slice(0, missing)) links.add(id)
+    const ranked = others.map((id) => ({ id, rank: rankOf(id) }))
+    ranked.sort((a, b) => (a.rank < b.rank ? -1 : 1))
+    for (const { id } of ranked.slice(0, missing)) links.add(id)
   }
 
   const required = neighbours.flatMap(({ id, mayWait }) => (mayWait ? [] : [id]))

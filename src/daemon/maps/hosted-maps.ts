@@ -223,8 +223,11 @@ export class HostedMaps {
     let failed = await this.#tryToOpen(missing, PARALLEL_MAX)
     if (failed.size === 0) return
     await this.#reserve.lend(async () => {
-      for (let tried = Infinity; failed.size < tried; failed = await this.#tryToOpen(failed, 1))
+      let tried: number
+      do {
         tried = failed.size
+        failed = await this.#tryToOpen(failed, 1)
+      } while (failed.size < tried)
     })
     for (const [name, { cause }] of failed) this.#noteFailure(name, cause)
   }
