@@ -5,6 +5,7 @@
  * It decodes a payload on arrival, and neither delivers nor forwards a malformed one. After a failed commit, the store is
  * opened again, and a new engine begins with new links. A commit takes some time.
  */
+import { NONCE_BYTES } from '../../src/core/gossip/neighbours.ts'
 import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
 import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import { Engine } from '../../src/core/engine/engine.ts'
@@ -167,13 +168,17 @@ export class SimShell {
   }
 
   #engineOptions(node: SimNode): EngineOptions {
+    const random = this.#randomOf(node)
     const options = this.#host.roster.engineOptions(node, {
       cluster: { hash, map: MAP, local: false },
       peerId: node.id,
       peerHashOf: (peer) => this.#named(peer).peerHash,
-      random: this.#randomOf(node),
+      random,
     })
-    return { ...options, sizes: this.#host.sizes }
+    // As in a daemon, it begins with the start time.
+    const nonce = Buffer.from(random.bytes(NONCE_BYTES))
+    nonce.writeUInt32BE((this.#host.now(node).wall / 1_000) >>> 0)
+    return { ...options, nonce, sizes: this.#host.sizes }
   }
 
   /** Reports that every address was tried. At the birth of a fleet all of them refuse at once. */

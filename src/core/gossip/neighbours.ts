@@ -9,6 +9,11 @@
  * If the failure detector suspects a link, that neighbour is left off the list. Gossip is then
  * routed around the link before the link is declared dead.
  *
+ * A process that joins or restarts announces its links, so their other ends need not repeat that to
+ * the neighbours that it shares with them. Nonces begin with the start time, and a list says through
+ * which nonce it is complete: the links of a younger process are inferred from its own list. The
+ * links of a process that stops are known to have ended with it.
+ *
  * Leaf daemons are excluded: they forward nothing, and their upstream sends them every payload
  * (N2 map-channels).
  */
@@ -53,8 +58,15 @@ export class NeighbourTracker implements Component {
   /** When all neighbours must get the list at the latest. */
   #announceToAllAt = Infinity
   #announcedCount = 0
+  /** The greatest nonce of any neighbour so far, and its value in the latest list. */
+  #youngest = ''
+  #announcedThrough = ''
   /** The neighbours that have got no list yet. */
   readonly #uninformed = new Set<Peer>()
+  /** The peers that have started or stopped since the latest list, which their neighbours know. */
+  readonly #comersAndGoers = new Set<Peer>()
+  /** Some other link has changed since then. */
+  #hasNewsForAll = false
   /** Derived from the peers when it is needed, and dropped when they change. */
   #view: (RelayView<Member> & { hasSecondHop: boolean }) | undefined
 
@@ -64,20 +76,35 @@ export class NeighbourTracker implements Component {
   }
 
   /** Schedules sending this daemon's current list of neighbours to each of those neighbours. */
-  scheduleAnnouncement(toAllWithinMs = 0): void {
-    const { mono } = this.#engine.now()
-    this.#view = undefined
-    this.#announceAt = Math.min(this.#announceAt, mono + ANNOUNCE_DELAY_MS)
-    this.#announceToAllAt = Math.min(this.#announceToAllAt, mono + toAllWithinMs)
+  scheduleAnnouncement(): void {
+    this.#schedule(0)
   }
 
   onPeerHello(peer: Peer): void {
+    if (peer.isLeaf) return
+    const { nonce } = peer.hello!
+    if (nonce > this.#youngest) this.#youngest = nonce
     this.#uninformed.add(peer)
-    this.scheduleAnnouncement(NEW_LINKS_DELAY_MS)
+    this.#schedule(NEW_LINKS_DELAY_MS, nonce > this.#announcedThrough ? peer : undefined)
   }
 
-  onLinkDown(): void {
-    this.scheduleAnnouncement()
+  onLinkDown(peer: Peer): void {
+    if (peer.isLeaf || peer.hello === undefined) return
+    const { nonce } = peer.hello
+    const hasStopped = peer.stopping !== undefined
+    for (const other of this.#engine.peers.values())
+      if (hasStopped || isInferred(other, nonce)) other.neighbourNonces.delete(nonce)
+    this.#schedule(0, hasStopped ? peer : undefined)
+  }
+
+  /** The neighbours of `knownThrough` learn of the change from that peer. */
+  #schedule(toAllWithinMs: number, knownThrough?: Peer): void {
+    const { mono } = this.#engine.now()
+    if (knownThrough === undefined) this.#hasNewsForAll = true
+    else this.#comersAndGoers.add(knownThrough)
+    this.#view = undefined
+    this.#announceAt = Math.min(this.#announceAt, mono + ANNOUNCE_DELAY_MS)
+    this.#announceToAllAt = Math.min(this.#announceToAllAt, mono + toAllWithinMs)
   }
 
   nextWakeupAt(): number {
@@ -90,39 +117,62 @@ export class NeighbourTracker implements Component {
     const members = policy.forwardsGossip
       ? [...peers.values()].filter(({ hello, isLeaf }) => hello !== undefined && !isLeaf)
       : []
-    const isForAll =
+    const hasManyLinks = members.length >= MANY_LINKS
+    const isForAll = !hasManyLinks || members.length >= GROWTH_URGENT * this.#announcedCount
+    const isDue =
+      isForAll ||
       mono >= this.#announceToAllAt ||
-      members.length < MANY_LINKS ||
-      members.length >= GROWTH_URGENT * this.#announcedCount ||
-      !this.#currentView().hasSecondHop
+      (this.#hasNewsForAll && !this.#currentView().hasSecondHop)
+    const own = this.#deps.nonce()
+    this.#announcedThrough = own > this.#youngest ? own : this.#youngest
     const text = members.map(({ hello, isSuspect }) => (isSuspect ? '' : hello!.nonce)).join('')
-    const nonces = fromBinaryString(text)
-    for (const peer of members)
-      if (isForAll || this.#uninformed.has(peer)) this.#engine.send(peer, 'neighbours', { nonces })
+    const list = {
+      nonces: fromBinaryString(text),
+      ...(hasManyLinks && { through: fromBinaryString(this.#announcedThrough) }),
+    }
+    for (const peer of members) {
+      if (isForAll || this.#uninformed.has(peer) || (isDue && this.#hasNewsFor(peer)))
+        this.#engine.send(peer, 'neighbours', list)
+    }
     this.#uninformed.clear()
-    if (isForAll) {
+    if (isDue) {
       this.#announceToAllAt = Infinity
-      this.#announcedCount = members.length
+      this.#announcedCount = hasManyLinks ? members.length : 0
+      this.#comersAndGoers.clear()
+      this.#hasNewsForAll = false
     }
     this.#announceAt = this.#announceToAllAt
+  }
+
+  #hasNewsFor(peer: Peer): boolean {
+    if (this.#hasNewsForAll || peer.neighboursThrough === undefined) return true
+    return [...this.#comersAndGoers].some(
+      (other) => other !== peer && !other.neighbourNonces.has(peer.hello!.nonce),
+    )
   }
 
   /** Records a peer's announcement. */
   onMessage(peer: Peer, { type, body }: LinkMessage): DispatchOutcome {
     if (type !== 'neighbours') return 'unknown'
     if (peer.isLeaf) return 'done'
-    const { nonces } = body
+    const { nonces, through } = body
     if (nonces.length % NONCE_BYTES !== 0 || nonces.length > NEIGHBOURS_MAX * NONCE_BYTES) {
       return 'malformed'
     }
+    if (through !== undefined && through.length !== NONCE_BYTES) return 'malformed'
     const text = toBinaryString(nonces)
-    const neighbours = new Set<string>()
+    const before = peer.neighbourNonces
+    peer.neighbourNonces = new Set()
+    peer.neighboursThrough = through && toBinaryString(through)
     for (let at = 0; at < text.length; at += NONCE_BYTES) {
-      neighbours.add(text.slice(at, at + NONCE_BYTES))
+      peer.neighbourNonces.add(text.slice(at, at + NONCE_BYTES))
     }
-    if ([...peer.neighbourNonces].some((nonce) => !neighbours.has(nonce)))
+    for (const other of this.#engine.peers.values()) {
+      inferLink(peer, other)
+      inferLink(other, peer)
+    }
+    if ([...before].some((nonce) => !peer.neighbourNonces.has(nonce)))
       this.#deps.onNeighbourLostLink()
-    peer.neighbourNonces = neighbours
     this.#view = undefined
     return 'done'
   }
@@ -182,4 +232,15 @@ export class NeighbourTracker implements Component {
     }
     return false
   }
+}
+
+/** Whether the list of `peer` leaves it to the process with this nonce to announce their link. */
+function isInferred({ neighboursThrough }: Peer, nonce: string): boolean {
+  return neighboursThrough !== undefined && nonce > neighboursThrough
+}
+
+function inferLink(older: Peer, { hello, neighbourNonces }: Peer): void {
+  if (hello === undefined || !isInferred(older, hello.nonce)) return
+  if (neighbourNonces.has(older.hello!.nonce)) older.neighbourNonces.add(hello.nonce)
+  else older.neighbourNonces.delete(hello.nonce)
 }

@@ -111,7 +111,9 @@ export class Peer {
   /**
    * The daemons that this peer is linked to, each identified by the startup nonce from its hello.
    */
-  neighbourNonces: ReadonlySet<string> = new Set()
+  neighbourNonces: Set<string> = new Set()
+  /** The greatest nonce that the peer's list of neighbours speaks of (`gossip/neighbours.ts`). */
+  neighboursThrough: string | undefined
   /** From the hello: whether the peer keeps a member list. */
   hasMemberList = false
   /** From the hello: the minimum interval between digest exchanges while the replicas agree. */

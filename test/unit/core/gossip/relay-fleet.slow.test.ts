@@ -1,7 +1,7 @@
 /** Engines that relay by their own lists of neighbours and members. */
 import assert from 'node:assert/strict'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
-import type { FleetOptions } from '../../../harness/fleet.ts'
+import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 import { eventText } from '../../../harness/fleet-text.ts'
 import { meshOf, topologyOf } from '../../../harness/sim-topologies.ts'
 import type { Topology } from '../../../harness/sim-topologies.ts'
@@ -68,6 +68,64 @@ for (const [name, options] of [
     })
   })
 }
+
+describe('lists of neighbours', () => {
+  /** Restarts six members in turn, and returns how many lists one of the others sent to others for each. */
+  function listsOfRestart(fleet: SimCluster, meanwhile: () => void): number {
+    const restarted = fleet.nodes.slice(0, 6)
+    let lists = 0
+    let victim: SimNode
+    fleet.observers.push({
+      before(node, event) {
+        if (node === victim || event.type !== 'message' || event.peer === victim.id) return
+        if (eventText(event).startsWith('neighbours')) lists++
+      },
+    })
+    for (victim of restarted) {
+      fleet.ask(victim, (id) => ({ type: 'drain', id, withinMs: 1_000, leaves: false }))
+      fleet.pass(1_000)
+      fleet.crash(victim)
+      // Until all have noticed.
+      fleet.pass(15_000)
+      fleet.restart(victim)
+      fleet.pass(5_000)
+      meanwhile()
+    }
+    fleet.pass(120_000)
+    meanwhile()
+    return lists / restarted.length / (fleet.nodes.length - 1)
+  }
+
+  it('come only from the restarted member in a full mesh, which forwards nothing afterwards', () => {
+    const fleet = settledFleet(meshOf(20, 19), {})
+    fleet.pass(60_000)
+    const lists = listsOfRestart(fleet, () => {
+      assert.equal(copiesOfWrites(fleet), 1)
+      const [last] = fleet.nodes.slice(-1)
+      for (const { id } of fleet.nodes.slice(0, -1))
+        assert.equal(last!.live.needsForwarding(id), false)
+    })
+    assert.equal(lists, 0)
+  })
+
+  it('go only to those who are not linked to the restarted member in a larger fleet', () => {
+    const fleet = settledFleet(meshOf(24, 18), {})
+    fleet.pass(60_000)
+    const lists = listsOfRestart(fleet, () => copiesOfWrites(fleet))
+    assert.ok(lists < 7, `${lists} lists`)
+  })
+
+  it('take back a link to the youngest member that only its other end suspects', () => {
+    const fleet = settledFleet(meshOf(10, 9), {})
+    const [youngest, author, other] = fleet.nodes as [SimNode, SimNode, SimNode]
+    fleet.restart(youngest)
+    fleet.pass(5_000)
+    assert.equal(other.live.needsForwarding(author.id), false)
+    fleet.dispatch(author, { type: 'linkSuspect', peer: youngest.id, isSuspect: true })
+    fleet.pass(1_000)
+    assert.equal(other.live.needsForwarding(author.id), true)
+  })
+})
 
 describe('writes of a leaf', () => {
   it('reach each member of a full mesh once', () => {
