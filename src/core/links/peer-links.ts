@@ -336,14 +336,15 @@ export class PeerLinks implements Component {
 
   /**
    * Whether to hide second-hand removals (known only from a peer's report) from other peers. True
-   * while catching up or just after a restart: the removed item may have been overwritten by a
-   * value that has not arrived yet. Passing on the removal alone would leave the key empty
-   * (R5 atomic-replacement).
+   * while catching up, skipping items, or just after a restart: the removed item may have been
+   * overwritten by a value that has not arrived yet. Passing on the removal alone would leave the
+   * key empty (R5 atomic-replacement).
    */
   mustHideSecondHandRemovals(): boolean {
-    return this.#catchUp.mightHaveHalfReceivedOverwrites(
-      this.#engine.replica.context,
-      this.#engine.now().mono,
+    const { memory, context } = this.#engine.replica
+    return (
+      memory.isSkippingItems ||
+      this.#catchUp.mightHaveHalfReceivedOverwrites(context, this.#engine.now().mono)
     )
   }
 
