@@ -172,7 +172,12 @@ export class AntiEntropySessions {
     // If no session with this peer is running, start a session from these two digests. That saves a
     // second exchange in the other direction.
     if (peer.session === undefined) {
-      const session = this.#createSession(peer, { isManual: false, isCatchUpCheck: false })
+      // The digest may have waited on a slow link. Only the peer's clock shows that, so it is
+      // believed for as long as a session may wait.
+      const { sessionTimeout } = this.#engine.settings.repair
+      const wall = Math.min(now.wall, Math.max(theirs.clock, now.wall - sessionTimeout))
+      const mode = { isManual: false, isCatchUpCheck: false }
+      const session = this.#createSession(peer, mode, { ...now, wall })
       session.mayBeStale = now.mono < this.#stalledAt + STALE_AFTER_STALL_MS
       session.startFromPeerDigest(theirs, mine, theirs.clock)
     } else if (
@@ -196,11 +201,13 @@ export class AntiEntropySessions {
   #createSession(
     peer: Peer,
     mode: { isManual: boolean; isCatchUpCheck: boolean; itemsOnly?: boolean },
+    startedAt = this.#engine.now(),
   ): RepairSession {
     const { inlineBytes } = this.#engine.options.settings.gossip
     const { includeRecent } = peer
     const options = { id: this.#nextSessionId++, includeRecent, ...mode, inlineBytes }
-    const session = new RepairSession(this.#createSessionHost(peer), options, this.#engine.now())
+    const host = this.#createSessionHost(peer, startedAt)
+    const session = new RepairSession(host, options, this.#engine.now())
     peer.session = session
     return session
   }
@@ -231,10 +238,9 @@ export class AntiEntropySessions {
     }
   }
 
-  #createSessionHost(peer: Peer): SessionHost {
+  #createSessionHost(peer: Peer, startedAt: Now): SessionHost {
     const { replica, completeness, options, peers } = this.#engine
     const { trust, reader, order } = this.#deps
-    const startedAt = this.#engine.now()
     const gaps = findContextGaps(replica.context)
     return {
       replica,

@@ -193,4 +193,19 @@ export const ALARMS: Regression[] = [
       [43, 734, { do: 'limitMemory', node: 2, bytes: 4_000 }],
     ]),
   ],
+  [
+    "a leaf is not complete as of a time when its member's digest was still on a slow link",
+    formedScenario(235188269, { nodes: 3, writers: 1, endMs: 217_665 }, [
+      [17, 743, write(0, put(5, 70_000))],
+      [11, 907, write(1, put(6, 17_000))],
+      [29, 1_649, write(1, ...puts(10_000, 30, 4))],
+      [30, 3_649, { do: 'restart', node: 0, downMs: 6_000 }],
+      [31, 4_649, write(1, ...puts(10_000, 30, 0).map(({ key }) => remove(key)))],
+      [32, 5_649, write(1, ...puts(10_030, 5, 8_000))],
+      [35, 5_799, write(1, ...puts(10_045, 5, 8_000))],
+      [36, 5_849, write(1, ...puts(10_050, 5, 8_000))],
+      [37, 5_899, write(1, ...puts(10_055, 5, 8_000))],
+      [38, 6_649, { do: 'throttle', node: 0, bandwidth: 1_291 }],
+    ]),
+  ],
 ]
