@@ -241,25 +241,30 @@ export class Recovery {
     )
   }
 
-  /** In one of the next windows of `ms`, the links carry no more than digests take. */
+  /** In one of the next windows of `ms`, nobody writes, and the links carry no more than digests take. */
   #checkIdle(ms: number, property = 'idle'): void {
     const { network, running, sizes } = this.#fleet
-
+    const countDots = (): number =>
+      Math.max(...running.map(({ live }) => live.replica.context.dots))
     const intervals = ms / Math.min(this.#fleet.settings.repair.interval, PURGE_INTERVAL_MS)
     this.#sim.eventually(property, SETTLE_MS, () => {
-      const before = network.bytes
+      const [before, dotsBefore] = [network.bytes, countDots()]
       this.#fleet.pass(ms)
+      if (countDots() > dotsBefore) return `${countDots() - dotsBefore} new dots`
       const directions = running.reduce((sum, node) => sum + network.peersOf(node).length, 0)
       const bytes = Math.round((network.bytes - before) / intervals / directions)
-      // A replica that is out of order also requests the watermarks with each comparison (O9).
-      const outOfOrder = running.filter(({ live }) => !live.replica.watermarks.isOrderGuaranteed)
-      const summaries = outOfOrder.map(({ live: { replica } }) =>
+      // A replica that is out of order also requests the watermarks with each comparison (O9). The
+      // digest of a diverged reader always differs, so only a pull shows whether there is news.
+      const pulling = running.filter(
+        ({ live }) => !live.replica.watermarks.isOrderGuaranteed || live.divergence !== undefined,
+      )
+      const summaries = pulling.map(({ live: { replica } }) =>
         replica.context.actors > sizes.actorsInline ? replica.context.bucketHashes().length : 0,
       )
       // One with gaps also asks for those, on a timer of its own.
-      const requests = outOfOrder.some(({ live }) => live.replica.context.gapCount > 0) ? 2 : 1
+      const requests = pulling.some(({ live }) => live.replica.context.gapCount > 0) ? 2 : 1
       const requestBytes =
-        outOfOrder.length === 0 ? 0 : requests * (IDLE_BYTES + Math.max(...summaries))
+        pulling.length === 0 ? 0 : requests * (IDLE_BYTES + Math.max(...summaries))
       return bytes > IDLE_BYTES + requestBytes
         ? `${bytes} bytes for each direction and interval`
         : undefined

@@ -62,6 +62,9 @@ export class GarbageChecker {
     // A lone daemon that has lost its metadata assumes a fleet, and frees only when it is full.
     if (scenario.world.nodes === 1 && causes.hasAmnesia) return
     const { replica } = peers[0]!.live
+    // With gaps, a record without values is kept by its timestamp, which a fast clock may have set (E11).
+    if (replica.context.gapCount > 0 && Number.isFinite(causes.clockErrorMs))
+      this.#wait(causes.clockErrorMs)
     const total = (): number =>
       replica.context.dots + [...replica.fromKey('')].filter(({ expiry }) => expiry === 0).length
     const before = total()

@@ -142,6 +142,19 @@ export const VERDICTS: readonly Story[] = [
     steps: 'put 0 1 1 4 | pass 500 | room 1 600 | put 0 1 1 20000 | pass 500',
   },
   {
+    name: 'a full member does not report the removal of a value whose replacement it has skipped (R5)',
+    nodes: 3,
+    writers: 1,
+    steps:
+      'move 2 0 | room 1 100 | pass 2000 | put 0 1 1 4 | pass 5000 | move 2 - | put 0 1 1 4 | pass 5000 | move 2 1 | pass 1000',
+  },
+  {
+    name: 'others do not delete again and again the TTL of a value that a full member cannot replace (E11)',
+    nodes: 3,
+    repair: { interval: 5_000 },
+    steps: `split 2 | pass 100 | 2: HSET k a 1 | pass 100 | 2: PEXPIRE k 9000000 | 1: HSET k b 1 | pass 500 | heal | pass 20000 | room 2 600 | pass 100 | 1: HSET k a ${'1'.repeat(60)} | pass 500`,
+  },
+  {
     name: "a node too full to store a key does not endlessly garbage-collect and refetch the key's TTL metadata (E11)",
     nodes: 2,
     repair: { interval: 5_000 },

@@ -100,12 +100,13 @@ export class GarbageCollector {
   #onDemandBackoffUntil = -Infinity
   #wantsOnDemandRound = false
   /**
-   * The state at the last GC round: the bytes of garbage left, the revision of the member list, and
-   * the absent members.
+   * The state at the last GC round: the bytes of garbage left, the revision of the member list, the
+   * absent members, and whether another skipped items.
    */
   #garbageLeftBytes = 0
   #memberListRevision = -1
   #absentMembers: ReadonlySet<string> = new Set()
+  #isOtherMemberSkipping = false
   /**
    * The number of clock jumps so far, and the last dot that this daemon wrote before the latest
    * jump. Writes with later dots got their deadlines from the current clock.
@@ -329,7 +330,7 @@ export class GarbageCollector {
     // cut off. While that lasts, they cannot see or extend keys created after the round, so those
     // keys can be collected without asking them (`isolated-group.ts`).
     const isDue =
-      findGarbage(replica, wall).next().done !== true ||
+      findGarbage(replica, wall, this.#isOtherMemberSkipping).next().done !== true ||
       this.#memberListRevision !== options.members?.revision
     if (isDue && options.members !== undefined && this.#engine.completeness.hasFinishedInitialSync)
       this.#startGcRound(!isScheduled)
@@ -429,6 +430,7 @@ export class GarbageCollector {
       ...this.#isolatedGroup.describeForGcReport(this.#writes.lastDot?.actor),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
+      ...(isSkippingItems && { isSkipping: true }),
       idleMs: this.#minRoundIntervalMs(),
     }
   }
@@ -506,6 +508,7 @@ export class GarbageCollector {
     }
     const presentIds = new Set(present.map(({ peer }) => peer))
     this.#absentMembers = new Set([...ids].filter((peer) => !presentIds.has(peer)))
+    this.#isOtherMemberSkipping = present.slice(1).some(({ isSkipping }) => isSkipping === true)
     const members = ids.size === 1 && this.#mayHaveUnknownMembers() ? Infinity : ids.size
     const hasAllMembers =
       members === presentIds.size && present.every((one) => sameBytes(one.members, hash))
@@ -553,7 +556,7 @@ export class GarbageCollector {
     // deadlines came from the same clock, so the clock's error cancels out.
     const distrustsClock =
       present.length === 1 && clock.state(now).doubt && !(hasAllMembers && present[0]!.isFull)
-    return [...findGarbage(replica, now.wall)].filter(
+    return [...findGarbage(replica, now.wall, this.#isOtherMemberSkipping)].filter(
       ({ incarnation: { id, valueCount: values, changedInVersion: changedAt } }) =>
         changedAt <= indexVersion &&
         (values === 0 ||

@@ -59,10 +59,16 @@ export interface GcRoundAttendance {
  *
  * If this replica is missing items, the values may still be on a peer, which would restore a
  * deleted record at once (E9 keep-last-record). Such a replica yields a record without values only
- * once the TTL has run out, or the record is `ORPHAN_RECORD_RETENTION_MS` old.
+ * once the TTL has run out, or the record is `ORPHAN_RECORD_RETENTION_MS` old. The same holds if
+ * another member skips items: it keeps the values that those have replaced (R5 atomic-replacement).
  */
-export function* findGarbage(replica: Replica, wall: number): Generator<GcCandidate> {
-  const lacksItems = replica.memory.isSkippingItems || replica.context.gapCount > 0
+export function* findGarbage(
+  replica: Replica,
+  wall: number,
+  isOtherMemberSkipping = false,
+): Generator<GcCandidate> {
+  const lacksItems =
+    isOtherMemberSkipping || replica.memory.isSkippingItems || replica.context.gapCount > 0
   for (const incarnation of replica.incarnations.iterateGarbage(wall)) {
     const { name, valueCount: values, deadline } = incarnation
     const garbageSince = values > 0 ? deadline : replica.findSiblings(name)[0]!.ms
