@@ -139,7 +139,7 @@ export class SimShell {
     for (const observer of this.#host.observers) observer.started?.(node, node.disk.batches)
     this.#arm(node)
     // The member list of a named map gives its engine a first tick. Without a link, nothing else does.
-    if (!node.engine.idle) this.dispatch(node, { type: 'tick' })
+    if (this.#host.roster.isNamed || !node.engine.idle) this.dispatch(node, { type: 'tick' })
     // A test that sets `searches` sends the event itself.
     if (options.searches === true && overrides?.searches === undefined) this.#search(node)
     if (this.#host.roster.removed.size > 0) this.#host.roster.recheck(node)

@@ -155,6 +155,12 @@ export const VERDICTS: readonly Story[] = [
     steps: `split 2 | pass 100 | 2: HSET k a 1 | pass 100 | 2: PEXPIRE k 9000000 | 1: HSET k b 1 | pass 500 | heal | pass 20000 | room 2 600 | pass 100 | 1: HSET k a ${'1'.repeat(60)} | pass 500`,
   },
   {
+    name: 'the only member of a named map returns to order after a start without its logs (O9)',
+    nodes: 1,
+    writers: 0,
+    steps: 'put 0 1 1 4 | pass 50 | nologs 0',
+  },
+  {
     name: "a node too full to store a key does not endlessly garbage-collect and refetch the key's TTL metadata (E11)",
     nodes: 2,
     repair: { interval: 5_000 },
