@@ -213,8 +213,8 @@ export class Recovery {
     })
     const dot = node.live.replica.watermarks.lastDot
     if (dot !== undefined && sim.peers.length > 1) {
-      sim.probes.confirm(node, dot)
-      sim.eventuallyAll('never confirmed', IN_FLIGHT_MS, [node], () => sim.probes.isConfirmed(dot))
+      const id = sim.probes.confirm(node, dot)
+      sim.eventuallyAll('never confirmed', IN_FLIGHT_MS, [node], () => sim.probes.isConfirmed(id))
     }
     check(
       !this.#isOrdinary || sim.order.commits.notKept === 0,

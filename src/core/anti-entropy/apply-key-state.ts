@@ -16,6 +16,7 @@ import type { Change } from '../map/change.ts'
 import { removedItemWinsDotConflict } from '../map/recently-removed-cache.ts'
 import { compareDots, dotToLookupKey, hashPrefix } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
+import { includesItem } from '../map/item-identity.ts'
 import type { KeyState } from './key-state.ts'
 
 /**
@@ -98,7 +99,7 @@ export function applyKeyState(
     (own) => checks.isDead(own) && !change.replica.kept.has(own),
   )
   if (removedAtPeer.length === 0) return result
-  const commonSiblings = siblings.filter((item) => !localOnly.includes(item))
+  const commonSiblings = siblings.filter((item) => !includesItem(localOnly, item))
   removeMissingSiblings(change, removedAtPeer, { state, commonSiblings, checks, result })
   return result
 }

@@ -13,8 +13,10 @@ import { gcIntervalMs } from '../contract/pacing.ts'
 import type { CoreSettings } from '../contract/settings.ts'
 import { collectExpiredKeysBetween } from '../map/change-log/missed-changes.ts'
 import type { Item } from '../map/item.ts'
-import { rangeBoundAtTime, itemToBound, compareBounds } from '../map/replica.ts'
-import type { RangeBound, Replica } from '../map/replica.ts'
+import { isSameItem } from '../map/item-identity.ts'
+import { rangeBoundAtTime, itemToBound, compareBounds } from '../map/range-bound.ts'
+import type { RangeBound } from '../map/range-bound.ts'
+import type { Replica } from '../map/replica.ts'
 
 /** Maximum items per purge pass. A pass blocks the event loop for a few milliseconds. */
 const ITEMS_PER_PASS = 250
@@ -130,8 +132,8 @@ export class ExpiryPurger {
       bytes: 0,
       needsSync: true,
       run: (change) => {
-        const stillStored = due.filter(
-          (item) => change.findItemByDot(item.actor, item.counter) === item,
+        const stillStored = due.filter((item) =>
+          isSameItem(change.findItemByDot(item.actor, item.counter), item),
         )
         for (const item of stillStored) change.purgeExpiredItem(item)
         if (isTentative) change.tentative.logPurgedDots(stillStored, last.expiry)

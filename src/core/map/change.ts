@@ -20,25 +20,25 @@ import { isStringValue } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
+import { isSameItem, ItemMap, ItemSet } from './item-identity.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
 import { addOrMoveToEnd, sortInWriteOrder } from './write-order.ts'
 import type { KeyMutation } from './write-order.ts'
 import { TentativeRemovalLogUpdate } from './tentative-removal-log.ts'
 import { PendingWatermarks } from './watermarks/pending-watermarks.ts'
-import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
 
 export class Change {
   readonly replica: Replica
   /** The wall-clock time of this change, in milliseconds. */
   readonly wall: number
-  readonly added = new Set<Item>()
-  readonly removed = new Set<Item>()
+  readonly added = new ItemSet()
+  readonly removed = new ItemSet()
   /**
    * What removed each item, where known. The alarm for lost TTL extensions must tell a peer's
    * garbage collection from a client's command (E17 lost-extension-alarm).
    */
-  readonly removalCauses = new Map<Item, 'command' | 'collector'>()
+  readonly removalCauses = new ItemMap<'command' | 'collector'>()
   readonly #seen = new MutableDotSet()
   /** Dots whose removal is known only from a peer's report, and not from the delete itself. */
   readonly secondHandRemovals = new MutableDotSet()
@@ -52,9 +52,9 @@ export class Change {
   readonly #removals: Removal[] = []
   readonly #deletes: KeyMutation[] = []
   #mutations: readonly KeyMutation[] | undefined
-  readonly #removedItemsToCache = new Set<Item>()
-  readonly #dotConflictWinners = new Set<Item>()
-  readonly #purged = new Set<Item>()
+  readonly #removedItemsToCache = new ItemSet()
+  readonly #dotConflictWinners = new ItemSet()
+  readonly #purged = new ItemSet()
   #growthBytes = 0
   #hasFormat2 = false
   #isCommitForced = false
@@ -204,10 +204,7 @@ export class Change {
     if (this.#dotsToForget === undefined) return after
     // Keep the dots of stored items: the causal context must contain them. `#dotsToForget` can hold
     // such a dot if a dot conflict has since stored an item under it (R14 dot-conflict).
-    const items = [...this.replica.heldOf(this.#dotsToForget), ...this.added]
-    const storedDots = groupRangesByActor(
-      items.filter((item) => !this.removed.has(item)).map(dotToRange),
-    )
+    const storedDots = this.#dotsAfterChange(this.replica.heldOf(this.#dotsToForget))
     for (const [actor, dots] of this.#dotsToForget) {
       const removedDots = intervals.subtract(dots, intervalsOfActor(storedDots, actor))
       after.set(actor, intervals.subtract(after.get(actor) ?? context.get(actor), removedDots))
@@ -247,11 +244,19 @@ export class Change {
    * no items maps to the empty set.
    */
   #collectStoredItemDots(): Map<ActorId, Intervals> {
-    const remaining = [...this.replica.fromDot('', 0)].filter((item) => !this.removed.has(item))
-    const storedDots = groupRangesByActor([...remaining, ...this.added].map(dotToRange))
+    const storedDots = this.#dotsAfterChange(this.replica.fromDot('', 0))
     for (const [actor] of this.replica.context)
       if (!storedDots.has(actor)) storedDots.set(actor, intervals.EMPTY)
     return storedDots
+  }
+
+  /** The dots of those `stored` items that remain, and of the added items. */
+  #dotsAfterChange(stored: Iterable<Item>): Map<ActorId, Intervals> {
+    const dots = new MutableDotSet()
+    const add = ({ actor, counter }: Dot): void => dots.addRange(actor, counter, counter)
+    for (const item of stored) if (!this.removed.has(item)) add(item)
+    for (const item of this.added) add(item)
+    return new Map(dots)
   }
 
   /** The dots `from`..`to` that neither the replica nor this change has seen. */
@@ -299,7 +304,8 @@ export class Change {
    * Removes a stored item. Its dot stays in the causal context, which marks the item as removed.
    */
   remove(item: Item): void {
-    if (this.removed.has(item)) return
+    // A dot conflict can add an item again that this change has removed.
+    if (this.removed.has(item) && !this.added.has(item)) return
     this.#growthBytes -= estimateItemBytes(item)
     this.subkeys.recordRemovedItem(item)
     if (!this.added.delete(item)) {
@@ -307,7 +313,10 @@ export class Change {
       return
     }
     const byKey = this.#addedByKey.get(item.key)!
-    byKey.splice(byKey.indexOf(item), 1)
+    byKey.splice(
+      byKey.findIndex((one) => isSameItem(one, item)),
+      1,
+    )
     this.#addedByDot.get(item.actor)!.delete(item.counter)
   }
 
@@ -389,7 +398,7 @@ export class Change {
     this.replica.beforeChange?.(this)
     this.watermarks.applyToReplica()
     this.tentative.applyToLog()
-    const placed = new Set<Item>()
+    const placed = new ItemSet()
     for (const item of this.removed) {
       const successor = this.#findOverwritingItem(item)
       if (successor === undefined) this.replica.remove(item)

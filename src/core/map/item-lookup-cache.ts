@@ -1,12 +1,13 @@
 /**
- * A two-way set-associative cache for lookups of items by key. It saves a search in the ordered
- * index, which touches about twenty scattered items, mostly CPU cache misses.
+ * A two-way set-associative cache for lookups of records by key. It saves a search in the ordered
+ * index, which touches about twenty scattered records, mostly CPU cache misses.
  *
  * Each key hashes to a pair of slots, and a new entry evicts one of them, so memory is bounded.
  */
-import type { Item } from './item.ts'
+import type { PackedItems } from './packed-items.ts'
+import type { Address } from './slabs.ts'
 
-type Slots = (Item | undefined)[]
+type Slots = (Address | undefined)[]
 
 /** Bounds on the cache's slot count, which is a power of two. `SLOTS_MAX` slots take 4 MiB. */
 const SLOTS_MIN = 64
@@ -15,46 +16,45 @@ const SLOTS_MAX = 512 * 1024
 const SLOTS_PER_ITEM = 4
 
 export class ItemLookupCache {
-  #slots = allocateSlots(0)
+  readonly #records: PackedItems
+  #slots: Slots = []
 
-  /** The cached item of a key, or undefined on a miss. */
-  get(key: string): Item | undefined {
-    const slot = this.#hashKeyToSlot(key)
-    const first = this.#slots[slot]
-    if (first?.key === key) return first
-    const second = this.#slots[slot ^ 1]
-    return second?.key === key ? second : undefined
+  constructor(records: PackedItems) {
+    this.#records = records
   }
 
-  /** Caches an item that has no siblings. The cache grows in proportion to `replicaItemCount`. */
-  add(item: Item, replicaItemCount: number): void {
+  /** The cached record of a key, or undefined on a miss. */
+  get(key: string): Address | undefined {
+    const slot = this.#findSlot(key)
+    return slot === undefined ? undefined : this.#slots[slot]
+  }
+
+  /** Caches a record that has no siblings. The cache grows in proportion to `replicaItemCount`. */
+  add(key: string, address: Address, replicaItemCount: number): void {
     // Resizing clears the cache, because every key hashes to different slots.
     if (this.#slots.length < Math.min(replicaItemCount * SLOTS_PER_ITEM, SLOTS_MAX)) {
       this.#slots = allocateSlots(replicaItemCount)
     }
-    const slot = this.#hashKeyToSlot(item.key)
-    this.#slots[this.#slots[slot] === undefined ? slot : slot ^ 1] = item
-  }
-
-  /** Updates the entry, if cached, after the only item of a key was overwritten. */
-  replace(old: Item, item: Item): void {
-    const slot = this.#slotOf(item.key)
-    if (this.#slots[slot] === old) this.#slots[slot] = item
-  }
-
-  /** Invalidates the entry of a key whose items have changed. */
-  invalidate(key: string): void {
-    const slot = this.#slotOf(key)
-    if (this.#slots[slot]?.key === key) this.#slots[slot] = undefined
-  }
-
-  /**
-   * Each key has two candidate slots. Returns the first if it holds the key's item, and otherwise
-   * the second. The caller must check whether the returned slot holds the key.
-   */
-  #slotOf(key: string): number {
     const slot = this.#hashKeyToSlot(key)
-    return this.#slots[slot]?.key === key ? slot : slot ^ 1
+    this.#slots[this.#slots[slot] === undefined ? slot : slot ^ 1] = address
+  }
+
+  /** Changes or removes the entry of a key, if it is cached. Its old record must still be readable. */
+  update(key: string, address: Address | undefined): void {
+    const slot = this.#findSlot(key)
+    if (slot !== undefined) this.#slots[slot] = address
+  }
+
+  #findSlot(key: string): number | undefined {
+    if (this.#slots.length === 0) return undefined
+    const slot = this.#hashKeyToSlot(key)
+    if (this.#holds(slot, key)) return slot
+    return this.#holds(slot ^ 1, key) ? slot ^ 1 : undefined
+  }
+
+  #holds(slot: number, key: string): boolean {
+    const address = this.#slots[slot]
+    return address !== undefined && this.#records.compareToKey(address, key) === 0
   }
 
   #hashKeyToSlot(key: string): number {
@@ -67,5 +67,5 @@ export class ItemLookupCache {
 function allocateSlots(replicaItemCount: number): Slots {
   let count = SLOTS_MIN
   while (count < replicaItemCount * SLOTS_PER_ITEM && count < SLOTS_MAX) count *= 2
-  return new Array<Item | undefined>(count).fill(undefined)
+  return new Array<Address | undefined>(count).fill(undefined)
 }

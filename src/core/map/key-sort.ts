@@ -3,9 +3,10 @@
  * in random order, with a cache miss each time. This sort works on packed numbers and accesses each
  * key only a few times.
  */
-interface Keyed {
-  /** A binary string. */
-  readonly key: string
+interface Keys<T> {
+  /** One byte of an item's key; -1 beyond its end. */
+  keyByte(item: T, index: number): number
+  compareKeys(a: T, b: T): number
 }
 
 /**
@@ -28,22 +29,23 @@ const INDEX_RANGE = 2 ** 28
 const PREFIX_SKIP_MAX = 64
 
 /** Sorts items by key. The sort is stable: items with the same key keep their order. */
-export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] {
+export function sortedByKey<T>(items: readonly T[], keys: Keys<T>): readonly T[] {
   // Fast path: keys that contain a time or a serial number are often already sorted.
-  if (items.every(({ key }, at) => at === 0 || items[at - 1]!.key <= key)) return items
-  const keys = items.map(({ key }) => key)
+  if (items.every((item, at) => at === 0 || keys.compareKeys(items[at - 1]!, item) <= 0))
+    return items
   const numbers = new Float64Array(items.length).map((_, position) => position)
-  const keyAt = (at: number): string => keys[unpackInputIndex(numbers[at]!)]!
+  const itemAt = (at: number): T => items[unpackInputIndex(numbers[at]!)]!
 
   /** Sorts the range [from, to), whose keys share their first `depth` characters. */
   function sort(from: number, to: number, depth: number): void {
-    const first = keyAt(from)
-    let common = Math.min(first.length, depth + PREFIX_SKIP_MAX)
+    const first = itemAt(from)
+    let common = depth + PREFIX_SKIP_MAX
     for (let at = from + 1; at < to && common > depth; at++) {
-      common = commonPrefixLength(first, keyAt(at), depth, common)
+      common = commonPrefixLength(keys, first, itemAt(at), depth, common)
     }
     for (let at = from; at < to; at++) {
-      numbers[at] = radixDigit(keyAt(at), common) * INDEX_RANGE + unpackInputIndex(numbers[at]!)
+      const digit = radixDigit(keys, itemAt(at), common)
+      numbers[at] = digit * INDEX_RANGE + unpackInputIndex(numbers[at]!)
     }
     numbers.subarray(from, to).sort()
     for (let start = from, end = from; start < to; start = end) {
@@ -55,19 +57,19 @@ export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] 
   }
 
   sort(0, items.length, 0)
-  return items.map((_, at) => items[unpackInputIndex(numbers[at]!)]!)
+  return items.map((_, at) => itemAt(at))
 }
 
-function commonPrefixLength(a: string, b: string, min: number, max: number): number {
+function commonPrefixLength<T>(keys: Keys<T>, a: T, b: T, min: number, max: number): number {
   let length = min
-  while (length < max && a.charCodeAt(length) === b.charCodeAt(length)) length++
+  while (length < max && keys.keyByte(a, length) === keys.keyByte(b, length)) length++
   return length
 }
 
-function radixDigit(key: string, from: number): number {
+function radixDigit<T>(keys: Keys<T>, item: T, from: number): number {
   let digit = 0
   for (let at = from; at < from + DIGIT_CHARACTERS; at++) {
-    digit = digit * CHARACTER_VALUES + (at < key.length ? key.charCodeAt(at) + 1 : 0)
+    digit = digit * CHARACTER_VALUES + keys.keyByte(item, at) + 1
   }
   return digit
 }

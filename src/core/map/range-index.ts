@@ -3,7 +3,7 @@
  *
  * It is an augmented B+ tree. The slots of a leaf are items in ascending order. The slots of an
  * inner node are the least items of its children. Every node stores the number of items in its
- * subtree. With the option `lanes`, it also stores the sum of their 128-bit hashes, as four 32-bit
+ * subtree. With the option `lanesOf`, it also stores the sum of their 128-bit hashes, as four 32-bit
  * words that each wrap around. So the fingerprint of a range is the difference of two prefix sums.
  *
  * Bounds are functions: `bound(item)` is negative for items below the bound, 0 at it, and positive
@@ -16,7 +16,7 @@
  * - The fields that order an item, and its hash, do not change while it is in the tree.
  * - A cursor is valid until the tree next changes.
  */
-interface HasHashWords {
+export interface HashLanes {
   readonly lane0: number
   readonly lane1: number
   readonly lane2: number
@@ -36,8 +36,8 @@ export interface RangeIndexOptions<T> {
   compare: (a: T, b: T) => number
   /** Set if most inserts are appends: an insert then checks the end of each node first. */
   isMostlyAppended?: boolean
-  /** Whether to maintain sums of the items' hashes. */
-  lanes?: T extends HasHashWords ? boolean : false
+  /** Returns an item's hash. If set, the tree maintains sums of the hashes. */
+  lanesOf?: (item: T) => HashLanes
 }
 
 export type ItemBound<T> = (item: T) => number
@@ -52,7 +52,7 @@ const SLOTS_STEP = 8
 
 const EMPTY_SUM: CountAndHashSum = { count: 0, lanes: [0, 0, 0, 0] }
 
-class Aggregate implements HasHashWords {
+class Aggregate implements HashLanes {
   count = 0
   lane0 = 0
   lane1 = 0
@@ -116,7 +116,7 @@ export class Cursor<T> implements IterableIterator<T> {
 
 export class RangeIndex<T> implements Iterable<T> {
   readonly #compare: (a: T, b: T) => number
-  readonly #sumsHashes: boolean
+  readonly #lanesOf: ((item: T) => HashLanes) | undefined
   readonly #isMostlyAppended: boolean
   /** The root of the tree. It is not a `#` field, so that tests can walk the tree. */
   private root: Node<T> = new Node<T>([], undefined, 0)
@@ -124,7 +124,7 @@ export class RangeIndex<T> implements Iterable<T> {
   constructor(options: RangeIndexOptions<T>) {
     this.#compare = options.compare
     this.#isMostlyAppended = options.isMostlyAppended === true
-    this.#sumsHashes = options.lanes ?? false
+    this.#lanesOf = options.lanesOf
   }
 
   /** Builds the tree in O(n) from items in strictly ascending order. */
@@ -295,12 +295,12 @@ export class RangeIndex<T> implements Iterable<T> {
 
   #addItem(totals: Aggregate, item: T): void {
     totals.count++
-    if (this.#sumsHashes) addHash(totals, item as HasHashWords)
+    if (this.#lanesOf !== undefined) addHash(totals, this.#lanesOf(item))
   }
 
   #subtractItem(totals: Aggregate, item: T): void {
     totals.count--
-    if (this.#sumsHashes) subtractHash(totals, item as HasHashWords)
+    if (this.#lanesOf !== undefined) subtractHash(totals, this.#lanesOf(item))
   }
 
   /** Recomputes the aggregate of a node from its slots. */
@@ -371,7 +371,7 @@ export class RangeIndex<T> implements Iterable<T> {
 
   /**
    * Returns the index of the item in `leaf` that equals `probe`; negative if there is none. Looks
-   * for the same object (`===`) first, because a binary search reads the items and causes cache
+   * for the same value (`===`) first, because a binary search reads the items and causes cache
    * misses.
    */
   #findSlot(leaf: Node<T>, probe: T): number {
@@ -527,14 +527,14 @@ function splitIntoNodeSizedRanges(length: number): [start: number, end: number][
   ])
 }
 
-function addHash(totals: Aggregate, by: HasHashWords): void {
+function addHash(totals: Aggregate, by: HashLanes): void {
   totals.lane0 = (totals.lane0 + by.lane0) | 0
   totals.lane1 = (totals.lane1 + by.lane1) | 0
   totals.lane2 = (totals.lane2 + by.lane2) | 0
   totals.lane3 = (totals.lane3 + by.lane3) | 0
 }
 
-function subtractHash(totals: Aggregate, by: HasHashWords): void {
+function subtractHash(totals: Aggregate, by: HashLanes): void {
   totals.lane0 = (totals.lane0 - by.lane0) | 0
   totals.lane1 = (totals.lane1 - by.lane1) | 0
   totals.lane2 = (totals.lane2 - by.lane2) | 0

@@ -1,7 +1,6 @@
 /**
- * The in-memory replica: the causal context, the stored items, and three sorted indexes (by key, by
- * dot, and by timestamp or expiry). `docs/internals/protocol.md` defines the terms, and the rules
- * R1 to R19.
+ * The in-memory replica: the causal context, and the stored items (`item-table.ts`).
+ * `docs/internals/protocol.md` defines the terms, and the rules R1 to R19.
  *
  * The replica does not interpret items. It reports each insert and removal to the secondary
  * indexes, which belong to the data types.
@@ -16,7 +15,6 @@
  * - A dot that is in the context without a stored item counts as removed. So the replica needs no
  *   tombstones. The counter data type has tombstones of its own, which are ordinary items here.
  */
-import { compareBinaryStrings } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ChangeLog } from './change-log/change-log.ts'
 import { groupRangesByActor } from '../dots/codec.ts'
@@ -25,92 +23,20 @@ import { CausalContext } from '../dots/context.ts'
 import { RecentlyRemovedCache } from './recently-removed-cache.ts'
 import { SecondHandRemovals } from './second-hand-removals.ts'
 import { ReplicaIndexes } from '../data-types/hooks/replica-indexes.ts'
-import {
-  compareDots,
-  compareStamps,
-  requiresFormat2,
-  estimateItemBytes,
-  compareWinnerFirst,
-} from './item.ts'
-import type { Dot, Format, Hash, Item } from './item.ts'
-import { sortedByKey } from './key-sort.ts'
+import { requiresFormat2, estimateItemBytes } from './item.ts'
+import type { Format, Hash, Item } from './item.ts'
+import { ItemSet } from './item-identity.ts'
+import { ItemTable } from './item-table.ts'
+import type { ItemCursor } from './item-table.ts'
 import { LOAD_STEP_ITEMS, MemoryLimiter } from './memory-limiter.ts'
 import type { MemoryCheck } from './memory-limiter.ts'
-import { RangeIndex } from './range-index.ts'
-import type { Cursor, RangeIndexOptions, CountAndHashSum } from './range-index.ts'
-import { ItemLookupCache } from './item-lookup-cache.ts'
+import type { RangeBound } from './range-bound.ts'
+import type { CountAndHashSum } from './range-index.ts'
 import { RemovalLog } from './removal-log.ts'
-import { SlabAllocator } from './slabs.ts'
-import type { SlabLocation } from './slabs.ts'
 import { TentativeRemovalLog } from './tentative-removal-log.ts'
 import { WriteOrderWatermarks } from './watermarks/watermarks.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import { rangesOf } from '../dots/intervals.ts'
-import { decodeItemHeader } from './item-header.ts'
-
-/**
- * A position in the sort order of range-based set reconciliation. The order has two partitions
- * (`space`). Partition 0 has the items without an expiry, by (timestamp, dot). Partition 1 has the
- * others, by (expiry, dot). So expired items form a prefix of partition 1, which a comparison can
- * exclude with one bound.
- */
-export interface RangeBound {
-  space: number
-  ms: number
-  tick: number
-  actor: ActorId
-  counter: number
-}
-
-export function itemToBound(item: Item): RangeBound {
-  return item.expiry === 0
-    ? { space: 0, ms: item.ms, tick: item.tick, actor: item.actor, counter: item.counter }
-    : { space: 1, ms: item.expiry, tick: 0, actor: item.actor, counter: item.counter }
-}
-
-/**
- * The lower bound of a reconciliation range that starts at the time `ms`.
- *
- * @param partition 0 for the items that never expire, where `ms` is a write timestamp. 1 for the
- * items that expire, where `ms` is an expiry time.
- */
-export function rangeBoundAtTime(partition: number, ms: number): RangeBound {
-  return { space: partition, ms, tick: 0, actor: '', counter: 0 }
-}
-
-export function compareBounds(a: RangeBound, b: RangeBound): number {
-  return a.space - b.space || compareStamps(a, b) || compareDots(a, b)
-}
-
-function compareInReconciliationOrder(a: Item, b: Item): number {
-  if (a.expiry === 0) {
-    return b.expiry === 0 ? a.compareStamp(b) || compareDots(a, b) : -1
-  }
-  return b.expiry === 0 ? 1 : a.expiry - b.expiry || compareDots(a, b)
-}
-
-/** Returns a function that compares an item with `bound`, without allocating an object per item. */
-function comparatorFor(bound: RangeBound): (item: Item) => number {
-  return (item) => {
-    const space = item.expiry === 0 ? 0 : 1
-    if (space !== bound.space) return space - bound.space
-    const byTime =
-      space === 0
-        ? item.ms - bound.ms || item.tick - bound.tick
-        : item.expiry - bound.ms || -bound.tick
-    return byTime || compareDots(item, bound)
-  }
-}
-
-const BY_KEY: RangeIndexOptions<Item> = {
-  compare: (a, b) => compareBinaryStrings(a.key, b.key) || compareDots(a, b),
-}
-const BY_DOT: RangeIndexOptions<Item> = { compare: compareDots, isMostlyAppended: true }
-const BY_TIME: RangeIndexOptions<Item> = {
-  compare: compareInReconciliationOrder,
-  lanes: true,
-  isMostlyAppended: true,
-}
 
 /**
  * The size limit of the cache of recently removed items, as a fraction of the map's hard memory
@@ -119,7 +45,7 @@ const BY_TIME: RangeIndexOptions<Item> = {
  */
 const REMOVED_CACHE_SHARE = 1 / 64
 /**
- * The size limit of a slab (an off-heap buffer of encoded items), as a fraction of the map's hard
+ * The size limit of a slab (an off-heap buffer of stored items), as a fraction of the map's hard
  * memory limit, if it has one. It keeps small maps from retaining large buffers.
  */
 const SLAB_SHARE = 1 / 128
@@ -153,7 +79,7 @@ export class Replica {
    * (L7 defer-early-removals). Each is a key's TTL or a counter's tombstone, and hides values that
    * are still stored here. Removing the item now would make those values reappear.
    */
-  readonly kept = new Set<Item>()
+  readonly kept: Set<Item> = new ItemSet()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytesMax)
   /** A callback that runs before each change is applied. Set while a read view is open. */
   beforeChange: ((change: ItemChanges) => void) | undefined
@@ -172,18 +98,9 @@ export class Replica {
   format: Format = 1
   /** A human-readable reason why the map still uses data format 1. */
   whyFormat1 = (): string => 'this map has format 1'
-  #byKey = new RangeIndex<Item>(BY_KEY)
-  #byDot = new RangeIndex<Item>(BY_DOT)
-  #byTime = new RangeIndex<Item>(BY_TIME)
-  /** A cache for `#byKey`, of keys with a single item. */
-  readonly #lookupCache = new ItemLookupCache()
-  /** Interned actor ids with reference counts, so that all items of an actor share one string. */
-  readonly #actors = new Map<ActorId, { id: ActorId; items: number }>()
-  /** The off-heap memory for the encoded bytes of the stored items. */
-  readonly slabs = new SlabAllocator(
-    (place) => this.#moveItemToNewSlab(place),
-    () => this.memory.bufferBytesMax * SLAB_SHARE,
-  )
+  readonly #items = new ItemTable(() => this.memory.bufferBytesMax * SLAB_SHARE)
+  /** The off-heap memory of the stored items. */
+  readonly slabs: { readonly liveBytes: number } = this.#items
   /** Enforces the map's memory limits on local writes and on items from peers. */
   readonly memory = new MemoryLimiter()
   /** Item counts of the keys that have more than one item. */
@@ -200,7 +117,7 @@ export class Replica {
 
   /** The number of stored items. */
   get size(): number {
-    return this.#byDot.size
+    return this.#items.size
   }
 
   /** Approximate memory of the stored items and the secondary indexes. */
@@ -235,9 +152,7 @@ export class Replica {
 
   /** The stored item with this dot, if any. */
   held(actor: ActorId, counter: number): Item | undefined {
-    const probe: Dot = { actor, counter }
-    const item = this.#byDot.from((entry) => compareDots(entry, probe)).nextItem()
-    return item !== undefined && item.counter === counter && item.actor === actor ? item : undefined
+    return this.#items.get({ actor, counter })
   }
 
   /** Whether a stored item has no siblings. O(1), because this runs for every item of a pull. */
@@ -259,33 +174,22 @@ export class Replica {
    * All stored items of a key, the winner first. Keys with one item are cached for repeated reads.
    */
   siblings(key: string): Item[] {
-    const recent = this.#lookupCache.get(key)
-    if (recent !== undefined) return [recent]
-    const items = this.findSiblings(key)
-    if (items.length === 1) this.#lookupCache.add(items[0]!, this.size)
-    return items
+    return this.#items.siblings(key, true)
   }
 
   /** Like `siblings`, but bypasses the cache. For writes, whose keys are rarely read again soon. */
   findSiblings(key: string): Item[] {
-    const cursor = this.#byKey.from((entry) => (entry.key < key ? -1 : 1))
-    const first = cursor.nextItem()
-    if (first?.key !== key) return []
-    // Start with an exact-size array: this runs for every key of a pull, most keys have one item,
-    // and V8 allocates 17 slots on the first push.
-    const items = [first]
-    for (let item = cursor.nextItem(); item?.key === key; item = cursor.nextItem()) items.push(item)
-    return items.length > 1 ? items.sort(compareWinnerFirst) : items
+    return this.#items.siblings(key, false)
   }
 
   /** Iterates over the stored items in byte order of their keys, from `startKey` on (inclusive). */
   fromKey(startKey: string): Iterable<Item> {
-    return this.#byKey.from((entry) => (entry.key < startKey ? -1 : 1))
+    return this.#items.fromKey(startKey)
   }
 
   /** The number of stored items whose internal key sorts before `name`. */
   rankOfName(name: string): number {
-    return this.#byKey.rank((entry) => (entry.key < name ? -1 : 1))
+    return this.#items.rankOfKey(name)
   }
 
   /**
@@ -301,16 +205,15 @@ export class Replica {
 
   /** The internal key of the item with this rank in key order. */
   nameAtRank(rank: number): string | undefined {
-    return this.#byKey.at(rank)?.key
+    return this.#items.keyAtRank(rank)
   }
 
   /**
    * Iterates over the stored items in dot order, starting at or after the given dot. The iteration
    * continues with later actors.
    */
-  fromDot(actor: ActorId, startCounter: number): Cursor<Item> {
-    const probe: Dot = { actor, counter: startCounter }
-    return this.#byDot.from((entry) => compareDots(entry, probe))
+  fromDot(actor: ActorId, startCounter: number): ItemCursor {
+    return this.#items.fromDot({ actor, counter: startCounter })
   }
 
   /** Yields the stored items whose dots are in `dots`. */
@@ -332,10 +235,10 @@ export class Replica {
    */
   heldDotsOf(dots: DotsByActor): DotsByActor {
     const storedRanges: DotRange[] = []
-    const rankOf = (probe: Dot): number =>
-      this.#byDot.rank((one) => (compareDots(one, probe) < 0 ? -1 : 1))
+    const rankOf = (actor: ActorId, counter: number): number =>
+      this.#items.rankOfDot({ actor, counter })
     const bisect = (actor: ActorId, from: number, to: number): void => {
-      const count = rankOf({ actor, counter: to + 1 }) - rankOf({ actor, counter: from })
+      const count = rankOf(actor, to + 1) - rankOf(actor, from)
       if (count > to - from) storedRanges.push({ actor, from, to })
       else if (count > 0) {
         const middle = from + Math.floor((to - from) / 2)
@@ -353,37 +256,45 @@ export class Replica {
    * timestamp. The others follow by expiry time.
    */
   fromBound(start: RangeBound): Iterable<Item> {
-    return this.#byTime.from(comparatorFor(start))
+    return this.#items.fromBound(start)
   }
 
   /** The count and the fingerprint (sum of hashes) of the stored items in [lower, upper). */
   sum(lower: RangeBound | undefined, upper: RangeBound | undefined): CountAndHashSum {
-    return this.#byTime.countAndHashRange(
-      lower === undefined ? undefined : comparatorFor(lower),
-      upper === undefined ? undefined : comparatorFor(upper),
-    )
+    return this.#items.sum(lower, upper)
   }
 
   /** The number of stored items before `bound`, in the order that `RangeBound` describes. */
   rank(bound: RangeBound): number {
-    return this.#byTime.rank(comparatorFor(bound))
+    return this.#items.rankOfBound(bound)
   }
 
   /** The item with this rank in the sort order of range reconciliation (see `RangeBound`). */
   atRank(rank: number): Item | undefined {
-    return this.#byTime.at(rank)
+    return this.#items.itemAtRank(rank)
+  }
+
+  /**
+   * Copies an item for the next `load`, so that a loader need not keep it. Items must come in dot
+   * order.
+   * @internal
+   */
+  stage(item: Item): void {
+    this.#items.stage(item)
+  }
+
+  /** @internal */
+  stagedItems(): Iterable<Item> {
+    return this.#items.stagedItems()
   }
 
   /** Bulk-loads an empty replica. `items` must be sorted by dot, and is emptied. */
   load(items: Item[], checkMemory?: MemoryCheck): void {
-    this.#buildIndexes(items)
-    items.length = 0
+    for (const item of items.splice(0)) this.stage(item)
+    this.#items.indexStaged()
     let count = 0
     let last: string | undefined
-    const cursor = this.#byKey.from()
-    for (let item = cursor.nextItem(); item !== undefined; item = cursor.nextItem()) {
-      this.#internActor(item)
-      if (!item.isIn(this.slabs)) item.moveTo(this.slabs)
+    for (const item of this.#items.fromKey('')) {
       this.#updateCounts(item, 1)
       this.#addToIndexes(item, item.key === last)
       last = item.key
@@ -395,34 +306,18 @@ export class Replica {
     this.#indexes.onLoaded()
   }
 
-  #buildIndexes(items: Item[]): void {
-    this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
-    this.#byKey = RangeIndex.fromSorted(sortedByKey(items), BY_KEY)
-    this.#byTime = RangeIndex.fromSorted(items.sort(compareInReconciliationOrder), BY_TIME)
-  }
-
   /** Stores an item and indexes it. Only `Change.apply` may call this, after the commit. */
   insert(item: Item): void {
-    this.#internActor(item)
-    item.moveTo(this.slabs)
+    const hasSiblings = this.#items.insert(item)
     this.#updateCounts(item, 1)
-    let hasSiblings = false
-    this.#byKey.insert(item, ({ key }) => (hasSiblings ||= key === item.key))
     this.#addToIndexes(item, hasSiblings)
-    if (hasSiblings) this.#lookupCache.invalidate(item.key)
-    this.#byDot.insert(item)
-    this.#byTime.insert(item)
   }
 
   /** Removes an item from all indexes. Only `Change.apply` may call this, after the commit. */
   remove(item: Item): void {
-    this.#lookupCache.invalidate(item.key)
-    this.#byKey.delete(item)
-    this.#byDot.delete(item)
-    this.#byTime.delete(item)
+    this.#items.remove(item)
     this.#updateCounts(item, -1)
     this.#removeFromIndexes(item)
-    this.#releaseItemMemory(item)
   }
 
   /**
@@ -430,18 +325,10 @@ export class Replica {
    * siblings. Only `Change.apply` may call this, after the commit.
    */
   replace(old: Item, item: Item): void {
-    this.#internActor(item)
-    item.moveTo(this.slabs)
+    this.#items.replace(old, item)
     this.#updateCounts(old, -1)
     this.#updateCounts(item, 1)
-    this.#byKey.replace(old, item)
-    this.#byDot.delete(old)
-    this.#byDot.insert(item)
-    this.#byTime.delete(old)
-    this.#byTime.insert(item)
-    this.#lookupCache.replace(old, item)
     this.#indexes.recordStringOverwrite(old, item)
-    this.#releaseItemMemory(old)
   }
 
   /**
@@ -451,7 +338,7 @@ export class Replica {
    */
   settle(): void {
     this.#indexes.recomputeKeyDeadlines()
-    this.slabs.compact()
+    this.#items.compact()
     if (this.hasFormat2) this.format = 2
   }
 
@@ -473,26 +360,5 @@ export class Replica {
     if (others === 1) this.#siblingCounts.delete(item.key)
     else if (others > 1) this.#siblingCounts.set(item.key, others)
     this.#indexes.remove(item, others)
-  }
-
-  #releaseItemMemory(item: Item): void {
-    item.releaseSlab()
-    const actor = this.#actors.get(item.actor)
-    if (actor !== undefined && --actor.items === 0) this.#actors.delete(item.actor)
-  }
-
-  #moveItemToNewSlab(location: SlabLocation): void {
-    const { actor, counter } = decodeItemHeader(location.slab.encodedItemAt(location.at))
-    const item = this.held(actor, counter)
-    if (item?.isAt(location) === true) item.moveTo(this.slabs)
-  }
-
-  #internActor(item: Item): void {
-    const actor = this.#actors.get(item.actor)
-    if (actor === undefined) this.#actors.set(item.actor, { id: item.actor, items: 1 })
-    else {
-      actor.items++
-      item.actor = actor.id
-    }
   }
 }

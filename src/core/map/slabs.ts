@@ -1,160 +1,169 @@
 /**
- * A slab allocator that keeps the encoded bytes of stored items off the V8 heap. They would double
- * the heap's size, and even a short GC pause visits every heap page.
+ * A slab allocator for small records outside the V8 heap. A record is known by its address, an
+ * integer, so the garbage collector has no object to visit.
  *
- * Slabs are append-only, and each item has a length prefix. Bytes are never overwritten, so
- * subarrays stay valid. Releasing an item leaves a hole. When less than half of a slab is live, its
- * items are moved and V8 frees the slab. So slabs take at most about twice the live size.
+ * Slabs are append-only and never reused, so a view of a record stays valid. Releasing a record
+ * leaves a hole. When less than half of a slab is live, its records are moved and V8 frees the
+ * slab. So slabs take at most about twice the live size.
  */
-import { findItemValue } from './item-value.ts'
+import { viewForLatin1 } from '../../util/latin1.ts'
 
-/** A longer encoded item gets its own array, to limit the space wasted at the end of a slab. */
-const SLAB_ITEM_BYTES_MAX = 2048
-const LENGTH_BYTES = 2
+/**
+ * The number of a slab and an offset in it, in units of `ALIGNMENT`. V8 stores the addresses of the
+ * first 8 GiB as small integers. Higher ones work too, and take 16 bytes more wherever they are kept.
+ */
+export type Address = number
+
+/** A record begins with its length in two bytes, which belong to the allocator. */
+export const LENGTH_BYTES = 2
+/** The bit of the length that marks a released record. */
+const RELEASED = 0x8000
+const ALIGNMENT = 4
 /**
  * Each new slab is twice as large as the previous one, within these bounds. The maximum keeps the
- * compaction of one slab to a fraction of a millisecond.
+ * compaction of one slab to about a millisecond.
  */
 const SLAB_BYTES_MIN = 8 * 1024
 const SLAB_BYTES_MAX = 64 * 1024
+const ADDRESSES_PER_SLAB = SLAB_BYTES_MAX / ALIGNMENT
 
-export class Slab {
-  readonly owner: SlabAllocator
-  readonly bytes: Uint8Array
-  /** The bytes appended so far, including those of released items. */
-  usedBytes = 0
-  /** The bytes of the items that have not been released. */
-  liveBytes = 0
-
-  constructor(owner: SlabAllocator, size: number) {
-    this.owner = owner
-    this.bytes = new Uint8Array(size)
-  }
-
-  itemLengthAt(offset: number): number {
-    return this.bytes[offset]! + 256 * this.bytes[offset + 1]!
-  }
-
-  /** The encoded item at this offset, as a view into the slab. */
-  encodedItemAt(offset: number): Uint8Array {
-    const from = offset + LENGTH_BYTES
-    return this.bytes.subarray(from, from + this.itemLengthAt(offset))
-  }
-
-  /**
-   * A view of the value of the item at this offset. Undefined if the item has no value, or an
-   * unusual encoding that `findItemValue` leaves to the full protobuf decoder.
-   */
-  valueAt(offset: number): Uint8Array | undefined {
-    const from = offset + LENGTH_BYTES
-    return findItemValue(this.bytes, from, from + this.itemLengthAt(offset))
-  }
-
-  /** Appends a copy of an encoded item. Returns its offset, or undefined if it does not fit. */
-  append(encodedItem: Uint8Array): number | undefined {
-    const { length } = encodedItem
-    const offset = this.usedBytes
-    const end = offset + LENGTH_BYTES + length
-    if (end > this.bytes.length) return undefined
-    this.bytes[offset] = length
-    this.bytes[offset + 1] = length >>> 8
-    this.bytes.set(encodedItem, offset + LENGTH_BYTES)
-    this.usedBytes = end
-    this.liveBytes += end - offset
-    return offset
-  }
-
-  /** Yields the offset of every item in the slab, including released items. */
-  *itemOffsets(): Generator<number> {
-    for (let at = 0; at < this.usedBytes; at += LENGTH_BYTES + this.itemLengthAt(at)) yield at
-  }
+/** The offset of a record in its slab, in bytes. */
+export function offsetOf(address: Address): number {
+  return (address & (ADDRESSES_PER_SLAB - 1)) * ALIGNMENT
 }
 
-export interface SlabLocation {
-  slab: Slab
-  at: number
+function aligned(bytes: number): number {
+  return (bytes + ALIGNMENT - 1) & -ALIGNMENT
+}
+
+export class Slab {
+  readonly number: number
+  readonly view: DataView
+  readonly bytes: Uint8Array
+  /** The same bytes, in the form that converts to strings fastest. */
+  readonly text: Uint8Array
+  /** The bytes appended so far, including those of released records. */
+  usedBytes = 0
+  /** The bytes of the records that have not been released. */
+  liveBytes = 0
+  /** By offset, the arrays that belong to records. */
+  attachments: Map<number, Uint8Array> | undefined = undefined
+
+  constructor(number: number, size: number) {
+    this.number = number
+    this.bytes = new Uint8Array(size)
+    this.view = new DataView(this.bytes.buffer)
+    this.text = viewForLatin1(this.bytes)
+  }
+
+  get isSparse(): boolean {
+    return 2 * this.liveBytes < this.bytes.length
+  }
+
+  addressAt(offset: number): Address {
+    return this.number * ADDRESSES_PER_SLAB + offset / ALIGNMENT
+  }
+
+  lengthAt(offset: number): number {
+    return this.view.getUint16(offset) & ~RELEASED
+  }
 }
 
 export class SlabAllocator {
-  readonly #relocate: (place: SlabLocation) => void
+  readonly #onMove: (from: Address, to: Address) => void
   readonly #bytesMax: () => number
-  #newest = new Slab(this, 0)
-  /** Empty slabs preallocated by `reserve`. */
-  readonly #reserved: Slab[] = []
+  readonly #slabs: (Slab | undefined)[] = []
+  readonly #freeNumbers: number[] = []
+  #newest: Slab | undefined
   #liveBytes = 0
-  /** The slabs that lost an item since the latest `compact` call, and are less than half full. */
-  #newlySparseSlabs = new Set<Slab>()
-  /**
-   * The slabs that were less than half full at the latest `compact` call. The next call moves their
-   * items to other slabs.
-   */
-  #slabsDueForCompaction = new Set<Slab>()
+  /** The slabs that were found less than half full since the latest `compact` call. */
+  #newlySparse = new Set<Slab>()
+  /** Those that were found so before it. The next call moves their records. */
+  #dueForCompaction = new Set<Slab>()
 
   /**
-   * @param relocate called for each item of a slab that is being compacted. If the item is still in
-   * use, the callback must copy it to another slab with `add`.
+   * @param onMove called for each record that `compact` moves, while both addresses are readable
    * @param bytesMax returns the slab size limit, which applies if it is below `SLAB_BYTES_MAX`
    */
-  constructor(relocate: (place: SlabLocation) => void, bytesMax = (): number => Infinity) {
+  constructor(onMove: (from: Address, to: Address) => void, bytesMax = (): number => Infinity) {
+    this.#onMove = onMove
     this.#bytesMax = bytesMax
-    this.#relocate = relocate
   }
 
-  /** Bytes in use in all slabs. */
+  /** The size of the live records and their attachments. */
   get liveBytes(): number {
     return this.#liveBytes
   }
 
+  slabOf(address: Address): Slab {
+    return this.#slabs[(address / ADDRESSES_PER_SLAB) | 0]!
+  }
+
   /**
-   * Preallocates slabs for `bytes` of encoded items, before a map is loaded. V8 runs a full GC
-   * after every 64 MiB of new array buffers. Allocating up front triggers those GCs while the heap
-   * is still small and quick to scan.
+   * Allocates a record of `length` bytes, including `LENGTH_BYTES`, and at most `SLAB_BYTES_MIN`.
+   * `attachment` is for what does not fit. It is kept for as long as the record.
    */
-  reserve(bytes: number): void {
-    for (let left = bytes; left >= 2 * SLAB_BYTES_MAX; left -= SLAB_BYTES_MAX) {
-      this.#reserved.push(new Slab(this, SLAB_BYTES_MAX))
-    }
+  allocate(length: number, attachment?: Uint8Array): Address {
+    const size = aligned(length)
+    const slab = this.#slabWithRoom(size)
+    const offset = slab.usedBytes
+    slab.view.setUint16(offset, length)
+    if (attachment !== undefined) (slab.attachments ??= new Map()).set(offset, attachment)
+    slab.usedBytes += size
+    slab.liveBytes += size
+    this.#liveBytes += size + (attachment?.length ?? 0)
+    return slab.addressAt(offset)
   }
 
-  /** Copies an encoded item into a slab. Returns its location, or undefined if it is too long. */
-  add(encodedItem: Uint8Array): SlabLocation | undefined {
-    if (encodedItem.length > SLAB_ITEM_BYTES_MAX) return undefined
-    this.#liveBytes += LENGTH_BYTES + encodedItem.length
-    for (;;) {
-      const slab = this.#newest
-      const at = slab.append(encodedItem)
-      if (at !== undefined) return { slab, at }
-      const size = Math.min(2 * slab.bytes.length, SLAB_BYTES_MAX, Math.floor(this.#bytesMax()))
-      this.#newest = this.#reserved.pop() ?? new Slab(this, Math.max(size, SLAB_BYTES_MIN))
-      this.#evacuateIfSparse(slab)
-    }
-  }
-
-  release({ slab, at }: SlabLocation): void {
-    const bytes = LENGTH_BYTES + slab.itemLengthAt(at)
-    slab.liveBytes -= bytes
-    this.#liveBytes -= bytes
-    if (slab.liveBytes * 2 < slab.bytes.length) this.#newlySparseSlabs.add(slab)
+  release(address: Address): void {
+    const slab = this.slabOf(address)
+    const offset = offsetOf(address)
+    const length = slab.lengthAt(offset)
+    slab.view.setUint16(offset, length | RELEASED)
+    slab.liveBytes -= aligned(length)
+    this.#liveBytes -= aligned(length) + (slab.attachments?.get(offset)?.length ?? 0)
+    slab.attachments?.delete(offset)
+    if (slab !== this.#newest && slab.isSparse) this.#newlySparse.add(slab)
   }
 
   /**
-   * After a commit, moves the remaining items out of slabs that are less than half full. Each slab
-   * waits one extra commit, because a large delete in progress would remove the items just moved.
+   * After a commit, moves the remaining records out of slabs that are less than half full. Each
+   * waits one extra commit, because a large delete in progress would remove the records just moved.
    */
   compact(): void {
-    if (this.#newlySparseSlabs.size + this.#slabsDueForCompaction.size === 0) return
-    const due = this.#slabsDueForCompaction
-    this.#slabsDueForCompaction = this.#newlySparseSlabs
-    this.#newlySparseSlabs = new Set()
-    for (const slab of due) if (slab !== this.#newest) this.#evacuateIfSparse(slab)
-    for (const slab of this.#slabsDueForCompaction)
-      if (slab.liveBytes === 0) this.#slabsDueForCompaction.delete(slab)
+    if (this.#newlySparse.size + this.#dueForCompaction.size === 0) return
+    for (const slab of this.#dueForCompaction) this.#evacuate(slab)
+    for (const slab of this.#newlySparse) if (slab.liveBytes === 0) this.#evacuate(slab)
+    this.#dueForCompaction = this.#newlySparse
+    this.#newlySparse = new Set()
   }
 
-  #evacuateIfSparse(slab: Slab): void {
-    if (slab.liveBytes * 2 >= slab.bytes.length || slab.liveBytes === 0) return
-    for (const at of slab.itemOffsets()) this.#relocate({ slab, at })
-    this.#liveBytes -= slab.liveBytes
-    slab.liveBytes = 0
+  #slabWithRoom(size: number): Slab {
+    const full = this.#newest
+    if (full !== undefined && full.usedBytes + size <= full.bytes.length) return full
+    if (full?.isSparse === true) this.#newlySparse.add(full)
+    const wanted = Math.min(2 * (full?.bytes.length ?? 0), SLAB_BYTES_MAX, this.#bytesMax())
+    const number = this.#freeNumbers.pop() ?? this.#slabs.length
+    this.#newest = new Slab(number, Math.max(Math.floor(wanted), SLAB_BYTES_MIN))
+    return (this.#slabs[number] = this.#newest)
+  }
+
+  /** Moves the live records of a slab, and frees it. */
+  #evacuate(slab: Slab): void {
+    for (let offset = 0; slab.liveBytes > 0; offset += aligned(slab.lengthAt(offset))) {
+      if ((slab.view.getUint16(offset) & RELEASED) === 0) this.#move(slab, offset)
+    }
+    this.#newlySparse.delete(slab)
+    this.#slabs[slab.number] = undefined
+    this.#freeNumbers.push(slab.number)
+  }
+
+  #move(slab: Slab, offset: number): void {
+    const length = slab.lengthAt(offset)
+    const from = slab.addressAt(offset)
+    const to = this.allocate(length, slab.attachments?.get(offset))
+    this.slabOf(to).bytes.set(slab.bytes.subarray(offset, offset + length), offsetOf(to))
+    this.#onMove(from, to)
+    this.release(from)
   }
 }

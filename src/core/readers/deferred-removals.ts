@@ -19,6 +19,7 @@ import { userKeyOf } from '../data-types/keys/subkeys.ts'
 import { findExpiryRecordsRemovedTooEarly } from '../expiry/gc/write-commands.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
+import { isSameItem, ItemSet } from '../map/item-identity.ts'
 
 export class DeferredRemovals {
   readonly #retained: Set<Item>
@@ -26,7 +27,7 @@ export class DeferredRemovals {
   /** The items whose removal is deferred, by the user key that they belong to. */
   readonly #retainedByUserKey = new Map<string, Item[]>()
   /** The items that the current commit finally removes. Their removal is not deferred again. */
-  #beingRemoved = new Set<Item>()
+  #beingRemoved = new ItemSet()
 
   constructor(engine: EngineContext) {
     this.#retained = engine.replica.kept
@@ -40,7 +41,7 @@ export class DeferredRemovals {
    */
   deferPrematureRemovals(change: Change): void {
     const beingRemoved = this.#beingRemoved
-    if (beingRemoved.size > 0) this.#beingRemoved = new Set()
+    if (beingRemoved.size > 0) this.#beingRemoved = new ItemSet()
     if (!change.subkeys.hasNonStringItems || change.isContextReset) return
     for (const { key: name } of this.#retained.size > 0
       ? [...change.added, ...change.removed]
@@ -58,6 +59,7 @@ export class DeferredRemovals {
       change.undoRemoval(item)
       if (this.#retained.has(item)) continue
       const key = userKeyOf(item.key)
+      item.detach()
       this.#retained.add(item)
       this.#retainedByUserKey.set(key, [...(this.#retainedByUserKey.get(key) ?? []), item])
     }
@@ -79,7 +81,7 @@ export class DeferredRemovals {
     for (const item of removed) {
       if (!this.#retained.delete(item)) continue
       const key = userKeyOf(item.key)
-      const rest = this.#retainedByUserKey.get(key)!.filter((other) => other !== item)
+      const rest = this.#retainedByUserKey.get(key)!.filter((other) => !isSameItem(other, item))
       if (rest.length === 0) this.#retainedByUserKey.delete(key)
       else this.#retainedByUserKey.set(key, rest)
     }

@@ -16,6 +16,7 @@ import type { ResyncResult } from '../contract/query-results.ts'
 import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
+import { isSameItem, ItemSet } from '../map/item-identity.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { DivergenceDetector } from './divergence.ts'
 
@@ -90,7 +91,7 @@ export class ReaderResync {
     if (localOnly.size + unmatched.size + replica.watermarks.outOfOrderActors.length === 0) {
       return this.#finishRun(run, 'not-needed')
     }
-    const items = [...new Set([...replica.heldOf(localOnly), ...replica.heldOf(unmatched)])]
+    const items = [...new ItemSet([...replica.heldOf(localOnly), ...replica.heldOf(unmatched)])]
     if (items.length === 0) return this.#dropItems(run, items)
     run.saving = items
     this.#engine.emit({ type: 'dropping', items })
@@ -102,8 +103,8 @@ export class ReaderResync {
       bytes: 0,
       needsSync: true,
       run: (change) => {
-        const stored = items.filter(
-          (item) => change.findItemByDot(item.actor, item.counter) === item,
+        const stored = items.filter((item) =>
+          isSameItem(change.findItemByDot(item.actor, item.counter), item),
         )
         for (const item of stored) change.remove(item)
         run.itemsDropped = stored.length

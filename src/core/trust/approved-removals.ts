@@ -6,6 +6,7 @@
  */
 import type { QuarantinedKey } from './removal-guard.ts'
 import type { CommitWork } from '../commits/work.ts'
+import { isSameItem } from '../map/item-identity.ts'
 
 /** Maximum number of keys whose approved removals go into one commit. */
 const KEYS_PER_COMMIT = 256
@@ -35,7 +36,7 @@ function buildRemovalCommit(keys: readonly QuarantinedKey[]): Omit<CommitWork, '
     run: (change) => {
       for (const { items } of keys) {
         for (const item of items) {
-          if (change.findItemByDot(item.actor, item.counter) === item) change.remove(item)
+          if (isSameItem(change.findItemByDot(item.actor, item.counter), item)) change.remove(item)
         }
       }
     },

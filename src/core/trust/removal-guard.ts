@@ -49,6 +49,7 @@
  */
 import * as intervals from '../dots/intervals.ts'
 import type { Item } from '../map/item.ts'
+import { isSameItem, ItemMap } from '../map/item-identity.ts'
 import type { Replica } from '../map/replica.ts'
 
 const MINUTE_MS = 60_000
@@ -124,7 +125,7 @@ export type RemovalVerdict = 'confirmed' | 'fits' | 'overdue' | 'hold'
 export class RemovalGuard {
   readonly #replica: Replica
   readonly #settings: RemovalGuardSettings
-  readonly #quarantine = new Map<Item, QuarantineEntry>()
+  readonly #quarantine = new ItemMap<QuarantineEntry>()
   /** The items of `#quarantine` by key. The key that was quarantined earliest is first. */
   readonly #quarantinedByKey = new Map<string, Item[]>()
   /**
@@ -194,7 +195,7 @@ export class RemovalGuard {
 
   #removeFromQuarantine(item: Item): void {
     if (!this.#quarantine.delete(item)) return
-    const rest = this.#quarantinedByKey.get(item.key)!.filter((other) => other !== item)
+    const rest = this.#quarantinedByKey.get(item.key)!.filter((other) => !isSameItem(other, item))
     if (rest.length === 0) this.#quarantinedByKey.delete(item.key)
     else this.#quarantinedByKey.set(item.key, rest)
   }

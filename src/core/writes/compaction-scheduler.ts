@@ -28,8 +28,8 @@ import type { Command } from '../data-types/write/transaction.ts'
 import { peerHashOfActor } from '../dots/dot.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
-import { rangeBoundAtTime, itemToBound } from '../map/replica.ts'
-import type { RangeBound } from '../map/replica.ts'
+import { rangeBoundAtTime, itemToBound } from '../map/range-bound.ts'
+import type { RangeBound } from '../map/range-bound.ts'
 import type { LocalWrites } from './local-writes.ts'
 
 const SCAN_INTERVAL_MS = 60 * 60_000

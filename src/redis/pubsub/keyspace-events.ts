@@ -20,6 +20,8 @@ import {
 } from '../../core/data-types/index.ts'
 import type { ParsedSubkey, KeyIncarnation } from '../../core/data-types/index.ts'
 import type { Item } from '../../core/map/item.ts'
+import { dotToLookupKey } from '../../core/map/item.ts'
+import { evictOldest } from '../../core/base/evict-oldest.ts'
 import { databaseOf, withoutDatabasePrefix } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
@@ -53,6 +55,9 @@ export interface PendingEvents {
   end(isDone: boolean): void
 }
 
+/** If more items expire before the core names a key again, `expired` is published twice for it. */
+const NOTIFIED_DOTS_MAX = 65_536
+
 const NOBODY: PendingEvents = { notify: () => undefined, end: () => undefined }
 
 export class KeyspaceEvents {
@@ -62,8 +67,10 @@ export class KeyspaceEvents {
   readonly #pendingByKey = new Map<string, number>()
   /** Keys with pending events that the core has reported as changed. They may have expired before their write was answered. */
   readonly #changedWhilePending = new Map<string, () => ReadView>()
-  /** The deadlines that were published as `expired`: of incarnations, and of TTLs of data format 1. */
-  readonly #notifiedDeadlines = new WeakMap<KeyIncarnation | Item, number>()
+  /** The deadlines that were published as `expired`. */
+  readonly #notifiedDeadlines = new WeakMap<KeyIncarnation, number>()
+  /** The dots of the latest items whose own expiry was published. */
+  readonly #notifiedDots = new Set<string>()
 
   constructor(deliver: (channel: string, text: string) => void) {
     this.#deliver = deliver
@@ -143,9 +150,20 @@ export class KeyspaceEvents {
   #notifyExpired(view: ReadView, key: string, subkey: ParsedSubkey | undefined): boolean {
     const end = findExpiredIncarnationOrItem(view, key, subkey)
     if (end === undefined || keyExists(view, key)) return false
-    const deadline = 'id' in end ? end.deadline : 0
-    if (this.#notifiedDeadlines.get(end) !== deadline) this.#emit('expired', key)
-    this.#notifiedDeadlines.set(end, deadline)
+    if (this.#markNotified(end)) this.#emit('expired', key)
+    return true
+  }
+
+  /** Returns false if this expiry was marked before. */
+  #markNotified(end: KeyIncarnation | Item): boolean {
+    if ('id' in end) {
+      if (this.#notifiedDeadlines.get(end) === end.deadline) return false
+      this.#notifiedDeadlines.set(end, end.deadline)
+      return true
+    }
+    if (this.#notifiedDots.has(dotToLookupKey(end))) return false
+    this.#notifiedDots.add(dotToLookupKey(end))
+    evictOldest(this.#notifiedDots, NOTIFIED_DOTS_MAX)
     return true
   }
 

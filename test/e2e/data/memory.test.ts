@@ -15,9 +15,10 @@ import { residentMiB } from '../../tools/bench/machine.ts'
 /** The program itself needs about half of it. */
 const HEAP_MIB = 44
 const SMALL: DaemonOptions = { wrap: ['env', `NODE_OPTIONS=--max-old-space-size=${HEAP_MIB}`] }
-/** Keys are on the heap: these need more memory than it has. */
+/** Keys with a TTL are on the heap: these need more memory than it has. */
 const KEYS = 12_000
 const KEY_CHARACTERS = 1_000
+const DAY_MS = 86_400_000
 const MiB = 1024 * 1024
 
 describe('a daemon with little memory', function () {
@@ -33,9 +34,12 @@ describe('a daemon with little memory', function () {
     from: number,
     to: number,
   ): Promise<Map<string, number>> {
+    const expiresAt = Date.now() + DAY_MS
     function* mutations(): Generator<Mutation> {
       for (let i = from; i < to; i++) {
-        yield op === 'put' ? { op, key: keyOf(i), value: bytes('v') } : { op, key: keyOf(i) }
+        yield op === 'put'
+          ? { op, key: keyOf(i), value: bytes('v'), expiresAt }
+          : { op, key: keyOf(i) }
       }
     }
     const outcomes = new Map<string, number>()

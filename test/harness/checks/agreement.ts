@@ -7,7 +7,7 @@
 import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { dotToLookupKey } from '../../../src/core/map/item.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
-import { rangeBoundAtTime } from '../../../src/core/map/replica.ts'
+import { rangeBoundAtTime } from '../../../src/core/map/range-bound.ts'
 import { START_WALL_MS } from '../fleet.ts'
 import { short, stateOf } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'

@@ -24,8 +24,8 @@ export class Probes implements Observer {
   /** By request id: the member's context at a `readersConverged`, and the write of a `confirm`. */
   readonly #contexts = new Map<number, CausalContextSnapshot>()
   readonly #writes = new Map<number, Dot>()
-  /** By peer id, the writes that it has confirmed. */
-  readonly #confirmed = new Map<string, Dot[]>()
+  /** By peer id, the ids of the `confirm` requests whose writes it has confirmed. */
+  readonly #confirmed = new Map<string, number[]>()
 
   constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
@@ -54,8 +54,9 @@ export class Probes implements Observer {
       fleet.ask(other, (id) => ({ type: 'follow', id, author: node.id, dot }))
   }
 
-  confirm(node: SimNode, dot: Dot): void {
-    this.#fleet.ask(node, (id) => {
+  /** Returns the id of the request. */
+  confirm(node: SimNode, dot: Dot): number {
+    return this.#fleet.ask(node, (id) => {
       this.#writes.set(id, dot)
       return {
         type: 'confirm',
@@ -67,8 +68,8 @@ export class Probes implements Observer {
     })
   }
 
-  isConfirmed(dot: Dot): boolean {
-    return [...this.#confirmed.values()].some((dots) => dots.includes(dot))
+  isConfirmed(id: number): boolean {
+    return [...this.#confirmed.values()].some((ids) => ids.includes(id))
   }
 
   #askReaders(member: SimNode): void {
@@ -80,7 +81,8 @@ export class Probes implements Observer {
 
   started(node: SimNode): void {
     if (this.#causes.lostDisks.has(node)) return
-    for (const dot of this.#confirmed.get(node.id) ?? []) {
+    for (const id of this.#confirmed.get(node.id) ?? []) {
+      const dot = this.#writes.get(id)!
       const isDurable = node.live.replica.context.covers(dot.actor, dot.counter)
       check(isDurable, 'confirmation', () => `${node.id} has lost ${short(dot)} in a crash`)
     }
@@ -91,10 +93,7 @@ export class Probes implements Observer {
       if (effect.type === 'readerConvergence') this.#checkReaders(effect.id, effect.result)
       if (effect.type !== 'confirmed') continue
       for (const peer of effect.peers) {
-        this.#confirmed.set(peer, [
-          ...(this.#confirmed.get(peer) ?? []),
-          this.#writes.get(effect.id)!,
-        ])
+        this.#confirmed.set(peer, [...(this.#confirmed.get(peer) ?? []), effect.id])
       }
     }
   }

@@ -73,7 +73,7 @@ const at = (key: string) => (entry: Entry) => (entry.key === key ? 0 : entry.key
 
 function benchRangeIndex(): void {
   console.log(`\nRangeIndex, ${entries} items with random string keys`)
-  const options = { compare: compareKeys, lanes: true }
+  const options = { compare: compareKeys, lanesOf: (one: Entry) => one }
   const items = makeEntries(entries)
   const shuffled = items.toSorted((a, b) => a.lane3 - b.lane3)
   const before = memoryBytes()

@@ -208,7 +208,12 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'the context of a damaged store is kept',
     file: 'map/records/loader.js',
     find: `        const replica = new Replica(this.#hash);
-        for (const [actor, seen] of groupRangesByActor(this.#items.map(dotToRange)))
+        const dots = new MutableDotSet();
+        for (const item of this.#replica.stagedItems()) {
+            dots.addRange(item.actor, item.counter, item.counter);
+            replica.stage(item);
+        }
+        for (const [actor, seen] of dots)
             replica.context.add(actor, seen);`,
     replace: `        const replica = this.#replica;`,
   },

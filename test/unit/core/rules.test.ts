@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Dot } from '../../../src/core/map/item.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
+import { isSameItem } from '../../../src/core/map/item-identity.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { binary, SimCluster, hash, SETTINGS, START_WALL_MS } from '../../harness/fleet.ts'
@@ -161,7 +162,9 @@ describe('protocol rule', function () {
     assert.ok(agree(fleet, 20), 'they never agree')
     for (const { live } of [a, b]) {
       const held = Array.from(live.replica.fromKey(''))
-      const found = held.filter((item) => live.replica.held(item.actor, item.counter) === item)
+      const found = held.filter((item) =>
+        isSameItem(live.replica.held(item.actor, item.counter), item),
+      )
       assert.equal(found.length, held.length, 'an item is not found by its dot')
     }
   })

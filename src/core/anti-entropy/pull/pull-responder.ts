@@ -28,6 +28,7 @@ import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import { compareDots, Item } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
+import { includesItem, isSameItem } from '../../map/item-identity.ts'
 import type { Removal } from '../../map/removal-log.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
 import type { DotsByActor } from '../../dots/context.ts'
@@ -361,7 +362,7 @@ class ChunkBuilder {
    * siblings that fit, and the others must wait for the next chunk.
    */
   #addToExistingKey(entry: ChunkKey, itemOrRemoval: Item | Removal): boolean {
-    if (itemOrRemoval instanceof Item) return entry.items.includes(itemOrRemoval)
+    if (itemOrRemoval instanceof Item) return includesItem(entry.items, itemOrRemoval)
     entry.logged.push(toLoggedRemoval(itemOrRemoval))
     this.#bytes += LOGGED_REMOVAL_BYTES
     return true
@@ -377,7 +378,7 @@ class ChunkBuilder {
         logged: [toLoggedRemoval(itemOrRemoval)],
       }
     }
-    const others = held.filter((item) => item !== itemOrRemoval)
+    const others = held.filter((item) => !isSameItem(item, itemOrRemoval))
     const items = [itemOrRemoval, ...this.#takeItemsThatFit(others, itemOrRemoval.envelopeBytes)]
     return { key, held, items, logged: [] }
   }

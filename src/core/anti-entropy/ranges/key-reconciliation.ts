@@ -38,6 +38,7 @@ import {
 } from '../../map/item.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import type { Dot, Item } from '../../map/item.ts'
+import { isSameItem } from '../../map/item-identity.ts'
 import type { Replica } from '../../map/replica.ts'
 import { ActorTable, decodeActors, decodeDots } from '../../dots/codec.ts'
 import type { KeyState as WireKeyState, Resolve, Resolved } from '../../wire/messages.ts'
@@ -229,7 +230,7 @@ class KeyStateResponseBuilder {
 
   #addItem(item: Item): void {
     const held = this.#replica.siblings(item.key)
-    const others = held.filter((one) => one !== item)
+    const others = held.filter((one) => !isSameItem(one, item))
     this.#appendKeyState({ key: item.key, held, items: this.#takeItemsThatFit([item, ...others]) })
   }
 

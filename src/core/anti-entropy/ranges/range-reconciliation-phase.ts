@@ -3,7 +3,7 @@
  * (`range-reconciliation.ts`), to find the keys that may differ.
  */
 import type { Dot } from '../../map/item.ts'
-import { rangeBoundAtTime } from '../../map/replica.ts'
+import { rangeBoundAtTime } from '../../map/range-bound.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Ranges } from '../../wire/messages.ts'
 import type { SessionChannel } from '../session-channel.ts'

@@ -15,8 +15,9 @@
 import { toBinaryString } from '../../dots/bytes.ts'
 import { dotToLookupKey, hashPrefix, int32sToBytes } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
-import { rangeBoundAtTime, itemToBound, compareBounds } from '../../map/replica.ts'
-import type { RangeBound, Replica } from '../../map/replica.ts'
+import { rangeBoundAtTime, itemToBound, compareBounds } from '../../map/range-bound.ts'
+import type { RangeBound } from '../../map/range-bound.ts'
+import type { Replica } from '../../map/replica.ts'
 import type { RepairSizes } from '../../contract/repair-sizes.ts'
 
 /** The number of subranges into which a differing range is split. */

@@ -1,6 +1,7 @@
 /** Decodes the counter state of one item, and tells whether the item is a tombstone. */
 import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { isSameItem } from '../../map/item-identity.ts'
 import { hasLiveIncrements, EMPTY_COUNTER_STATE, mergeCounterStates } from './shards.ts'
 import { decodeCounterState } from './shard-codec.ts'
 import type { CounterState } from './shards.ts'
@@ -10,7 +11,7 @@ let lastDecoded: { item: Item; counts: CounterState } | undefined
 
 export function counterStateOfItem(item: Item): CounterState {
   if (!item.hasCounts) return EMPTY_COUNTER_STATE
-  if (lastDecoded?.item !== item) {
+  if (lastDecoded === undefined || !isSameItem(lastDecoded.item, item)) {
     const { tallies } = item.content()
     lastDecoded = {
       item,

@@ -16,6 +16,7 @@
  */
 import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item, KeyLifetime } from '../../map/item.ts'
+import { includesItem } from '../../map/item-identity.ts'
 import {
   newTombstoneExpiry,
   isUnexpiredForWrite,
@@ -72,7 +73,7 @@ export function replaceWithTombstones(
     )
   }
   const remaining = txn.siblings(internalKey)
-  return items.filter((item) => remaining.includes(item) && !isTombstone(item))
+  return items.filter((item) => includesItem(remaining, item) && !isTombstone(item))
 }
 
 /**
@@ -96,7 +97,7 @@ function writeTombstonePerDaemon(
     // An atomic write may make only so many mutations. This loop writes one tombstone per daemon
     // for a single reset, so raise the limit for each tombstone after the first.
     if (remaining !== items) txn.step.allowExtraMutation()
-    remaining = remaining.filter((item) => !itemsOfPeer.includes(item))
+    remaining = remaining.filter((item) => !includesItem(itemsOfPeer, item))
     writeResetTombstone(txn, internalKey, itemsOfPeer, shardsOfPeer(plus, peer), undefined, items)
   }
 }

@@ -11,7 +11,8 @@
 import type { Change } from '../../map/change.ts'
 import { KIND_COUNTER, estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { rangeBoundAtTime, itemToBound } from '../../map/replica.ts'
+import { includesItem } from '../../map/item-identity.ts'
+import { rangeBoundAtTime, itemToBound } from '../../map/range-bound.ts'
 import { hasOnlyCounterShardsOf, newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
@@ -59,7 +60,7 @@ export function makeEvictTombstonesCommand(bytes: number, whose: 'own' | 'all'):
         (whose === 'own' && !hasOnlyCounterShardsOf(item, txn.localPeerHash))
       )
         continue
-      if (!txn.siblings(item.key).includes(item)) continue
+      if (!includesItem(txn.siblings(item.key), item)) continue
       deleteTombstoneKeepingCounterReset(txn, item)
       bytesLeft -= estimateItemBytes(item)
       count++
@@ -85,7 +86,7 @@ function deleteTombstoneKeepingCounterReset(txn: WriteTransaction, tombstone: It
     const counts = { plus, minus: mergeShards(itemResets, ...resets) }
     if (hasLiveIncrements(mergeCounterStates([counts])))
       rewriteWithNewDot(txn, internalKey, item, { counts })
-    else if (txn.siblings(internalKey).includes(item)) txn.replaceItems(internalKey, [item])
+    else if (includesItem(txn.siblings(internalKey), item)) txn.replaceItems(internalKey, [item])
   }
   txn.replaceItems(internalKey, [tombstone])
 }

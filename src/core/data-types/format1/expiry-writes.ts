@@ -6,6 +6,7 @@
  */
 import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { includesItem } from '../../map/item-identity.ts'
 import { iterateKeyAndSubkeys, newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'
@@ -207,7 +208,7 @@ export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, ttlItem
   if (isKeyTtlExpired(txn, key, txn.wall)) deleteItemsOutlivingTtl(txn, key)
   const name = encodeSubkey(key, 't')
   const { ended } = findLiveAndEndedIncarnations([ttlItem], txn.wall)
-  if (ended.length === 0 || !txn.siblings(name).includes(ttlItem)) return
+  if (ended.length === 0 || !includesItem(txn.siblings(name), ttlItem)) return
   const expiry = Math.max(...ended)
   const value = encodeKeyTtl({ live: [], ended }, expiry)
   txn.replaceItems(name, [ttlItem], { kind: KIND_COUNTER, value, expiry })

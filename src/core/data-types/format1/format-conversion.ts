@@ -5,6 +5,7 @@
  */
 import { NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { includesItem } from '../../map/item-identity.ts'
 import { isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
 import type { Replica } from '../../map/replica.ts'
 import { encodeSubkey, isExpiryRecordSubkey, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
@@ -85,7 +86,7 @@ export function makeFormatDowngradeCommand(onBlockingKey: (key: string) => void)
     for (; tombstones.length > 0; tombstones.pop()) {
       txn.step.yieldIfFull()
       const item = tombstones.at(-1)!
-      if (txn.siblings(item.key).includes(item)) txn.replaceItems(item.key, [item])
+      if (includesItem(txn.siblings(item.key), item)) txn.replaceItems(item.key, [item])
     }
     for (; at < incarnations.length; at++) {
       const incarnation = incarnations[at]!

@@ -14,6 +14,8 @@ import {
   shardsOfPeer,
 } from '../counter/shards.ts'
 
+export { isTombstone }
+
 /**
  * Whether the item holds a plain string value. False for counters, and for all internal keys that
  * begin with `00 FF`: collection elements, TTL items, and the keys of Redis databases 1 to 15.

@@ -142,7 +142,7 @@ export class KeyIncarnationIndex {
       a.deadline - b.deadline ||
       compareBinaryStrings(a.key, b.key) ||
       compareBinaryStrings(a.id, b.id),
-    lanes: true,
+    lanesOf: (incarnation) => incarnation,
   })
   /**
    * The key incarnations that have no values left, but still have expiry records (the items that
@@ -270,9 +270,7 @@ export class KeyIncarnationIndex {
       item.incarnation === undefined
         ? this.of(item)
         : this.#getOrCreateForUpdate(item.key, keyIncarnationIdOf(item))
-    if (incarnation === undefined) return
-    this.#markDirty(incarnation)
-    internKeyIncarnationId(incarnation, item)
+    if (incarnation !== undefined) this.#markDirty(incarnation)
   }
 
   #updateElementStats(incarnation: KeyIncarnation, item: Item, tag: PartTag, delta: 1 | -1): void {
@@ -284,7 +282,6 @@ export class KeyIncarnationIndex {
     const { subkeys } = incarnation
     subkeys.recordItemChange(item, tag, delta)
     if (!expiresWithKeyIncarnation(item)) return
-    internKeyIncarnationId(incarnation, item)
     subkeys.lastWrittenAt = Math.max(subkeys.lastWrittenAt, item.ms)
     subkeys.itemCount += delta
     subkeys.bytes += delta * estimateItemBytes(item)
@@ -390,9 +387,4 @@ export class KeyIncarnationIndex {
     }
     return subkeys.latest
   }
-}
-
-/** Interns the incarnation id, so that all items of an incarnation share one string. */
-function internKeyIncarnationId({ id }: KeyIncarnation, item: Item): void {
-  if (item.incarnation !== undefined) item.incarnation = id
 }

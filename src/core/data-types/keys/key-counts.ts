@@ -5,8 +5,9 @@
  * Invariant: after a commit, a key is in its database's expiry index exactly if it has stored items
  * and a finite expiry time. So a string without a TTL costs nothing.
  *
- * For a string or counter with a single item, the index saves memory by reusing an existing object
- * as its entry: the item if its TTL cannot be changed, and otherwise its `KeyIncarnation`.
+ * For a string or counter with a single item, the index saves memory by finding its entry through
+ * the item. The entry has the item's expiry if its TTL cannot be changed, and is otherwise its
+ * `KeyIncarnation`.
  */
 import { compareBinaryStrings } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
@@ -55,8 +56,8 @@ export class KeyCounts {
    */
   readonly #storedKeyCounts = Array.from({ length: HIDDEN_DATABASE + 1 }, () => 0)
   /**
-   * The entries of `#expiryIndexes`, by key. Omits the entries that are a reused `Item` or
-   * `KeyIncarnation` (see the file header), because those are found through the key's item.
+   * The entries of `#expiryIndexes`, by key. Omits those that are found through the key's item (see
+   * the file header).
    */
   readonly #expiryByKey = new Map<string, KeyExpiry>()
   /** For each database, its keys ordered by expiry time. */
@@ -97,13 +98,14 @@ export class KeyCounts {
    * Updates a key's entry in `#expiryIndexes`. `NEVER` removes the entry: pass it if the key has no
    * TTL, or is no longer stored.
    *
-   * `stringItems` are the key's string and counter items. If there is just one, that item or its
-   * `KeyIncarnation` can be reused as the entry, which saves memory.
+   * `stringItems` are the key's string and counter items. If there is just one, the entry is found
+   * through that item, which saves memory.
    */
   setKeyExpiry(key: string, expiry: number, stringItems: readonly Item[]): void {
     let reusedEntry: KeyExpiry | undefined
     for (const item of stringItems) {
-      const itemEntry = item.isFixed ? item : this.#incarnationOf(item)
+      // Not the item itself, which would keep its slab in memory.
+      const itemEntry = item.isFixed ? { key, expiry: item.expiry } : this.#incarnationOf(item)
       if (itemEntry !== undefined) this.#removeFromExpiryIndex(itemEntry)
       if (stringItems.length === 1 && itemEntry?.expiry === expiry) reusedEntry = itemEntry
     }
@@ -121,7 +123,7 @@ export class KeyCounts {
     expiryIndex.insert(entry)
   }
 
-  /** Removes an `Item` or a `KeyIncarnation` from the expiry index, if the index holds it. */
+  /** Removes the entry of an `Item` or a `KeyIncarnation` from the expiry index, if the index holds it. */
   #removeFromExpiryIndex(entry: KeyExpiry): void {
     if (entry.expiry !== NEVER && !this.#expiryByKey.has(entry.key))
       this.#expiryIndexes[databaseIndexOf(entry.key)]?.delete(entry)

@@ -6,6 +6,7 @@
 import { sameBytes } from '../../dots/bytes.ts'
 import { KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item, KeyLifetime } from '../../map/item.ts'
+import { includesItem, isSameItem } from '../../map/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { NewItem, Command, WriteTransaction } from './transaction.ts'
 import { isInKeyIncarnations, keyTtlState } from '../keys/ttl-subkey.ts'
@@ -40,7 +41,7 @@ export function rewriteWithNewDot(
 ): void {
   const siblings = txn.siblings(internalKey)
   // The item may be gone already: one rewrite supersedes all identical siblings at once.
-  if (!siblings.includes(item)) return
+  if (!includesItem(siblings, item)) return
   const copies = siblings.length === 1 ? siblings : findDuplicateSiblings(txn, item, siblings)
   // Siblings are sorted latest first.
   const [latest = item] = copies
@@ -84,7 +85,7 @@ function findDuplicateSiblings(
   const { expiredIncarnationIds: hidden } = keyTtlState(txn, userKeyOf(item.key), txn.wall)
   const { value, tallies = NO_BYTES } = item.content()
   return siblings.filter((one) => {
-    if (one === item) return true
+    if (isSameItem(one, item)) return true
     if (one.kind !== item.kind || one.ms !== item.ms) return false
     if (txn.rules.incarnationOf(one) !== txn.rules.incarnationOf(item)) return false
     if (
@@ -112,7 +113,7 @@ export function makeRewriteWithNewDotsCommand(items: readonly Item[]): Command<v
       txn.step.yieldIfFull()
       const item = items[at]!
       const isKnown = KNOWN_KINDS.has(item.kind) && item.field === ''
-      if (isKnown && txn.siblings(item.key).includes(item))
+      if (isKnown && includesItem(txn.siblings(item.key), item))
         rewriteWithNewDot(txn, item.key, item, {})
     }
   }

@@ -14,6 +14,7 @@
 import { keyIncarnationsWithElements } from '../incarnations/item-expiry.ts'
 import { newKeyLifetime } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { ItemSet } from '../../map/item-identity.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeysSorted } from '../keys/map-view.ts'
 import { estimateElementCount } from '../keys/user-keys.ts'
@@ -211,6 +212,6 @@ function makeIsOldItemPredicate(txn: WriteTransaction, key: string): (item: Item
   const seen =
     committed.subkeyCounts.of(key) === undefined ? undefined : committed.context.snapshot()
   const changed = PART_TAGS.flatMap((tag) => txn.changed(key, tag)).flatMap((names) => [...names])
-  const others = new Set([key, ...changed].flatMap((name) => txn.siblings(name)))
+  const others = new ItemSet([key, ...changed].flatMap((name) => txn.siblings(name)))
   return (item) => others.has(item) || seen?.covers(item.actor, item.counter) === true
 }

@@ -13,6 +13,7 @@ import { toHex } from '../../dots/bytes.ts'
 import { createUnexpiredFilter, unexpiredSiblings } from '../incarnations/item-expiry.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
+import { includesItem } from '../../map/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import { hasLiveIncrements, mergeCounterStates } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/index.ts'
@@ -103,7 +104,7 @@ function writeWithVersionToken(
   }
   const isUnexpired = createUnexpiredFilter(txn, key, txn.wall)
   const kept = stored.filter(
-    (item) => item.kind === KIND_REGISTER && !superseded.includes(item) && isUnexpired(item),
+    (item) => item.kind === KIND_REGISTER && !includesItem(superseded, item) && isUnexpired(item),
   )
   if (kept.length >= txn.limits.siblings && !anySiblings) {
     const message = `the key would have more than ${txn.limits.siblings} concurrent values: read them all, and write the right one without a version token, which replaces all`

@@ -10,6 +10,7 @@ import type { Change } from '../../map/change.ts'
 import type { OrderGuarantee } from '../../map/watermarks/watermarks.ts'
 import { compareWinnerFirst } from '../../map/item.ts'
 import type { Dot, Format, Item } from '../../map/item.ts'
+import { includesItem, isSameItem } from '../../map/item-identity.ts'
 import type { Replica } from '../../map/replica.ts'
 import { ChangedSubkeys, subkeyPrefix, isSubkey, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import type { SubkeyTag } from '../keys/subkeys.ts'
@@ -179,7 +180,9 @@ export class TransactionView implements MapView {
     for (const { name, item, gone } of this.#mutations.splice(keptCount).reverse()) {
       if (item !== undefined) this.#countChanges.recordItemChange(item, -1)
       for (const one of gone) this.#countChanges.recordItemChange(one, 1)
-      const others = this.siblings(name).filter((one) => one !== item && !gone.includes(one))
+      const others = this.siblings(name).filter(
+        (one) => !isSameItem(one, item) && !includesItem(gone, one),
+      )
       this.setSiblings(name, others.concat(gone))
     }
   }

@@ -17,6 +17,7 @@ import { SUPERSEDES_MAX } from '../../map/delta.ts'
 import type { Delta } from '../../map/delta.ts'
 import { KIND_REGISTER, makeItem, nextStamp } from '../../map/item.ts'
 import type { Dot, Hash, Item, KeyLifetime, Stamp } from '../../map/item.ts'
+import { includesItem } from '../../map/item-identity.ts'
 import { isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
 import { READ_ONLY } from '../../map/write-rejection.ts'
 import type { WriteLimits } from '../../map/write-rejection.ts'
@@ -205,7 +206,7 @@ export class WriteTransaction extends TransactionView {
   ): Item | undefined {
     if (isKeyTooLongForDataFormat1(internalKey) && !isExpiryRecordSubkey(internalKey))
       checkKeyLengthLimit(this, internalKey)
-    const kept = this.siblings(internalKey).filter((one) => !superseded.includes(one))
+    const kept = this.siblings(internalKey).filter((one) => !includesItem(superseded, one))
     const item = contents && this.#makeItem(internalKey, superseded, contents)
     if (item !== undefined) {
       const isIncrement = contents?.isIncrement === true

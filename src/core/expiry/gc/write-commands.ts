@@ -16,6 +16,7 @@ import {
 import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
+import { includesItem } from '../../map/item-identity.ts'
 
 /**
  * Returns a command that deletes expired key incarnations (lifetimes of keys), and counts the
@@ -73,7 +74,7 @@ export function makeDeleteItemsCommand(items: readonly Item[]): Command<number> 
     for (; at < items.length; at++) {
       txn.step.yieldIfFull()
       const item = items[at]!
-      if (txn.siblings(item.key).includes(item)) count += deleteEachItem(txn, item.key, [item])
+      if (includesItem(txn.siblings(item.key), item)) count += deleteEachItem(txn, item.key, [item])
     }
     return count
   }

@@ -4,13 +4,13 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinaryString, toHex } from '../../dots/bytes.ts'
-import { groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import { covers, decodeIntervals, EMPTY } from '../../dots/intervals.ts'
 import { isChangeLogRecord, decodeWatermarksRecord } from '../change-log/change-log.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
+import { MutableDotSet } from '../../dots/mutable-sets.ts'
 import { compareDots, int32sToBytes } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
-import { readSnapshotBlock, itemBytesFromSnapshotHeader } from './snapshot-file.ts'
+import { readSnapshotBlock, isSnapshotCurrent } from './snapshot-file.ts'
 import type { RawRecord } from './raw-batch.ts'
 import {
   addItemToChecksum,
@@ -36,8 +36,8 @@ import type { MemoryCheck } from '../memory-limiter.ts'
 
 /** Maximum number of faults to describe. Further ones are only counted. */
 const FAULTS_DESCRIBED_MAX = 16
-/** The memory that indexing one loaded item adds, over all three sorted indexes of a replica. */
-const INDEX_BYTES_PER_ITEM = 20
+/** The heap that indexing one loaded item takes: three index entries, and a copy for sorting. */
+const INDEX_BYTES_PER_ITEM = 36
 
 export interface LoadedReplica {
   replica: Replica
@@ -69,7 +69,6 @@ export class Loader {
   readonly #hash: Hash
   readonly #replica: Replica
   readonly #keepsItems: boolean
-  readonly #items: Item[] = []
   readonly #faults: string[] = []
   #extraFaultCount = 0
   #meta: { meta: ReplicaMeta; sums: StoreChecksums } | undefined
@@ -117,9 +116,7 @@ export class Loader {
    * or checksum in the snapshot's header differs from that in the store's metadata record.
    */
   expectImage(snapshotHeader: Uint8Array): boolean {
-    const slabBytes = this.#meta && itemBytesFromSnapshotHeader(snapshotHeader, this.#meta.sums)
-    if (slabBytes !== undefined) this.#replica.slabs.reserve(slabBytes)
-    return slabBytes !== undefined
+    return this.#meta !== undefined && isSnapshotCurrent(snapshotHeader, this.#meta.sums)
   }
 
   /**
@@ -140,7 +137,7 @@ export class Loader {
 
   /** The additional memory that `finish` will allocate to index the loaded items. */
   get bytesToCome(): number {
-    return this.#items.length * INDEX_BYTES_PER_ITEM
+    return this.#keepsItems ? this.#intactItemCount * INDEX_BYTES_PER_ITEM : 0
   }
 
   /**
@@ -207,7 +204,7 @@ export class Loader {
     const damage = this.check()
     const map = this.#mapId
     if (damage.length === 0) {
-      this.#replica.load(this.#items, checkMemory)
+      this.#replica.load([], checkMemory)
       return {
         replica: this.#replica,
         meta: this.meta,
@@ -217,9 +214,13 @@ export class Loader {
       }
     }
     const replica = new Replica(this.#hash)
-    for (const [actor, seen] of groupRangesByActor(this.#items.map(dotToRange)))
-      replica.context.add(actor, seen)
-    replica.load(this.#items, checkMemory)
+    const dots = new MutableDotSet()
+    for (const item of this.#replica.stagedItems()) {
+      dots.addRange(item.actor, item.counter, item.counter)
+      replica.stage(item)
+    }
+    for (const [actor, seen] of dots) replica.context.add(actor, seen)
+    replica.load([], checkMemory)
     replica.watermarks.setState({ ...replica.watermarks.state, isDamaged: true })
     const meta = this.#withLoadedMapIdentity({ ...EMPTY_META, clock: this.#meta?.meta.clock ?? 0 })
     const format2 = this.#meta?.meta.format2
@@ -313,21 +314,13 @@ export class Loader {
 
   #addDecodedItem(item: Item): boolean {
     if (this.#isOutOfOrder(item)) return false
-    // Consecutive items usually have equal incarnation ids and actor ids. Make them share one
-    // string now. Otherwise each item would keep its own copies in memory until the load ends.
-    if (item.incarnation === this.#lastItem?.incarnation)
-      item.incarnation = this.#lastItem?.incarnation
-    if (item.actor === this.#lastItem?.actor) item.actor = this.#lastItem.actor
     // Context records sort before item records, so the context is complete by now.
-    else this.#lastActorCounters = this.#replica.context.get(item.actor)
+    if (item.actor !== this.#lastItem?.actor)
+      this.#lastActorCounters = this.#replica.context.get(item.actor)
     this.#lastItem = item
     this.#intactItemCount++
     addItemToChecksum(this.#itemChecksum, item, 1)
-    if (this.#keepsItems) {
-      // Copy the item's bytes into a slab, so that the record's buffer can be freed.
-      item.moveTo(this.#replica.slabs)
-      this.#items.push(item)
-    }
+    if (this.#keepsItems) this.#replica.stage(item)
     if (!covers(this.#lastActorCounters, item.counter)) {
       this.damaged(`the context lacks the held item ${toHex(item.actor)}:${item.counter}`)
     }

@@ -2,10 +2,11 @@
  * The snapshot file of a replica: its items, in blocks that load several times faster than the
  * store's records. The file is only a cache. The user documentation calls it the image.
  *
- * The first block is a header. It holds the memory that the encoded items need, the layout version,
- * the item count and the sum of the item hashes. The snapshot is current if its count and sum match
- * those in the store, which each commit updates (`record-layout.ts`), even under an older release
- * that ignores the snapshot. Everything other than items is always read from the store.
+ * The first block is a header. It holds the memory of the items (which releases up to 0.5.0
+ * preallocate), the layout version, the item count and the sum of the item hashes. The snapshot is
+ * current if its count and sum match those in the store, which each commit updates
+ * (`record-layout.ts`), even under an older release that ignores the snapshot. Everything other
+ * than items is always read from the store.
  *
  * The other blocks hold the items in dot order, each as a length (4 bytes, big-endian) followed by
  * the value of its record.
@@ -29,17 +30,11 @@ function snapshotHeaderFields({ count, items }: StoreChecksums): number[] {
   return [VERSION, count, ...items.map((value) => value >>> 0)]
 }
 
-/**
- * Parses the header of a snapshot file, and returns the memory to preallocate for its items, in
- * bytes. Returns undefined if the header does not match the store's checksums.
- */
-export function itemBytesFromSnapshotHeader(
-  header: Uint8Array,
-  storeChecksums: StoreChecksums,
-): number | undefined {
+/** Whether the header of a snapshot file matches the store's checksums. */
+export function isSnapshotCurrent(header: Uint8Array, storeChecksums: StoreChecksums): boolean {
   const expected = snapshotHeaderFields(storeChecksums)
-  const [slabBytes, ...found] = unpackNumbers(header, 1 + expected.length) ?? []
-  return expected.every((number, at) => number === found[at]) ? slabBytes : undefined
+  const [, ...found] = unpackNumbers(header, 1 + expected.length) ?? []
+  return expected.every((number, at) => number === found[at])
 }
 
 /**

@@ -8,7 +8,8 @@ import type {
   RangeSummary,
 } from '../../../../src/core/anti-entropy/ranges/range-reconciliation.ts'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
-import { rangeBoundAtTime, Replica } from '../../../../src/core/map/replica.ts'
+import { rangeBoundAtTime } from '../../../../src/core/map/range-bound.ts'
+import { Replica } from '../../../../src/core/map/replica.ts'
 import { quickHash } from '../../../harness/quick-hash.ts'
 
 const COUNT = 4 * SIZES.compared - 1

@@ -1,7 +1,7 @@
 /** Repair sessions: interrupted at every message, on maps that change, and in situations that have their own code path. */
 import assert from 'node:assert/strict'
 import { covers } from '../../../../src/core/dots/intervals.ts'
-import { Item, KEY_BYTES_MAX, int32sToBytes, makeRegister } from '../../../../src/core/map/item.ts'
+import { Item, KEY_BYTES_MAX, makeRegister } from '../../../../src/core/map/item.ts'
 import type { NewItem } from '../../../../src/core/map/item.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
@@ -405,8 +405,7 @@ describe('repair', function () {
 function withFlippedBit(item: Item): Item {
   const bytes = item.envelope.slice()
   bytes[bytes.length - 1]! ^= 2
-  const hashBytes = int32sToBytes([item.lane0, item.lane1, item.lane2, item.lane3])
-  return new Item(decodeItemHeader(item.envelope), bytes, hashBytes)
+  return new Item(decodeItemHeader(item.envelope), item, bytes)
 }
 
 describe('omitting recent writes from a pull', () => {

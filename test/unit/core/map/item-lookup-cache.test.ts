@@ -9,24 +9,23 @@ describe('the cache of recent lookups', () => {
   it('never returns stale items after inserts and removals', () => {
     const random = new Seeded(1)
     const replica = new Replica(hash)
-    const held = new Map<string, Set<Item>>()
+    const held = new Map<string, Item[]>()
     for (let counter = 1; counter <= 20_000; counter++) {
       // More and more keys, so that the places are distributed again, and some of them taken.
       const key = `key ${random.int(0, counter >> 4)}`
-      const items = held.get(key) ?? new Set()
+      const items = held.get(key) ?? []
       held.set(key, items)
-      assert.deepEqual(new Set(replica.siblings(key)), items)
-      if (items.size > 0 && random.chance(0.6)) {
-        const item = random.pick([...items])
-        replica.remove(item)
-        items.delete(item)
+      assert.deepEqual(replica.siblings(key), items)
+      if (items.length > 0 && random.chance(0.6)) {
+        const [item] = items.splice(random.int(0, items.length - 1), 1)
+        replica.remove(item!)
       } else {
         const at = { actor: 'a'.repeat(16), counter, ms: counter, tick: 0, expiry: 0 }
         const item = makeRegister({ ...at, key, value: new Uint8Array(0) }, hash)
         replica.insert(item)
-        items.add(item)
+        items.unshift(item)
       }
-      if (random.chance(0.5)) assert.deepEqual(new Set(replica.siblings(key)), items)
+      if (random.chance(0.5)) assert.deepEqual(replica.siblings(key), items)
     }
   })
 })

@@ -3,27 +3,13 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { decodeItemHeader } from '../../../../src/core/map/item-header.ts'
-import { decodeItem, makeItem, makeRegister } from '../../../../src/core/map/item.ts'
-import { SlabAllocator } from '../../../../src/core/map/slabs.ts'
+import { decodeItem, makeRegister } from '../../../../src/core/map/item.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 
 const hash = (): Uint8Array => new Uint8Array(16)
 
 describe('an item', () => {
   const fields = { actor: 'a'.repeat(16), counter: 1, key: 'k', value: hash(), expiry: 0 }
-
-  it('keeps its data type, field name and encoded bytes at any offset in an allocator slab', () => {
-    const slabs = new SlabAllocator(() => undefined)
-    for (let i = 0; i < 3_000; i++) {
-      const kind = [1, 254, 255, 256, 2 ** 32 - 1][i % 5]!
-      const known = makeItem(kind, { ...fields, ms: i, tick: 0 }, hash).envelope
-      const envelope = Uint8Array.of(...known, (5 << 3) | 2, 1, 0x66)
-      const item = decodeItem(envelope, hash)!
-      item.moveTo(slabs)
-      item.moveTo(slabs)
-      assert.deepEqual([item.kind, item.field, item.envelope], [kind, 'f', envelope])
-    }
-  })
 
   it('is parsed from any bytes exactly as by the generated protobuf decoder', () => {
     const more = { ms: 2 ** 40, tick: 3, tallies: hash(), isFixed: true, expiry: 7 }

@@ -4,10 +4,18 @@ import { sortedByKey } from '../../../../src/core/map/key-sort.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { SCALE } from '../../../harness/scale.ts'
 
+interface Keyed {
+  key: string
+}
+
+const KEYS = {
+  keyByte: ({ key }: Keyed, at: number) => (at < key.length ? key.charCodeAt(at) : -1),
+  compareKeys: (a: Keyed, b: Keyed) => (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
+}
+
 function check(keys: string[]): void {
   const items = keys.map((key, position) => ({ key, position }))
-  const expected = items.toSorted((a, b) => (a.key === b.key ? 0 : a.key < b.key ? -1 : 1))
-  assert.deepEqual(sortedByKey(items), expected)
+  assert.deepEqual(sortedByKey(items, KEYS), items.toSorted(KEYS.compareKeys))
 }
 
 describe('the radix sort of items by key', () => {

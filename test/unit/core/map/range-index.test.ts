@@ -13,7 +13,7 @@ interface Item {
 }
 
 const compare = (a: Item, b: Item): number => a.key - b.key
-const OPTIONS = { compare, lanes: true }
+const OPTIONS = { compare, lanesOf: (one: Item) => one }
 
 /** From the code under test: a node with this many used slots is split, and one with less than a quarter is refilled. */
 const NODE_SLOTS = 128

@@ -1,0 +1,250 @@
+/**
+ * Stored items as packed records in slabs. A record takes less than half the memory of an `Item`,
+ * and none of the V8 heap. It has a header with all that the indexes compare, then the key, then the
+ * tail of the encoded item (`item-head.ts`).
+ *
+ * Invariant: an encoded item comes back byte for byte. Its head is dropped only if `writeHead`
+ * reproduces it. Any other item, and a large one, is kept whole, as an attachment of its record.
+ */
+import { sliceToBinary } from '../dots/bytes.ts'
+import type { ActorId } from '../dots/bytes.ts'
+import { isTombstone } from '../data-types/hooks/item-rules.ts'
+import { ActorNumbers } from './actor-numbers.ts'
+import { writeHead } from './item-head.ts'
+import { decodeItemHeader, ItemHeader } from './item-header.ts'
+import { Item, KIND_COUNTER, toOwnBuffer } from './item.ts'
+import type { Dot } from './item.ts'
+import type { RangeBound } from './range-bound.ts'
+import type { HashLanes } from './range-index.ts'
+import { LENGTH_BYTES, offsetOf } from './slabs.ts'
+import type { Address, SlabAllocator } from './slabs.ts'
+
+// The offsets of the fields of a record.
+/** 16 bits. */
+const KEY_LENGTH = LENGTH_BYTES
+/** 8 bits. Unused if the item is kept whole. */
+const KIND = 4
+/** 8 bits. */
+const FLAGS = 5
+/** `TICK` (16 bits) and `TIME` (a double) are those of the item's `RangeBound`. */
+const TICK = 6
+const TIME = 8
+/** A double. */
+const COUNTER = 16
+/** 32 bits: a number from `ActorNumbers`. */
+const ACTOR = 24
+/** Four words of 32 bits. */
+const HASH = 28
+const KEY = 44
+
+const EXPIRES = 1
+/** The item has fields that only its tail holds, so unpacking must decode that. */
+const HAS_OPTIONAL_FIELDS = 2
+const IS_WHOLE = 4
+const IS_TOMBSTONE = 8
+
+const KIND_MAX = 255
+/** A longer encoded item is kept whole, to limit the space wasted at the end of a slab. */
+const PACKED_BYTES_MAX = 2048
+
+const expectedHead = new Uint8Array(PACKED_BYTES_MAX)
+
+/** The length of the item's head, if its record can do without it. */
+function droppableHeadLength(item: Item, envelope: Uint8Array): number | undefined {
+  if (envelope.length > PACKED_BYTES_MAX || item.kind > KIND_MAX) return undefined
+  const length = writeHead(item, expectedHead)
+  if (length > envelope.length) return undefined
+  for (let i = 0; i < length; i++) if (envelope[i] !== expectedHead[i]) return undefined
+  return length
+}
+
+export class PackedItems {
+  readonly #slabs: SlabAllocator
+  readonly #actors = new ActorNumbers()
+
+  constructor(slabs: SlabAllocator) {
+    this.#slabs = slabs
+  }
+
+  /** Copies an item into a new record. */
+  pack(item: Item): Address {
+    const { envelope, key, expiry } = item
+    const head = droppableHeadLength(item, envelope)
+    const address =
+      head === undefined
+        ? this.#slabs.allocate(KEY + key.length, toOwnBuffer(envelope))
+        : this.#slabs.allocate(KEY + key.length + envelope.length - head)
+    const { view, bytes } = this.#slabs.slabOf(address)
+    const at = offsetOf(address)
+    const flags =
+      (expiry === 0 ? 0 : EXPIRES) |
+      (item.hasOptionalFields ? HAS_OPTIONAL_FIELDS : 0) |
+      (head === undefined ? IS_WHOLE : 0) |
+      (isTombstone(item) ? IS_TOMBSTONE : 0)
+    view.setUint16(at + KEY_LENGTH, key.length, true)
+    view.setUint8(at + KIND, item.kind)
+    view.setUint8(at + FLAGS, flags)
+    view.setUint16(at + TICK, expiry === 0 ? item.tick : 0, true)
+    view.setFloat64(at + TIME, expiry === 0 ? item.ms : expiry, true)
+    view.setFloat64(at + COUNTER, item.counter, true)
+    view.setInt32(at + ACTOR, this.#actors.retain(item.actor), true)
+    view.setInt32(at + HASH, item.lane0, true)
+    view.setInt32(at + HASH + 4, item.lane1, true)
+    view.setInt32(at + HASH + 8, item.lane2, true)
+    view.setInt32(at + HASH + 12, item.lane3, true)
+    // The head ends with the key, so one copy takes both key and tail.
+    if (head !== undefined) bytes.set(envelope.subarray(head - key.length), at + KEY)
+    else for (let i = 0; i < key.length; i++) bytes[at + KEY + i] = key.charCodeAt(i)
+    return address
+  }
+
+  /** A new `Item` for a record. It stays valid when the record is moved or released. */
+  unpack(address: Address, key = this.keyOf(address)): Item {
+    const slab = this.#slabs.slabOf(address)
+    const { view } = slab
+    const at = offsetOf(address)
+    const flags = view.getUint8(at + FLAGS)
+    let item: Item
+    if ((flags & IS_WHOLE) !== 0) {
+      const envelope = slab.attachments!.get(at)!
+      item = new Item(decodeItemHeader(envelope), this.hashOf(address), envelope)
+    } else {
+      const [from, to] = [at + KEY + key.length, at + slab.lengthAt(at)]
+      const header =
+        (flags & HAS_OPTIONAL_FIELDS) === 0
+          ? new ItemHeader()
+          : decodeItemHeader(slab.text.subarray(from, to))
+      header.key = key
+      header.actor = this.#actorAt(view, at)
+      header.counter = view.getFloat64(at + COUNTER, true)
+      header.kind = view.getUint8(at + KIND)
+      if ((flags & EXPIRES) === 0) {
+        header.ms = view.getFloat64(at + TIME, true)
+        header.tick = view.getUint16(at + TICK, true)
+      }
+      item = new Item(header, this.hashOf(address), slab.bytes, from, to)
+    }
+    // Fill the item's cache, which saves decoding the counter.
+    if (item.kind === KIND_COUNTER) item.isTombstone(() => (flags & IS_TOMBSTONE) !== 0)
+    return item
+  }
+
+  release(address: Address): void {
+    this.#actors.release(this.#viewOf(address).getInt32(offsetOf(address) + ACTOR, true))
+    this.#slabs.release(address)
+  }
+
+  keyOf(address: Address): string {
+    const { view, text } = this.#slabs.slabOf(address)
+    const at = offsetOf(address)
+    return sliceToBinary(text, at + KEY, view.getUint16(at + KEY_LENGTH, true))
+  }
+
+  /** One byte of the key; -1 beyond its end. */
+  keyByte(address: Address, index: number): number {
+    const view = this.#viewOf(address)
+    const at = offsetOf(address)
+    return index < view.getUint16(at + KEY_LENGTH, true) ? view.getUint8(at + KEY + index) : -1
+  }
+
+  hashOf(address: Address): HashLanes {
+    const view = this.#viewOf(address)
+    const at = offsetOf(address) + HASH
+    return {
+      lane0: view.getInt32(at, true),
+      lane1: view.getInt32(at + 4, true),
+      lane2: view.getInt32(at + 8, true),
+      lane3: view.getInt32(at + 12, true),
+    }
+  }
+
+  // Comparisons of two records. An index makes dozens for each write, so none of them allocates.
+
+  compareKeys(a: Address, b: Address): number {
+    const viewA = this.#viewOf(a)
+    const viewB = this.#viewOf(b)
+    const lengthA = viewA.getUint16(offsetOf(a) + KEY_LENGTH, true)
+    const lengthB = viewB.getUint16(offsetOf(b) + KEY_LENGTH, true)
+    const keyA = offsetOf(a) + KEY
+    const keyB = offsetOf(b) + KEY
+    const length = Math.min(lengthA, lengthB)
+    let i = 0
+    while (i + 4 <= length && viewA.getInt32(keyA + i) === viewB.getInt32(keyB + i)) i += 4
+    for (; i < length; i++) {
+      const order = viewA.getUint8(keyA + i) - viewB.getUint8(keyB + i)
+      if (order !== 0) return order
+    }
+    return lengthA - lengthB
+  }
+
+  compareDots(a: Address, b: Address): number {
+    const view = this.#viewOf(b)
+    const at = offsetOf(b)
+    return this.#compareToDot(a, this.#actorAt(view, at), view.getFloat64(at + COUNTER, true))
+  }
+
+  /** The order of `RangeBound`. */
+  compareBounds(a: Address, b: Address): number {
+    const view = this.#viewOf(b)
+    const at = offsetOf(b)
+    const space = view.getUint8(at + FLAGS) & EXPIRES
+    const ms = view.getFloat64(at + TIME, true)
+    const tick = view.getUint16(at + TICK, true)
+    return this.#compareToTime(a, space, ms, tick) || this.compareDots(a, b)
+  }
+
+  // Comparisons of a record with a value. They are negative if the record sorts first.
+
+  compareToKey(address: Address, key: string): number {
+    const view = this.#viewOf(address)
+    const at = offsetOf(address)
+    const length = view.getUint16(at + KEY_LENGTH, true)
+    for (let i = 0, end = Math.min(length, key.length); i < end; i++) {
+      const order = view.getUint8(at + KEY + i) - key.charCodeAt(i)
+      if (order !== 0) return order
+    }
+    return length - key.length
+  }
+
+  compareToDot(address: Address, { actor, counter }: Dot): number {
+    return this.#compareToDot(address, actor, counter)
+  }
+
+  compareToBound(address: Address, bound: RangeBound): number {
+    return (
+      this.#compareToTime(address, bound.space, bound.ms, bound.tick) ||
+      this.#compareToDot(address, bound.actor, bound.counter)
+    )
+  }
+
+  #compareToDot(address: Address, actor: ActorId, counter: number): number {
+    const view = this.#viewOf(address)
+    const at = offsetOf(address)
+    const own = this.#actorAt(view, at)
+    if (own !== actor) return own < actor ? -1 : 1
+    return compareNumbers(view.getFloat64(at + COUNTER, true), counter)
+  }
+
+  #compareToTime(address: Address, space: number, ms: number, tick: number): number {
+    const view = this.#viewOf(address)
+    const at = offsetOf(address)
+    return (
+      (view.getUint8(at + FLAGS) & EXPIRES) - space ||
+      compareNumbers(view.getFloat64(at + TIME, true), ms) ||
+      view.getUint16(at + TICK, true) - tick
+    )
+  }
+
+  #viewOf(address: Address): DataView {
+    return this.#slabs.slabOf(address).view
+  }
+
+  #actorAt(view: DataView, at: number): ActorId {
+    return this.#actors.idOf(view.getInt32(at + ACTOR, true))
+  }
+}
+
+/** Unlike a difference, the result is a small integer, which V8 returns without allocating. */
+function compareNumbers(a: number, b: number): number {
+  return a < b ? -1 : a > b ? 1 : 0
+}
