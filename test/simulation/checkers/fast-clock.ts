@@ -4,6 +4,8 @@ import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts
 import { keyIncarnationIdOf } from '../../../src/core/data-types/incarnations/key-incarnation.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { dotToLookupKey } from '../../../src/core/map/item.ts'
+import type { Item } from '../../../src/core/map/item.ts'
+import type { Replica } from '../../../src/core/map/replica.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
@@ -40,9 +42,7 @@ export class FastClockChecker implements Observer {
       for (const dot of supersedes) {
         const item = isCollected === true ? replica.held(dot.actor, dot.counter) : undefined
         const isValue = item !== undefined && !isExpiryRecordSubkey(item.key)
-        const deadline = isValue
-          ? (replica.incarnations.get(userKeyOf(item.key), keyIncarnationIdOf(item))?.deadline ?? 0)
-          : 0
+        const deadline = isValue ? deadlineOfIncarnation(replica, item) : 0
         // An item that any other write has removed may go.
         this.#early.set(
           dotToLookupKey(dot),
@@ -71,4 +71,9 @@ export class FastClockChecker implements Observer {
       }
     }
   }
+}
+
+function deadlineOfIncarnation({ incarnations }: Replica, item: Item): number {
+  const [key, id] = [userKeyOf(item.key), keyIncarnationIdOf(item)]
+  return incarnations.get(key, id)?.deadline ?? (incarnations.hasLoneItem(key, id) ? Infinity : 0)
 }

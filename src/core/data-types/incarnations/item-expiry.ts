@@ -34,10 +34,12 @@ function keyIncarnationDeadline(
     const records = view.siblings(expiryRecordSubkey(key, id))
     if (records.length > 0) return latestDeadline(records)
   }
-  const indexed = view.committed.incarnations.get(key, id)
-  return indexed === undefined || indexed.valueCount + indexed.records === 0
-    ? fallbackDeadline()
-    : indexed.deadline
+  const { incarnations } = view.committed
+  const indexed = incarnations.get(key, id)
+  if (indexed !== undefined && indexed.valueCount + indexed.records > 0) return indexed.deadline
+  const deadline = fallbackDeadline()
+  // An uncommitted value can carry a deadline that the stored one overrides.
+  return deadline !== NEVER && incarnations.hasLoneItem(key, id) ? NEVER : deadline
 }
 
 /** The wall-clock time at which `item` expires, given the TTL of its user key `key`. */

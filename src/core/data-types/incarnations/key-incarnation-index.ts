@@ -3,8 +3,8 @@
  * by deadline. With it, commands, watchers and garbage collection find the deadline of a key
  * without scanning its elements (E3 latest-deadline).
  *
- * A string without a TTL has no entry until another item, such as an expiry record, is added to its
- * incarnation.
+ * A string or counter without a TTL has no entry until another item, such as an expiry record, is
+ * added to its incarnation. If such an item stores an incarnation id, it is called lone.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -25,15 +25,19 @@ import {
 } from './key-incarnation.ts'
 import { KeyIncarnationTable } from './key-incarnation-table.ts'
 
-/** The approximate memory of one `KeyIncarnation` object and its index entries. */
+/**
+ * What a key incarnation adds to the size of a map, even if it is lone. Like `ITEM_OVERHEAD_BYTES`,
+ * this and `COLLECTION_BYTES` are the same in all releases.
+ */
 const INCARNATION_ENTRY_BYTES = 200
-/** The extra memory of a collection's bookkeeping, in this index and in `SubkeyCountIndex`. */
+/** What a collection's bookkeeping adds, in this index and in `SubkeyCountIndex`. */
 const COLLECTION_BYTES = 400
 /** The deadline index sums memory sizes in 32 bits. To avoid overflow, it uses this unit. */
 const SIZE_UNIT_BYTES = 64
 
 interface PrimaryIndex {
   findSiblings(internalKey: string): readonly Item[]
+  siblingCount(internalKey: string): number
   fromKey(internalKey: string): Iterable<Item>
 }
 
@@ -68,6 +72,8 @@ export class KeyIncarnation {
   valueCount = 0
   /** The number of expiry records (written by EXPIRE and PERSIST) of this key incarnation. */
   records = 0
+  /** The number of string and counter items that store this id, as of the latest commit. */
+  stringsWithId = 0
   /** The estimated memory of this object and of the stored items that belong to it. */
   bytes = 0
   /** The value of `KeyIncarnationIndex.version` at the last commit that changed this entry. */
@@ -94,6 +100,13 @@ export class KeyIncarnation {
    */
   get expiry(): number {
     return this.deadline
+  }
+
+  /** Whether this has only a lone item, and so needs no entry in the index. */
+  get isLone(): boolean {
+    const { valueCount, stringsWithId, records, subkeys, deadline } = this
+    const hasOneItem = valueCount === 1 && records === 0 && subkeys === undefined
+    return hasOneItem && stringsWithId === 1 && deadline === NEVER
   }
 
   hasItem(item: Item): boolean {
@@ -136,6 +149,8 @@ export class KeyIncarnationIndex {
   readonly #table = new KeyIncarnationTable<KeyIncarnation>()
   /** The number of key incarnations that have collection elements. */
   #collectionCount = 0
+  /** The number of string and counter items with an incarnation id that no entry counts. */
+  #loneCount = 0
   /** The key incarnations that have stored values and a TTL, sorted by deadline. */
   readonly #byDeadline = new RangeIndex<KeyIncarnation>({
     compare: (a, b) =>
@@ -165,7 +180,8 @@ export class KeyIncarnationIndex {
   }
 
   get bytes(): number {
-    return this.#table.size * INCARNATION_ENTRY_BYTES + this.#collectionCount * COLLECTION_BYTES
+    const count = this.#table.size + this.#loneCount
+    return count * INCARNATION_ENTRY_BYTES + this.#collectionCount * COLLECTION_BYTES
   }
 
   /** Whether any key has a TTL, or has left expiry records that await garbage collection. */
@@ -173,8 +189,33 @@ export class KeyIncarnationIndex {
     return this.#byDeadline.size > 0 || this.#withoutValues.size > 0
   }
 
-  all(): Iterable<KeyIncarnation> {
-    return this.#table.all()
+  /** All key incarnations. Those of lone items take a scan, and their entries are temporary. */
+  *all(): Generator<KeyIncarnation, undefined> {
+    yield* this.#table.all()
+    for (const item of this.#loneCount > 0 ? this.#primaryIndex.fromKey('') : []) {
+      if (!this.#isLone(item)) continue
+      const incarnation = new KeyIncarnation(item.key, keyIncarnationIdOf(item))
+      this.#recomputeSizeAndDeadline(incarnation)
+      yield incarnation
+    }
+  }
+
+  /** Whether a key incarnation consists of a lone item, so that it never expires. */
+  hasLoneItem(key: string, id: string): boolean {
+    return (
+      this.#loneCount > 0 &&
+      this.#primaryIndex
+        .findSiblings(key)
+        .some((item) => this.#isLone(item) && keyIncarnationIdOf(item) === id)
+    )
+  }
+
+  #isLone(item: Item): boolean {
+    return (
+      item.incarnation !== undefined &&
+      parseSubkey(item.key) === undefined &&
+      this.of(item) === undefined
+    )
   }
 
   get(key: string, id: string): KeyIncarnation | undefined {
@@ -250,7 +291,7 @@ export class KeyIncarnationIndex {
    */
   recordItemChange(item: Item, delta: 1 | -1): void {
     const subkey = parseSubkey(item.key)
-    if (subkey === undefined) return this.#markStringItemDirty(item)
+    if (subkey === undefined) return this.#markStringItemDirty(item, delta)
     const { key, tag, field } = subkey
     if (tag === 't') return
     const incarnation = this.#getOrCreateForUpdate(
@@ -265,12 +306,15 @@ export class KeyIncarnationIndex {
    * Marks the key incarnation of a string or counter item as dirty, without updating its counts. A
    * key has few siblings, so `recomputeDirty` simply recounts them.
    */
-  #markStringItemDirty(item: Item): void {
-    const incarnation =
-      item.incarnation === undefined
-        ? this.of(item)
-        : this.#getOrCreateForUpdate(item.key, keyIncarnationIdOf(item))
-    if (incarnation !== undefined) this.#markDirty(incarnation)
+  #markStringItemDirty(item: Item, delta: 1 | -1): void {
+    const incarnation = this.of(item)
+    if (item.incarnation !== undefined) this.#loneCount += delta
+    if (incarnation !== undefined) return this.#markDirty(incarnation)
+    if (item.incarnation === undefined) return
+    // A new lone item needs no entry, not even until the commit ends.
+    if (delta > 0 && item.deadline() === NEVER && this.#primaryIndex.siblingCount(item.key) === 1)
+      return
+    this.#getOrCreateForUpdate(item.key, keyIncarnationIdOf(item))
   }
 
   #updateElementStats(incarnation: KeyIncarnation, item: Item, tag: PartTag, delta: 1 | -1): void {
@@ -318,7 +362,13 @@ export class KeyIncarnationIndex {
     for (const incarnation of this.#dirty) {
       if (incarnation.subkeys?.isEmpty === true) this.#dropElementStats(incarnation)
       this.#onChange(incarnation)
+      this.#loneCount += incarnation.stringsWithId
       this.#recomputeSizeAndDeadline(incarnation)
+      if (incarnation.isLone) {
+        this.#table.delete(incarnation)
+        continue
+      }
+      this.#loneCount -= incarnation.stringsWithId
       const { valueCount, records, deadline, subkeys } = incarnation
       if (valueCount > 0) {
         if (deadline !== NEVER) this.#byDeadline.insert(incarnation)
@@ -351,6 +401,7 @@ export class KeyIncarnationIndex {
     const strings = this.#stringItemsOf(incarnation)
     const records = this.#expiryRecordsOf(incarnation)
     incarnation.changedInVersion = this.version
+    incarnation.stringsWithId = strings.filter((item) => item.incarnation !== undefined).length
     incarnation.valueCount = strings.length + (subkeys?.itemCount ?? 0)
     incarnation.bytes =
       INCARNATION_ENTRY_BYTES + (subkeys === undefined ? 0 : COLLECTION_BYTES + subkeys.bytes)

@@ -10,10 +10,11 @@
  * `KeyIncarnation`.
  */
 import { compareBinaryStrings } from '../../dots/bytes.ts'
-import { KIND_REGISTER, NEVER } from '../../map/item.ts'
+import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { isTombstone } from '../counter/item-state.ts'
 import { RangeIndex } from '../../map/range-index.ts'
-import { isSubkey, isNonStringItem, userKeyOf } from './subkeys.ts'
+import { isSubkey, userKeyOf } from './subkeys.ts'
 import { DATABASE_COUNT, databaseOf } from './databases.ts'
 import { KeyRangeCountIndex } from './key-range-count-index.ts'
 
@@ -42,6 +43,12 @@ function databaseIndexOf(key: string): number {
   if (!isSubkey(key)) return 0
   const database = databaseOf(key)
   return database > 0 && database < DATABASE_COUNT ? database : HIDDEN_DATABASE
+}
+
+/** If such an item has a TTL in data format 2, its `KeyIncarnation` marks the key dirty. */
+function isStringOrLiveCounter(item: Item): boolean {
+  if (!item.hasCounts) return item.kind === KIND_REGISTER
+  return item.kind === KIND_COUNTER && item.incarnation !== undefined && !isTombstone(item)
 }
 
 export class KeyCounts {
@@ -77,7 +84,7 @@ export class KeyCounts {
    */
   recordItemChange(item: Item, keyCountDelta: number): void {
     const key = userKeyOf(item.key)
-    const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isNonStringItem(item)
+    const isPlain = key === item.key && item.expiry === 0 && isStringOrLiveCounter(item)
     if (!isPlain || (this.#expiryByKey.size > 0 && this.#expiryByKey.has(key)))
       this.dirtyKeys.add(key)
     if (item.isFixed) this.#removeFromExpiryIndex(item)

@@ -45,6 +45,7 @@ import { ReconnectRound } from './reconnect-round.ts'
 import { GcRoundProtocol } from './round.ts'
 import { turnDelayMs } from './turns.ts'
 import { makeDeleteKeyIncarnationsCommand } from './write-commands.ts'
+import { userKeyOf } from '../../data-types/keys/subkeys.ts'
 
 /** The minimum pause between two GC rounds. A daemon without peers uses the shorter one below. */
 const ROUND_PAUSE_MS = 1_000
@@ -243,7 +244,7 @@ export class GarbageCollector {
     for (const item of change.added) {
       if (this.#wantsOnDemandRound || item.actor !== actor) continue
       this.#wantsOnDemandRound = this.#hasTooManyExpiredItems(
-        incarnations.of(item)?.key,
+        item.incarnation === undefined ? incarnations.of(item)?.key : userKeyOf(item.key),
         change.wall,
       )
     }
