@@ -17,6 +17,10 @@ export function viewForLatin1(bytes: Uint8Array): Uint8Array {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
+export function latin1Copy(text: string): string {
+  return Buffer.from(text, 'latin1').toString('latin1')
+}
+
 export function hexOfLatin1(text: string): string {
   return Buffer.from(text, 'latin1').toString('hex')
 }

@@ -5,7 +5,7 @@
  * it in byte order. Keys, fields and actors use this form.
  */
 import { fromString } from 'uint8arrays/from-string'
-import { bytesOfLatin1, hexOfLatin1, latin1At } from '../../util/latin1.ts'
+import { bytesOfLatin1, hexOfLatin1, latin1At, latin1Copy } from '../../util/latin1.ts'
 
 /** The identity of one run of a daemon: a binary string of 16 bytes. */
 export type ActorId = string
@@ -36,6 +36,11 @@ export function fromBinaryString(text: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(text.length)
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i)
   return bytes
+}
+
+/** An equal string that shares no memory with `text`. V8 copies short slices by itself. */
+export function copyBinaryString(text: string): string {
+  return text.length > SHORT_BYTES_MAX ? latin1Copy(text) : text
 }
 
 export function toHex(binary: string): string {

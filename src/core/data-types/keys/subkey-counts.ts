@@ -17,11 +17,20 @@ import { DATABASES_PREFIX } from './databases.ts'
  */
 const TRACKED_ACTORS_MAX = 16
 
+interface ActorWrite extends Dot {
+  ms: number
+}
+
 /**
  * Per-collection bookkeeping. It is a class because V8 stores all fields of an instance inline. An
  * object literal with a spread takes several times the memory.
  */
-class CollectionMetadata {
+class CollectionMetadata implements ActorWrite {
+  /** With `counter` and `ms`, the first of `latestWrites`. Most collections have no other. */
+  actor: string
+  counter: number
+  ms: number
+  declare otherWrites?: ActorWrite[]
   /** 1 if the key has a TTL subkey of data format 1 (type tag `t`), and otherwise 0. */
   t = 0
   /**
@@ -38,15 +47,21 @@ class CollectionMetadata {
    * the end, the delete rescans from the start, for elements that were added in the meantime.
    */
   declare cleared?: string | undefined
+
+  constructor({ actor, counter, ms }: Item) {
+    this.actor = actor
+    this.counter = counter
+    this.ms = ms
+  }
+
   /**
    * Each actor's latest write to the key's elements or data format 1 TTL. These dots go into the
    * collection's version token. Deletes count too, but only until a restart, which rebuilds this
    * list from the stored items.
    */
-  latestWrites: (Dot & { ms: number })[]
-
-  constructor({ actor, counter, ms }: Item) {
-    this.latestWrites = [{ actor, counter, ms }]
+  get latestWrites(): ActorWrite[] {
+    const { actor, counter, ms, otherWrites = [] } = this
+    return [{ actor, counter, ms }, ...otherWrites]
   }
 }
 
@@ -177,10 +192,12 @@ export class SubkeyCountIndex {
 }
 
 function recordActorLatestWrite(counts: SubkeyCounts, { actor, counter }: Dot, ms: number): void {
-  const known = counts.latestWrites.find((one) => one.actor === actor)
+  const known =
+    counts.actor === actor ? counts : counts.otherWrites?.find((one) => one.actor === actor)
   if (known === undefined) {
     const all = counts.latestWrites.concat({ actor, counter, ms })
-    counts.latestWrites = all.sort((a, b) => b.ms - a.ms).slice(0, TRACKED_ACTORS_MAX)
+    all.sort((a, b) => b.ms - a.ms)
+    Object.assign(counts, all[0], { otherWrites: all.slice(1, TRACKED_ACTORS_MAX) })
   } else if (counter > known.counter) {
     known.counter = counter
     known.ms = ms

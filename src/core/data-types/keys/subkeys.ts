@@ -18,6 +18,7 @@
  */
 import { INCARNATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { copyBinaryString } from '../../dots/bytes.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 
@@ -96,7 +97,10 @@ export function parseSubkey(internalKey: string): ParsedSubkey | undefined {
   const field = internalKey.slice(end + 1 + tag.length)
   if (tag === 't' && field !== '') return undefined
   if (tag === 'e' && field.length !== INCARNATION_BYTES) return undefined
-  const key = internalKey.slice(SUBKEY_MARKER.length, end).replaceAll(SUBKEY_MARKER, '\0')
+  // Indexes keep the key, and a mere slice would keep the whole subkey in memory.
+  const key = copyBinaryString(
+    internalKey.slice(SUBKEY_MARKER.length, end).replaceAll(SUBKEY_MARKER, '\0'),
+  )
   if (tag !== 'e' && tag !== 't') {
     lastParsed = { prefix: internalKey.slice(0, internalKey.length - field.length), key, tag }
   }
