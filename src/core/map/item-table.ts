@@ -16,6 +16,9 @@ import type { CountAndHashSum, Cursor, ItemBound, RangeIndexOptions } from './ra
 import { SlabAllocator } from './slabs.ts'
 import type { Address } from './slabs.ts'
 
+/** The heap of a record: its address in three indexes, with their free slots, and in the cache. */
+const INDEX_BYTES_PER_ITEM = 40
+
 const EXCLUSIVE = { inclusive: false }
 
 export class ItemTable {
@@ -57,6 +60,11 @@ export class ItemTable {
   /** The size of the records, and of the encoded items that are kept beside them. */
   get liveBytes(): number {
     return this.#slabs.liveBytes
+  }
+
+  /** The estimated memory of the records and the indexes. */
+  get memoryBytes(): number {
+    return this.liveBytes + this.size * INDEX_BYTES_PER_ITEM
   }
 
   /** Changes whenever an index does. */

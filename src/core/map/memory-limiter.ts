@@ -5,6 +5,9 @@
  * which the map may grow. Between measurements the core accounts by item sizes, so admission is a
  * local decision, and deterministic in tests.
  *
+ * The size of a map is counted alike by all releases, and small items take less memory than that.
+ * So a limit on memory allows a size that is larger by the difference, which each commit updates.
+ *
  * There are two limits. Above the lower one, local writes that grow the map are rejected. Writes
  * from peers were already acknowledged elsewhere, so they are accepted up to the higher limit.
  *
@@ -33,6 +36,32 @@ export interface MapSizeLimits {
   writes: number
   peers: number
 }
+
+/** Limits on the number of items, and on the entries of any one Map or Set. */
+export interface CountLimit {
+  items: number
+  entries: number
+}
+
+/**
+ * A map that has reached these counts is full, whatever the memory. In V8, a Map holds 2 ** 24
+ * entries, and an array grows to about 112 million. The margins are for the commit in progress.
+ */
+const COUNT_LIMITS: Record<keyof MapSizeLimits, CountLimit> = {
+  writes: { items: 90_000_000, entries: 15_000_000 },
+  peers: { items: 100_000_000, entries: 16_000_000 },
+}
+
+/** The state of a map after a commit. */
+export interface MapUsage {
+  /** The size of the map. */
+  bytes: number
+  /** An estimate of its real memory. */
+  memoryBytes: number
+  hasReached(limit: CountLimit): boolean
+}
+
+const UNLIMITED: MapSizeLimits = { writes: Infinity, peers: Infinity }
 
 /**
  * A callback that runs periodically while a map is loaded from disk, with the bytes that the loader
@@ -77,14 +106,18 @@ const SIBLINGS_HARD_MAX = 4096
 
 export class MemoryLimiter {
   readonly requests = new RequestMemoryBudget()
-  #limits: MapSizeLimits = { writes: Infinity, peers: Infinity }
+  #sizeLimits = UNLIMITED
+  #memoryLimits = UNLIMITED
+  #usage: MapUsage = { bytes: 0, memoryBytes: 0, hasReached: () => false }
+  /** The sizes to which the map may grow now. They follow from the three fields above. */
+  #limits = UNLIMITED
   readonly skipped = new SkippedItems()
   /**
    * Monotonic time of the latest pull in which the peer could send the skipped items again.
    * `mayPull` rate-limits such pulls.
    */
   #pulledAt = -Infinity
-  /** The value of `#limits.peers` when an item was last skipped for lack of memory. */
+  /** The value of `#budget('peers')` when an item was last skipped for lack of memory. */
   #limitAtLastSkip = Infinity
   /**
    * Whether hard limits apply to the map's size, its buffers and the number of siblings per key.
@@ -101,10 +134,45 @@ export class MemoryLimiter {
   /** Names of the absent members that block garbage collection of expired keys. */
   membersBlockingGc = (): string[] => []
 
-  set(limits: MapSizeLimits): void {
-    this.#limits = limits
-    if (limits.peers > RETRY_GROWTH_FACTOR * this.#limitAtLastSkip)
+  /** Sets the limits on the map's size, and on its real memory. */
+  set(sizeLimits: MapSizeLimits, memoryLimits = UNLIMITED): void {
+    this.#sizeLimits = sizeLimits
+    this.#memoryLimits = memoryLimits
+    this.#updateLimits()
+    if (this.#budget('peers') > RETRY_GROWTH_FACTOR * this.#limitAtLastSkip)
       this.skipped.allowRefetch(Infinity)
+  }
+
+  setUsage(usage: MapUsage): void {
+    this.#usage = usage
+    this.#updateLimits()
+  }
+
+  #updateLimits(): void {
+    this.#limits = { writes: this.#limitFor('writes'), peers: this.#limitFor('peers') }
+  }
+
+  #limitFor(source: keyof MapSizeLimits): number {
+    return Math.min(
+      this.#sizeLimits[source],
+      this.#memoryLimits[source] + this.overcountBytes,
+      this.#usage.hasReached(COUNT_LIMITS[source]) ? this.#usage.bytes : Infinity,
+    )
+  }
+
+  /** The tighter of the two limits as they were set. It does not depend on the map's contents. */
+  #budget(source: keyof MapSizeLimits): number {
+    return Math.min(this.#sizeLimits[source], this.#memoryLimits[source])
+  }
+
+  /** The budget for local writes, with which buffers and thresholds in real memory scale. */
+  get budgetBytes(): number {
+    return this.#budget('writes')
+  }
+
+  /** By how much the size of the map exceeds its real memory. */
+  get overcountBytes(): number {
+    return Math.max(0, this.#usage.bytes - this.#usage.memoryBytes)
   }
 
   /**
@@ -112,7 +180,7 @@ export class MemoryLimiter {
    * grow as keys are deleted, so without a limit deletes could consume the memory that they free.
    */
   get logBytesMax(): number {
-    return LOG_SHARE * this.#limits.writes
+    return LOG_SHARE * this.budgetBytes
   }
 
   /**
@@ -128,7 +196,7 @@ export class MemoryLimiter {
    * and the hold-back queue. Infinity if the map has no hard limits.
    */
   get bufferBytesMax(): number {
-    return this.hasHardLimits ? Math.max(this.#limits.writes, BUFFER_BYTES_MIN) : Infinity
+    return this.hasHardLimits ? Math.max(this.budgetBytes, BUFFER_BYTES_MIN) : Infinity
   }
 
   /** The bytes that local writes may still add to a map of size `mapBytes`. */
@@ -173,15 +241,20 @@ export class MemoryLimiter {
     if (bytes <= 0 || change.bytes + bytes <= this.#limits.writes) return undefined
     this.writesRefused++
     this.lastRejectedWriteBytes = bytes
-    const cause = this.hasHardLimits
-      ? 'this map is nearly full, and this write would make it larger: if it is an outbox, check that "hearsay forward" delivers; else give it more room'
-      : 'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon with more memory'
-    const message = `${cause} ("hearsay doctor" says how). Reads, deletes and other writes still work`
+    const message = `${this.#describeFullMap()}. Reads, deletes and other writes still work`
     const absent = this.membersBlockingGc().slice(0, LISTED_MEMBERS_MAX)
     if (absent.length === 0) return { code: 'MEMORY_FULL', message }
     const remove = `hearsay remove ${absent.find((name) => NAME.test(name)) ?? 'NAME'}`
     const advice = `Expired keys cannot be freed without ${absent.join(', ')}: bring them back, remove each that will not return ("${remove}", for a leaf with --revoke), or set expiry.evict to all`
     return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
+  }
+
+  #describeFullMap(): string {
+    if (this.#usage.hasReached(COUNT_LIMITS.writes))
+      return 'this map has as many keys or elements as one map can hold, whatever the memory: delete some, or use another map'
+    return this.hasHardLimits
+      ? 'this map is nearly full, and this write would make it larger: if it is an outbox, check that "hearsay forward" delivers; else give it more room ("hearsay doctor" says how)'
+      : 'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon with more memory ("hearsay doctor" says how)'
   }
 
   /**
@@ -222,7 +295,9 @@ export class MemoryLimiter {
    * is exempt from this check. `siblingCount` is the number of items that the key already has.
    */
   exceedsHardLimit(change: PendingChangeSize, item: Item, siblingCount: number): boolean {
-    const ceiling = 2 * Math.max(this.#limits.peers, BUFFER_BYTES_MIN)
+    const ceiling =
+      Math.max(this.#limits.peers, BUFFER_BYTES_MIN) +
+      Math.max(this.#budget('peers'), BUFFER_BYTES_MIN)
     if (change.bytes + estimateItemBytes(item) <= ceiling && siblingCount < SIBLINGS_HARD_MAX)
       return false
     this.#skipItemForLackOfMemory(
@@ -240,7 +315,7 @@ export class MemoryLimiter {
       { bytes: estimateItemBytes(item), freeBytesNeeded: roomNeeded, isOverHardLimit },
       this.capacity,
     )
-    this.#limitAtLastSkip = this.#limits.peers
+    this.#limitAtLastSkip = this.#budget('peers')
   }
 
   /** Whether all of these items fit the memory limit together. Records nothing as skipped. */

@@ -29,7 +29,7 @@ import { ItemSet } from './item-identity.ts'
 import { ItemTable } from './item-table.ts'
 import type { ItemCursor } from './item-table.ts'
 import { LOAD_STEP_ITEMS, MemoryLimiter } from './memory-limiter.ts'
-import type { MemoryCheck } from './memory-limiter.ts'
+import type { CountLimit, MemoryCheck } from './memory-limiter.ts'
 import type { RangeBound } from './range-bound.ts'
 import type { CountAndHashSum } from './range-index.ts'
 import { RemovalLog } from './removal-log.ts'
@@ -49,6 +49,9 @@ const REMOVED_CACHE_SHARE = 1 / 64
  * memory limit, if it has one. It keeps small maps from retaining large buffers.
  */
 const SLAB_SHARE = 1 / 128
+
+/** The heap that the secondary indexes take for an item with an expiry of its own, without its key. */
+const EXPIRING_ITEM_BYTES = 100
 
 export interface ItemChanges {
   readonly added: ReadonlySet<Item>
@@ -108,6 +111,7 @@ export class Replica {
   #bytes = 0
   #format2ItemCount = 0
   #expiringItemCount = 0
+  #expiringItemIndexBytes = 0
   #fixedTtlItemCount = 0
 
   constructor(hash: Hash) {
@@ -120,7 +124,10 @@ export class Replica {
     return this.#items.size
   }
 
-  /** Approximate memory of the stored items and the secondary indexes. */
+  /**
+   * The size of the map, which all releases count alike. Small items take less real memory
+   * (`MemoryLimiter.overcountBytes`).
+   */
   get bytes(): number {
     return this.#bytes + this.#indexes.bytes
   }
@@ -333,19 +340,34 @@ export class Replica {
 
   /**
    * Finishes a batch of inserts and removals: updates the secondary indexes, compacts the slabs,
-   * and switches to data format 2 if an item requires it. Runs at the end of `Change.apply` and
-   * `load`.
+   * updates the memory limits, and switches to data format 2 if an item requires it. Runs at the end
+   * of `Change.apply` and `load`.
    */
   settle(): void {
     this.#indexes.recomputeKeyDeadlines()
     this.#items.compact()
+    this.memory.setUsage({
+      bytes: this.bytes,
+      memoryBytes:
+        this.#items.memoryBytes + this.#indexes.memoryBytes + this.#expiringItemIndexBytes,
+      hasReached: (limit) => this.#hasReached(limit),
+    })
     if (this.hasFormat2) this.format = 2
+  }
+
+  #hasReached({ items, entries }: CountLimit): boolean {
+    // An upper bound on the keys in any one Map or Set of the indexes, during a load too.
+    const keys = this.incarnations.size + this.#siblingCounts.size + this.#expiringItemCount
+    return this.size >= items || keys >= entries || this.orders.hasCollectionOf(entries)
   }
 
   #updateCounts(item: Item, sign: 1 | -1): void {
     this.#bytes += sign * estimateItemBytes(item)
     if (requiresFormat2(item)) this.#format2ItemCount += sign
-    if (item.expiry !== 0) this.#expiringItemCount += sign
+    if (item.expiry !== 0) {
+      this.#expiringItemCount += sign
+      this.#expiringItemIndexBytes += sign * (EXPIRING_ITEM_BYTES + item.key.length)
+    }
     if (item.isFixed) this.#fixedTtlItemCount += sign
   }
 

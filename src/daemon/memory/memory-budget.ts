@@ -1,5 +1,5 @@
 /**
- * Divides the memory of a daemon among its maps. The monitor says how large all maps together may become. Each map may take
+ * Divides the memory of a daemon among its maps. The monitor says how much all maps together may take. Each map may take
  * what the others leave, and a named one no more than its size.
  *
  * The shares are set every second. In between, several maps may take the same free memory. So named maps stop growing before
@@ -16,7 +16,7 @@ import { processMemory } from './process-memory.ts'
 const NAMED_SHARE = 0.9
 /** Peers may fill a named map beyond its size by this factor, so that concurrent writes near the limit still converge. */
 const PEERS_FACTOR = 1.25
-/** If less than this share of a map's allowed size is free, an operator should act. */
+/** If less than this share of a map's budget is free, an operator should act. */
 const NEARLY_FULL_SHARE = 0.05
 /** After a refused write a map counts as nearly full for this long, even if a garbage collection has made some room. */
 const REFUSED_RECENTLY_MS = 60_000
@@ -71,7 +71,7 @@ export class MemoryBudget {
         const { bytes: mapBytes, memory } = map.replica()
         const mapBytesMax = Math.max(0, Math.floor(memory.capacity))
         const nearlyFull =
-          mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax ||
+          mapBytesMax - mapBytes <= NEARLY_FULL_SHARE * Math.max(0, memory.budgetBytes) ||
           wasRefused() ||
           memory.isSkippingItems
         return {
@@ -106,7 +106,7 @@ export class MemoryBudget {
     }
     const host = {
       limit: this.#limit,
-      mapBytes: () => sum(({ bytes }) => bytes),
+      mapBytes: () => sum(memoryBytesOf),
       takeRequestPeak: () => sum(({ memory }) => memory.requests.takePeak()),
       measured: (bounds: MapSizeLimits, spare: () => FreeMemory) =>
         this.#divideBudget(bounds, host.mapBytes(), spare),
@@ -118,19 +118,21 @@ export class MemoryBudget {
     // Each measurement sums the reservations anew, so those of a closed map do not stay in it.
     const reserved = { heap: 0, external: 0 }
     this.#setBounds = (map) => {
-      const { bytes, memory } = map.replica()
-      const others = total - bytes
-      const size = map.bytesMax?.()
+      const { memory } = map.replica()
+      const others = total - memoryBytesOf(map.replica())
+      const size = map.bytesMax?.() ?? Infinity
+      const share = size === Infinity ? 1 : NAMED_SHARE
       memory.requests.setFreeMemoryProbe(spare)
       memory.requests.useDaemonWideTotal(reserved)
-      if (size === undefined) memory.set({ writes: writes - others, peers: peers - others })
-      else {
-        memory.set({
-          writes: Math.min(size, NAMED_SHARE * writes - others),
-          peers: Math.min(PEERS_FACTOR * size, NAMED_SHARE * peers - others),
-        })
-      }
+      memory.set(
+        { writes: size, peers: PEERS_FACTOR * size },
+        { writes: share * writes - others, peers: share * peers - others },
+      )
     }
     this.#maps.forEach(this.#setBounds)
   }
+}
+
+function memoryBytesOf({ bytes, memory }: ReturnType<BudgetedMap['replica']>): number {
+  return bytes - memory.overcountBytes
 }

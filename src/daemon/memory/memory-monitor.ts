@@ -9,7 +9,7 @@
  * collection while little is allocated, and that hardly ever happens by itself. So this class requests one when the daemon is idle.
  *
  * Two things kill the process: a full heap (V8 gives up when more than four fifths stay in use and collecting frees little),
- * and a machine or container without free memory. Keys are on the heap, values are outside of it.
+ * and a machine or container without free memory. Items are outside of the heap, and their indexes are on it.
  */
 import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
 import type { FreeMemory } from '../../core/map/request-memory.ts'
@@ -69,7 +69,7 @@ function machineMemoryFor(limit: number): number {
 export interface MemoryMonitorHost {
   /** `limits.memory`: limit for the heap in use and the memory that it refers to. If absent, the machine decides. */
   limit: number | undefined
-  /** The size of all maps, as the core counts it. */
+  /** The memory of all maps, as the core estimates it. */
   mapBytes(): number
   /** The most that requests have taken since the last call. */
   takeRequestPeak(): number

@@ -47,9 +47,14 @@ export class ReplicaIndexes {
     )
   }
 
-  /** Approximate memory of the indexes. */
+  /** What the indexes add to the size of the map. */
   get bytes(): number {
     return this.incarnations.bytes + this.rankIndexes.bytes
+  }
+
+  /** The estimated real memory of the indexes. */
+  get memoryBytes(): number {
+    return this.incarnations.memoryBytes + this.rankIndexes.bytes
   }
 
   /** Whether any stored item belongs to a counter or is under a subkey, such as a hash field. */

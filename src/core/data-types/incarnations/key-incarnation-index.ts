@@ -32,6 +32,8 @@ import { KeyIncarnationTable } from './key-incarnation-table.ts'
 const INCARNATION_ENTRY_BYTES = 200
 /** What a collection's bookkeeping adds, in this index and in `SubkeyCountIndex`. */
 const COLLECTION_BYTES = 400
+/** The measured memory of an entry and its places in the indexes, without its key. */
+const ENTRY_MEMORY_BYTES = 240
 /** The deadline index sums memory sizes in 32 bits. To avoid overflow, it uses this unit. */
 const SIZE_UNIT_BYTES = 64
 
@@ -182,6 +184,17 @@ export class KeyIncarnationIndex {
   get bytes(): number {
     const count = this.#table.size + this.#loneCount
     return count * INCARNATION_ENTRY_BYTES + this.#collectionCount * COLLECTION_BYTES
+  }
+
+  /** The estimated real memory. Unlike `bytes`, it may differ between releases. */
+  get memoryBytes(): number {
+    const { size, keyBytes } = this.#table
+    return size * ENTRY_MEMORY_BYTES + keyBytes + this.#collectionCount * COLLECTION_BYTES
+  }
+
+  /** The number of entries. Lone items have none. */
+  get size(): number {
+    return this.#table.size
   }
 
   /** Whether any key has a TTL, or has left expiry records that await garbage collection. */

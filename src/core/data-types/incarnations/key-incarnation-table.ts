@@ -21,9 +21,15 @@ class KeyIncarnationsById<T> extends Map<string, T> {
 export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
   readonly #byKey = new Map<string, T | KeyIncarnationsById<T>>()
   #size = 0
+  #keyBytes = 0
 
   get size(): number {
     return this.#size
+  }
+
+  /** The total length of the keys of all entries. */
+  get keyBytes(): number {
+    return this.#keyBytes
   }
 
   *all(): Generator<T, undefined> {
@@ -54,6 +60,7 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
   /** Adds a new key incarnation. Precondition: `entry.subkeys` is still undefined. */
   add(entry: T): void {
     this.#size++
+    this.#keyBytes += entry.key.length
     const found = this.#byKey.get(entry.key)
     if (found === undefined) this.#byKey.set(entry.key, entry)
     else if (found instanceof KeyIncarnationsById) found.set(entry.id, entry)
@@ -78,6 +85,7 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
   /** Removes a key incarnation. All its collection elements must already be gone. */
   delete({ key, id }: T): void {
     this.#size--
+    this.#keyBytes -= key.length
     const found = this.#byKey.get(key)
     if (!(found instanceof KeyIncarnationsById)) return void this.#byKey.delete(key)
     found.delete(id)

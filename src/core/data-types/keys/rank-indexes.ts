@@ -129,6 +129,14 @@ export class RankIndexes {
     return this.#itemCount * RANKED_ELEMENT_BYTES
   }
 
+  /** Whether a single collection has this many elements. Quick unless all together have. */
+  hasCollectionOf(elements: number): boolean {
+    return (
+      this.#itemCount >= elements &&
+      [...this.byPrefix.values()].some(({ size }) => size >= elements)
+    )
+  }
+
   /**
    * Records an added (1) or removed (-1) item of a sorted set or list: updates the memory estimate,
    * and marks the element as stale in its rank index.

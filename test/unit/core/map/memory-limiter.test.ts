@@ -53,6 +53,49 @@ describe('the memory limiter', () => {
     change.apply()
   }
 
+  describe('with a limit on real memory', () => {
+    const LIMIT = 200_000
+    const UNLIMITED = { writes: Infinity, peers: Infinity }
+
+    /** Writes new keys until one is refused, and returns them. */
+    function fill(valueBytes: number): string[] {
+      const keys: string[] = []
+      const next = (): string => `${valueBytes}:${keys.length}`
+      while (write(put(next(), valueBytes)) === 'done') keys.push(next())
+      return keys
+    }
+
+    it('admits small keys up to twice that size, and no more large values after their deletion', () => {
+      replica.memory.set(UNLIMITED, { writes: LIMIT, peers: LIMIT })
+      const keys = fill(16)
+      assert.ok(replica.bytes > 2 * LIMIT, `refused at a size of ${replica.bytes}`)
+      assert.ok(replica.slabs.liveBytes < LIMIT)
+      assert.equal(write(...keys.map((key) => ({ op: 'delete' as const, key }))), 'done')
+      assert.ok(fill(10_000).length * 10_000 < LIMIT)
+    })
+
+    it('stops a named map at its size, however little memory that takes', () => {
+      replica.memory.set({ writes: LIMIT, peers: LIMIT }, { writes: LIMIT, peers: LIMIT })
+      fill(16)
+      assert.ok(replica.bytes <= LIMIT && replica.bytes > 0.99 * LIMIT, `${replica.bytes} bytes`)
+    })
+  })
+
+  it('refuses growth before the map has more entries than a Map of V8 holds, and says why', () => {
+    const fillTo = (count: number): void => {
+      const { bytes, memory } = replica
+      memory.setUsage({ bytes, memoryBytes: bytes, hasReached: ({ entries }) => count >= entries })
+    }
+    fillTo(2 ** 24)
+    const refusal = replica.memory.checkLocalWrite(replica, 1, () => 1)
+    assert.match(`${refusal?.code} ${refusal?.message}`, /^MEMORY_FULL .*as many keys/)
+    gossip(itemOf('new', 1))
+    assert.deepEqual(replica.siblings('new'), [])
+    fillTo(2 ** 24)
+    assert.equal(write({ op: 'delete', key: 'a' }), 'done')
+    assert.equal(write(put('d'), put('e')), 'done')
+  })
+
   it('takes a large value only with room for its copies in transit, and a small one always', () => {
     const leaveForTransit = (transit: number): void =>
       replica.memory.requests.setFreeMemoryProbe(() => ({ heap: Infinity, all: Infinity, transit }))
