@@ -46,6 +46,7 @@ const IS_TOMBSTONE = 8
 const KIND_MAX = 255
 /** A longer encoded item is kept whole, to limit the space wasted at the end of a slab. */
 const PACKED_BYTES_MAX = 2048
+const PROBE_BYTES = 256
 
 const expectedHead = new Uint8Array(PACKED_BYTES_MAX)
 
@@ -57,6 +58,30 @@ function droppableHeadLength(item: Item, envelope: Uint8Array): number | undefin
   for (let i = 0; i < length; i++) if (envelope[i] !== expectedHead[i]) return undefined
   return length
 }
+
+/**
+ * The first bytes of the key that is being searched for. A search compares it with twenty records,
+ * and reading a concatenated string takes several times as long as reading words.
+ */
+class KeyProbe {
+  readonly view = new DataView(new ArrayBuffer(PROBE_BYTES))
+  length = 0
+  #key = ''
+
+  load(key: string): void {
+    if (key !== this.#key) {
+      const end = Math.min(key.length, PROBE_BYTES)
+      let i = 0
+      // An upper bound can have a character beyond the bytes.
+      for (let code; i < end && (code = key.charCodeAt(i)) <= 0xff; i++) this.view.setUint8(i, code)
+      this.length = i
+    }
+    // Even if it is equal: V8 compares a string with the very same one at once.
+    this.#key = key
+  }
+}
+
+const probe = new KeyProbe()
 
 export class PackedItems {
   readonly #slabs: SlabAllocator
@@ -168,9 +193,7 @@ export class PackedItems {
     const keyA = offsetOf(a) + KEY
     const keyB = offsetOf(b) + KEY
     const length = Math.min(lengthA, lengthB)
-    let i = 0
-    while (i + 4 <= length && viewA.getInt32(keyA + i) === viewB.getInt32(keyB + i)) i += 4
-    for (; i < length; i++) {
+    for (let i = equalWordBytes(viewA, keyA, viewB, keyB, length); i < length; i++) {
       const order = viewA.getUint8(keyA + i) - viewB.getUint8(keyB + i)
       if (order !== 0) return order
     }
@@ -199,7 +222,9 @@ export class PackedItems {
     const view = this.#viewOf(address)
     const at = offsetOf(address)
     const length = view.getUint16(at + KEY_LENGTH, true)
-    for (let i = 0, end = Math.min(length, key.length); i < end; i++) {
+    probe.load(key)
+    let i = equalWordBytes(view, at + KEY, probe.view, 0, Math.min(length, probe.length))
+    for (const end = Math.min(length, key.length); i < end; i++) {
       const order = view.getUint8(at + KEY + i) - key.charCodeAt(i)
       if (order !== 0) return order
     }
@@ -242,6 +267,19 @@ export class PackedItems {
   #actorAt(view: DataView, at: number): ActorId {
     return this.#actors.idOf(view.getInt32(at + ACTOR, true))
   }
+}
+
+/** The length of the common prefix of two byte ranges, rounded down to whole words of 32 bits. */
+function equalWordBytes(
+  a: DataView,
+  atA: number,
+  b: DataView,
+  atB: number,
+  length: number,
+): number {
+  let i = 0
+  while (i + 4 <= length && a.getInt32(atA + i, true) === b.getInt32(atB + i, true)) i += 4
+  return i
 }
 
 /** Unlike a difference, the result is a small integer, which V8 returns without allocating. */

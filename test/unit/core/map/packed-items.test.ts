@@ -100,6 +100,10 @@ function assertHolds(replica: Replica, items: readonly Item[]): void {
   assert.deepEqual([...replica.fromKey('')], byKey)
   const byBound = items.toSorted((a, b) => compareBounds(itemToBound(a), itemToBound(b)))
   assert.deepEqual([...replica.fromBound(rangeBoundAtTime(0, 0))], byBound)
+  for (const prefix of ['k', 'key:', '\xff'.repeat(127), '\0'.repeat(3), '\0'.repeat(1000)]) {
+    const { length } = items.filter(({ key }) => key.startsWith(prefix))
+    assert.equal(replica.ranksWith(prefix).count, length)
+  }
   let sum = 0
   for (const [rank, item] of byBound.entries()) {
     const { count, lanes } = replica.sum(undefined, itemToBound(item))
