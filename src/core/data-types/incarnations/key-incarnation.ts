@@ -13,7 +13,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { ACTOR_BYTES } from '../../dots/dot.ts'
-import { INCARNATION_BYTES, KIND_REGISTER, OWN_INCARNATION } from '../../map/item.ts'
+import { dotToKeyIncarnationId, INCARNATION_BYTES, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import {
   encodeSubkey,
@@ -30,8 +30,7 @@ export const INCARNATION_ZERO = '\0'.repeat(INCARNATION_BYTES)
 
 export function keyIncarnationIdOf(item: Item): string {
   const { incarnation } = item
-  if (incarnation !== undefined)
-    return incarnation === OWN_INCARNATION ? dotToKeyIncarnationId(item) : incarnation
+  if (incarnation !== undefined) return incarnation
   const isOwn = item.expiry === 0 && item.kind === KIND_REGISTER && !isNonStringItem(item)
   return isOwn ? dotToKeyIncarnationId(item) : INCARNATION_ZERO
 }
@@ -45,16 +44,6 @@ export function keyIncarnationIdOf(item: Item): string {
  */
 export function expiresWithKeyIncarnation({ incarnation, expiry }: Item): boolean {
   return incarnation !== undefined || expiry === 0
-}
-
-/** Encodes the dot that created a key: the actor, then the counter in 8 bytes, big-endian. */
-function dotToKeyIncarnationId({ actor, counter }: Dot): string {
-  const codes = []
-  for (let i = 0; i < ACTOR_BYTES; i++) codes.push(actor.charCodeAt(i))
-  for (const half of [Math.floor(counter / 2 ** 32), counter]) {
-    codes.push(half >>> 24, (half >>> 16) & 255, (half >>> 8) & 255, half & 255)
-  }
-  return String.fromCharCode(...codes)
 }
 
 /** Returns the dot of the write that created the key incarnation. */

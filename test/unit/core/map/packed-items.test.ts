@@ -7,6 +7,7 @@ import {
   makeItem,
   makeRegister,
   NEVER,
+  newKeyLifetime,
 } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { ItemMap, ItemSet, isSameItem } from '../../../../src/core/map/item-identity.ts'
@@ -172,6 +173,14 @@ describe('the stored items of a replica', () => {
         items.filter((_, i) => i % 3 === 0),
       )
     }
+  })
+
+  it('show the id of the key incarnation that they began', () => {
+    const replica = new Replica(hash)
+    const at = { actor: ACTOR, counter: 258, key: 'k', ms: 1, tick: 0, expiry: 0 }
+    const lifetime = newKeyLifetime(0)
+    replica.insert(makeRegister({ ...at, value: new Uint8Array(0), lifetime }, hash))
+    assert.equal(replica.held(ACTOR, 258)!.generation, `${ACTOR}\0\0\0\0\0\0\x01\x02`)
   })
 
   it('keep their actors when the number of an actor without items is reused', () => {
