@@ -191,7 +191,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K12',
     what: 'a string with a fraction hides whole increments',
-    world: 'expiry',
     file: 'data-types/read/reading.js',
     find: `if (isFormat1)`,
     replace: `if (baseValue !== undefined)`,
@@ -199,7 +198,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K13',
     what: 'the latest ZADD wins, also with GT or LT',
-    world: 'expiry',
     file: 'data-types/types/sorted-set.js',
     find: `encodeScore(score, keep)`,
     replace: `encodeScore(score)`,
@@ -207,7 +205,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K13 order',
     what: 'the earliest ZADD wins',
-    world: 'expiry',
     file: 'data-types/read/scores.js',
     find: `registers.toReversed()`,
     replace: `registers`,
@@ -215,7 +212,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K14',
     what: 'the index keeps the members of an incarnation that has expired',
-    world: 'expiry',
     file: 'data-types/read/rank-access.js',
     find: `hasExpiredStateChanged(index.unexpiredByIncarnation, unexpiredByIncarnation) ||`,
     replace: ``,
@@ -231,7 +227,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K14 freed',
     what: 'the index of a deleted key stays',
-    world: 'expiry',
     file: 'data-types/read/rank-access.js',
     find: `if (count <= UNINDEXED_ITEMS_MAX)`,
     replace: `if (count === 0)
@@ -241,7 +236,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K15',
     what: 'a push takes its position from the clock alone',
-    world: 'expiry',
     file: 'data-types/types/list.js',
     find: `afterLast > byTime ? afterLast : byTime`,
     replace: `byTime`,
@@ -250,7 +244,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K15 time',
     features: ['lists', 'partition'],
     what: 'a push takes its position from the last element alone',
-    world: 'expiry',
     file: 'data-types/types/list.js',
     find: `afterLast > byTime ? afterLast : byTime`,
     replace: `afterLast > 0n ? afterLast : 1n`,
@@ -258,7 +251,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K15 together',
     what: 'the elements of concurrent pushes interleave',
-    world: 'expiry',
     file: 'data-types/types/list.js',
     find: `start + encodeUint64(counter)`,
     replace: `start.slice(0, 8) + encodeUint64(end === 'right' ? BigInt(at) : UINT64_MAX - BigInt(at)) + txn.actor + encodeUint64(counter)`,

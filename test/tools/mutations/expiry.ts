@@ -1,13 +1,10 @@
 /** Mutations of the rules of expiry (docs/internals/expiry.md), which the simulator's stories and scenarios have to notice. */
 import type { Mutation } from './rules.ts'
 
-const world = 'expiry'
-
 export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E1',
     what: 'SET joins the incarnation that it replaces',
-    world,
     file: 'data-types/write/format2.js',
     find: `const lifetime = until === 'keep'`,
     replace: `const lifetime = until === 'keep' || until === 0`,
@@ -15,7 +12,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E1 join',
     what: 'a write to a key that exists begins an incarnation',
-    world,
     file: 'data-types/write/format2.js',
     find: `return best.incarnation === OWN_INCARNATION ? newKeyLifetime(0) : best;`,
     replace: `return { ...best, incarnation: OWN_INCARNATION };`,
@@ -23,7 +19,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E1 latest',
     what: 'a write joins the incarnation that expires first',
-    world,
     file: 'data-types/write/format2.js',
     find: `: deadline > best.deadline;`,
     replace: `: best.deadline === 0 || deadline < best.deadline;`,
@@ -31,7 +26,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E1 copy',
     what: 'a copy of an item leaves its incarnation',
-    world,
     file: 'data-types/write/item-rewrite.js',
     find: `: { incarnation: keyIncarnationIdOf(item), deadline: item.deadline() };`,
     replace: `: { incarnation: '', deadline: item.deadline() };`,
@@ -39,7 +33,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E2',
     what: 'EXPIRE writes the string again',
-    world,
     file: 'data-types/write/format2.js',
     find: `        const upgradeTtl = makeTtlUpgradeCommand(key, deadline, start.wall);`,
     replace: `        const upgradeTtl = makeTtlUpgradeCommand(key, deadline, start.wall);
@@ -49,7 +42,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E2 all',
     what: 'EXPIRE is only for one of the visible incarnations',
-    world,
     file: 'data-types/write/format2.js',
     find: `: expiryTimesByIncarnation(start, key, start.wall).keys())`,
     replace: `: [chooseKeyLifetime(start, key, true).incarnation])`,
@@ -57,7 +49,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E2 replace',
     what: 'a record does not replace those that it saw',
-    world,
     file: 'data-types/write/format2.js',
     find: `txn.replaceItems(name, txn.siblings(name), {`,
     replace: `txn.replaceItems(name, [], {`,
@@ -65,7 +56,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E3',
     what: 'of concurrent records the last one written counts',
-    world,
     file: 'data-types/incarnations/key-incarnation-index.js',
     find: `incarnation.deadline = latestDeadline(records);`,
     replace: `incarnation.deadline = records[0].deadline();`,
@@ -73,7 +63,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E3 whole',
     what: 'each value expires when its writer thought',
-    world,
     file: 'data-types/incarnations/item-expiry.js',
     find: `lastIsLive = keyIncarnationDeadline(view, key, id, () => item.deadline()) > wallMs;`,
     replace: `lastIsLive = Math.min(item.deadline(), keyIncarnationDeadline(view, key, id, () => item.deadline())) > wallMs;`,
@@ -81,7 +70,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E4',
     what: 'DEL leaves a key alone that has expired',
-    world,
     file: 'data-types/write/format2.js',
     find: `    const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined;`,
     replace: `    const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined;
@@ -90,7 +78,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E4 set',
     what: 'SET leaves a string alone that has expired',
-    world,
     file: 'data-types/write/format2.js',
     find: `observed ?? txn.siblings(key));`,
     replace: `observed ?? unexpiredItems(txn, key, key));`,
@@ -98,7 +85,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E4 member',
     what: 'HDEL and SREM leave alone what has expired',
-    world,
     file: 'data-types/write/format2.js',
     find: `    removeItems(txn, key, subkey);
     return wasThere;`,
@@ -108,7 +94,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E5',
     what: 'a reset of an expired counter leaves no trace',
-    world,
     file: 'data-types/counter/resets.js',
     find: `of expiredByIncarnation) {`,
     replace: `of []) {`,
@@ -116,7 +101,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E5 outlive',
     what: 'an increment takes the trace of a reset into its incarnation',
-    world,
     file: 'data-types/write/format2.js',
     find: `hasOnlyCounterShardsOf(item, txn.localPeerHash) && !isTombstone(item)`,
     replace: `hasOnlyCounterShardsOf(item, txn.localPeerHash)`,
@@ -124,7 +108,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E5 apart',
     what: 'an increment takes earlier ones into its incarnation',
-    world,
     file: 'data-types/counter/increments.js',
     find: `return hasOrNeedsShardRollup(own, txn.wall)
         ? items`,
@@ -133,7 +116,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 gather',
     what: 'a round does not fetch what participants have',
-    world,
     file: 'expiry/gc/round.js',
     find: `this.#pullItems(peer, round.deadlineAt, { itemsOnly: true }, (hasItems) => {`,
     replace: `((done) => done(true))((hasItems) => {`,
@@ -141,7 +123,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 spread',
     what: 'a round does not give participants what the collector has',
-    world,
     file: 'expiry/gc/round.js',
     find: `this.#pullItems(peer, round.reportsDueAt, { itemsOnly: false }, (hasItems) => {`,
     replace: `((done) => done(true))((hasItems) => {`,
@@ -149,7 +130,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 clock',
     what: 'the latest clock decides what has expired',
-    world,
     file: 'expiry/gc/deletion-rules.js',
     find: `const earliestClock = Math.min(`,
     replace: `const earliestClock = Math.max(`,
@@ -160,7 +140,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 changed',
     what: 'an incarnation that changed during the round is deleted',
-    world,
     file: 'expiry/gc/collector.js',
     find: `const { version } = replica.incarnations;`,
     replace: `const version = Infinity;`,
@@ -168,7 +147,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 doubt',
     what: 'a daemon without links believes a clock that has jumped',
-    world,
     file: 'expiry/gc/collector.js',
     find: `!distrustsClock ||`,
     replace: `true || `,
@@ -176,7 +154,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 turn',
     what: 'only the participants of one round confirm',
-    world,
     file: 'expiry/gc/collector.js',
     find: `this.#confirmations.retainMembers(ids)`,
     replace: `this.#confirmations.retainMembers(new Set([...ids].filter((id) => presentIds.has(id))))`,
@@ -184,7 +161,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 version',
     what: 'a confirmation covers later changes',
-    world,
     file: 'expiry/gc/confirmations.js',
     find: `incarnation.changedInVersion <= indexVersion &&`,
     replace: ``,
@@ -192,7 +168,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 later',
     what: 'a confirmation covers later deadlines',
-    world,
     file: 'expiry/gc/confirmations.js',
     find: `incarnation.deadline <= confirmedAt`,
     replace: `true`,
@@ -200,7 +175,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 welcome',
     what: 'a member that returns waits for the next round',
-    world,
     file: 'expiry/gc/collector.js',
     find: `if (!shouldRunOwnRound || `,
     replace: `if (true || `,
@@ -208,7 +182,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E7',
     what: 'nothing is collected without all members or a quorum',
-    world,
     file: 'expiry/gc/deletion-rules.js',
     find: `sameListVotes === memberCount || isCreatedInIsolation(incarnation, maxCounters)`,
     replace: `sameListVotes === memberCount`,
@@ -216,7 +189,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E7 before',
     what: 'a fence also covers what was created before it',
-    world,
     file: 'expiry/gc/deletion-rules.js',
     find: `return counter > (maxCounters.get(actor) ?? Infinity);`,
     replace: `return maxCounters.has(actor);`,
@@ -224,7 +196,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E7 link',
     what: 'a fence holds after a link with an absent member',
-    world,
     file: 'expiry/gc/isolated-group.js',
     find: `if (!this.#members.has(peer))
             this.#isIsolated = false;`,
@@ -234,7 +205,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E8',
     what: 'any participants are a quorum',
-    world,
     file: 'expiry/gc/deletion-rules.js',
     find: `if (votes > 1 && 2 * votes > memberCount)`,
     replace: `if (true)`,
@@ -242,7 +212,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E8 majority',
     what: 'any two participants are a quorum',
-    world,
     file: 'expiry/gc/deletion-rules.js',
     find: ` && 2 * votes > memberCount`,
     replace: ``,
@@ -250,7 +219,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E8 hold',
     what: 'a quorum does not wait',
-    world,
     file: 'expiry/gc/deletion-rules.js',
     find: `garbageSince + waitMs <= earliestClock`,
     replace: `garbageSince <= earliestClock`,
@@ -258,7 +226,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E8 never',
     what: 'a quorum waits for ever',
-    world,
     file: 'expiry/gc/deletion-rules.js',
     find: `garbageSince + waitMs <= earliestClock`,
     replace: `garbageSince + Infinity <= earliestClock`,
@@ -266,7 +233,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E9',
     what: 'a peer removes the last record from under values',
-    world,
     file: 'expiry/gc/write-commands.js',
     find: `if (lost.size === 0)`,
     replace: `if (true)`,
@@ -274,7 +240,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E10',
     what: 'the items of a subkey are collected with one dot',
-    world,
     file: 'expiry/gc/write-commands.js',
     find: `    for (const item of items)
         txn.replaceItems(internalKey, [item]);`,
@@ -283,7 +248,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E11',
     what: 'a write is refused although a round can make room',
-    world,
     file: 'expiry/gc/eviction.js',
     find: `!this.#lacksRoom(bytes)`,
     replace: `true`,
@@ -291,7 +255,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E11 evict',
     what: 'a full daemon evicts nothing',
-    world,
     file: 'expiry/gc/eviction.js',
     find: `if (scope === 'none')`,
     replace: `if (true)`,
@@ -299,7 +262,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E11 own',
     what: 'a full daemon evicts the keys of others',
-    world,
     file: 'expiry/gc/eviction.js',
     find: `creator === undefined || peerHashOfActor(keyIncarnationIdToDot(id).actor) === creator`,
     replace: `true`,
@@ -307,7 +269,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E11 last',
     what: 'a full daemon evicts the oldest keys first',
-    world,
     file: 'expiry/gc/eviction.js',
     find: `b.writtenAt - a.writtenAt`,
     replace: `a.writtenAt - b.writtenAt`,
@@ -315,7 +276,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E11 delete',
     what: 'a full daemon refuses to delete a counter',
-    world,
     file: 'data-types/write/memory-budget.js',
     find: `Math.min(0, growth)`,
     replace: `growth`,
@@ -323,7 +283,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E12',
     what: 'watchers are told when expired items are collected',
-    world,
     file: 'data-types/hooks/subkey-changes.js',
     find: `Infinity) > expiriesNotifiedUntil;`,
     replace: `Infinity) > -Infinity;`,
@@ -331,7 +290,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E12 fixed',
     what: 'watchers are told when a value goes whose fixed TTL has ended',
-    world,
     file: 'data-types/hooks/subkey-changes.js',
     find: `item.expiry > expiriesNotifiedUntil;`,
     replace: `true;`,
@@ -339,7 +297,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E12 deadline',
     what: 'watchers are not told when an incarnation expires',
-    world,
     file: 'expiry/key-deadlines.js',
     find: `if (keys.size > 0)`,
     replace: `if (false)`,
@@ -347,7 +304,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E13',
     what: 'a daemon switches without waiting for absent members',
-    world,
     file: 'links/format-switch.js',
     find: `members === undefined || this.#membersBlockingUpgrade().length > 0`,
     replace: `members === undefined`,
@@ -355,7 +311,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E14',
     what: 'plain strings share one incarnation',
-    world,
     file: 'data-types/incarnations/key-incarnation.js',
     find: `return isOwn ? dotToKeyIncarnationId(item) : INCARNATION_ZERO;`,
     replace: `return INCARNATION_ZERO;`,
@@ -363,7 +318,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E14 convert',
     what: 'EXPIRE does not convert a key with an old TTL',
-    world,
     file: 'data-types/write/format2.js',
     find: `        upgradeTtl(txn);`,
     replace: `        ;`,
@@ -371,7 +325,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E16 clock',
     what: 'a fast clock confirms the future',
-    world,
     file: 'expiry/gc/collector.js',
     find: `Math.min(clock, present[0].clock)`,
     replace: `clock`,
@@ -379,7 +332,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E16 members',
     what: 'a member confirms for all although it expects others',
-    world,
     file: 'expiry/gc/collector.js',
     find: `hasSameMemberList: sameBytes(members, hash)`,
     replace: `hasSameMemberList: true`,
@@ -387,7 +339,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E16 gone',
     what: 'confirmations stay when a member goes',
-    world,
     file: 'expiry/gc/collector.js',
     find: `if (changes.hasRemovedMember)`,
     replace: `if (false)`,
@@ -395,7 +346,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E17',
     what: 'a quorum does not raise the mark',
-    world,
     file: 'expiry/gc/collector.js',
     find: `this.#forcedGcMark.raiseToCover(forced);`,
     replace: `;`,
@@ -403,7 +353,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E17 evict',
     what: 'an eviction does not raise the mark',
-    world,
     file: 'expiry/gc/eviction.js',
     find: `this.#forcedGcMark.raiseToCover(evicted);`,
     replace: `;`,
@@ -411,7 +360,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E17 forget',
     what: 'forgetting does not raise the mark',
-    world,
     file: 'expiry/gc/collector.js',
     find: `changes.hasForgottenMember &&`,
     replace: `false &&`,
@@ -419,7 +367,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E17 hello',
     what: 'a member that returns is not told the mark',
-    world,
     file: 'expiry/gc/collector.js',
     find: `this.#forcedGcMark.sendTo(peer);`,
     replace: `;`,
@@ -427,7 +374,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E17 stored',
     what: 'the mark is not stored',
-    world,
     file: 'map/records/record-layout.js',
     find: `forcedAt: at(17)`,
     replace: `forcedAt: 0`,
@@ -435,7 +381,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E17 gossip',
     what: 'gossip does not say that a delete is garbage collection',
-    world,
     file: 'expiry/gc/write-commands.js',
     find: `txn.isCollecting = true;`,
     replace: `;`,
@@ -443,7 +388,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K18',
     what: 'a daemon deletes the tombstones of others early',
-    world,
     file: 'data-types/counter/tombstone-commands.js',
     find: `whose === 'own' &&`,
     replace: `false &&`,
@@ -451,7 +395,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K18 repeat',
     what: 'a part does not repeat the tombstone that goes',
-    world,
     file: 'data-types/counter/tombstone-commands.js',
     find: `if (item.kind !== KIND_COUNTER || isTombstone(item))`,
     replace: `if (true)`,

@@ -1,4 +1,4 @@
-/** A copy of the compiled core and simulator with one mutation in it and the core's own assertions switched off. */
+/** A copy of the compiled core and simulator with the core's own assertions switched off, which takes one mutation at a time. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -14,32 +14,37 @@ const PARTS = [
 /** A broken rule must be noticed from outside, not by an assertion of the core. */
 const INVARIANT: Edit = { file: 'base/invariant.js', find: 'if (!holds)', replace: 'if (false)' }
 
-/** Its directory of the build; `root` is that of the original. */
-export function makeMutant(root: string, mutation: Mutation | undefined): string {
+/** Runs `work` with the directory of the copy; `root` is that of the original build. */
+export async function withCopy<T>(root: string, work: (build: string) => Promise<T>): Promise<T> {
   const directory = mkdtempSync(path.join(tmpdir(), 'hearsay-mutant-'))
-  const project = path.dirname(root)
   const build = path.join(directory, 'dist')
-  for (const part of PARTS)
-    cpSync(path.join(root, part), path.join(build, part), { recursive: true })
-  for (const name of ['package.json', 'node_modules']) {
-    symlinkSync(path.join(project, name), path.join(directory, name))
-  }
   try {
+    for (const part of PARTS)
+      cpSync(path.join(root, part), path.join(build, part), { recursive: true })
+    for (const name of ['package.json', 'node_modules'])
+      symlinkSync(path.join(root, '..', name), path.join(directory, name))
     edit(build, INVARIANT)
-    if (mutation !== undefined)
-      for (const one of [mutation, ...(mutation.also ?? [])]) edit(build, one)
-  } catch (error) {
-    removeMutant(build)
-    throw error
+    return await work(build)
+  } finally {
+    rmSync(directory, { recursive: true, force: true })
   }
-  return build
 }
 
-export function removeMutant(build: string): void {
-  rmSync(path.dirname(build), { recursive: true, force: true })
+/** The copy has the mutation while `work` runs. */
+export async function withMutation<T>(
+  build: string,
+  mutation: Mutation,
+  work: () => Promise<T>,
+): Promise<T> {
+  const undos = [mutation, ...(mutation.also ?? [])].map((one) => edit(build, one))
+  try {
+    return await work()
+  } finally {
+    for (const undo of undos.toReversed()) undo()
+  }
 }
 
-function edit(build: string, { file, find, replace }: Edit): void {
+function edit(build: string, { file, find, replace }: Edit): () => void {
   const target = path.join(build, 'src', 'core', file)
   const code = readFileSync(target, 'utf8')
   const parts = code.split(find)
@@ -47,4 +52,5 @@ function edit(build: string, { file, find, replace }: Edit): void {
     throw new Error(`"${find.trim()}" stands ${parts.length - 1} times in ${file}, not once`)
   }
   writeFileSync(target, parts.join(replace))
+  return () => writeFileSync(target, code)
 }

@@ -6,31 +6,23 @@
  * end, counts as well.
  */
 import { fork } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Failure } from '../../simulation/batch.ts'
 import { choicesOf, program, wholeNumber } from '../../harness/program.ts'
-import { makeMutant, removeMutant } from './mutant.ts'
+import { MUTATIONS } from './all.ts'
+import { withCopy, withMutation } from './mutant.ts'
 import { randomMutations } from './random.ts'
-import { EXPIRY_MUTATIONS } from './expiry.ts'
-import { KIND_MUTATIONS } from './data-types.ts'
-import { RULE_MUTATIONS, ruleOf } from './rules.ts'
+import { ruleOf } from './rules.ts'
 import type { Mutation } from './rules.ts'
-import { ORDER_MUTATIONS } from './order.ts'
-import { READER_MUTATIONS } from './readers.ts'
 import type { TrialRequest } from './trials.ts'
 
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '../../..')
-const MUTATIONS = [
-  ...RULE_MUTATIONS,
-  ...KIND_MUTATIONS,
-  ...EXPIRY_MUTATIONS,
-  ...ORDER_MUTATIONS,
-  ...READER_MUTATIONS,
-]
-const WORKER = fileURLToPath(new URL('worker.js', import.meta.url))
+/** For each mutant the trial that killed it last. It is only a hint: a change of the core can give a seed another course. */
+const KILLERS = path.join(ROOT, '../test/tools/mutations/killers.json')
+const WORKER = 'test/tools/mutations/worker.js'
 /** CPU time for one seed: most take a fraction of a second, a heavy one some seconds. */
 const HANG_CPU_MS = 60_000
 const POLL_MS = 2_000
@@ -72,7 +64,7 @@ function optionsOf(): Options {
 /** Runs trials until one fails. */
 function runTrials(build: string, request: TrialRequest): Promise<Outcome> {
   return new Promise((resolve) => {
-    const child = fork(WORKER, [build, JSON.stringify(request)], {
+    const child = fork(path.join(build, WORKER), [JSON.stringify(request)], {
       execArgv: [`--max-old-space-size=${HEAP_MIB}`],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     })
@@ -119,19 +111,11 @@ function outcomeOf(trial: string, { failure, message }: Failure): Outcome {
   return { kind: isCheck ? 'caught' : 'crashed', trial, property }
 }
 
-async function judge(mutation: Mutation, seeds: number, original: string): Promise<Outcome> {
-  const build = makeMutant(ROOT, mutation)
-  try {
-    const outcome = await runTrials(build, { mutation, seeds })
-    if (outcome.kind === 'survived') return outcome
-    const unmutated = await runTrials(original, { mutation, seeds, only: outcome.trial })
-    if (unmutated.kind !== 'survived') {
-      throw new Error(`${outcome.trial} fails without any mutation: ${unmutated.property}`)
-    }
-    return outcome
-  } finally {
-    removeMutant(build)
-  }
+/** A trial that fails on the original too proves nothing. */
+async function checkOriginalPasses(build: string, trials: ReadonlySet<string>): Promise<void> {
+  const outcome = await runTrials(build, { first: [...trials] })
+  if (outcome.kind !== 'survived')
+    throw new Error(`${outcome.trial} fails without any mutation: ${outcome.property}`)
 }
 
 function describeOutcome(outcome: Outcome): string {
@@ -147,24 +131,28 @@ async function main(): Promise<void> {
       : MUTATIONS.filter(
           (mutation) => only.includes(ruleOf(mutation)) || only.includes(mutation.name),
         )
-  const original = makeMutant(ROOT, undefined)
+  const killers = JSON.parse(readFileSync(KILLERS, 'utf8')) as Record<string, string>
   const todo = mutations.toReversed()
   const outcomes: Outcome[] = []
-  try {
-    await Promise.all(
-      Array.from({ length: jobs }, async () => {
-        for (let next = todo.pop(); next !== undefined; next = todo.pop()) {
-          const outcome = await judge(next, seeds, original)
-          outcomes.push(outcome)
-          console.log(
-            `${next.name.padEnd(14)} ${describeOutcome(outcome)}\n${' '.repeat(15)}${next.what}`,
-          )
-        }
-      }),
-    )
-  } finally {
-    removeMutant(original)
+  const job = async (build: string): Promise<void> => {
+    const failed = new Set<string>()
+    for (let mutation = todo.pop(); mutation !== undefined; mutation = todo.pop()) {
+      const { name, what } = mutation
+      const request = {
+        first: name in killers ? [killers[name]!] : [],
+        search: { mutation, seeds },
+      }
+      const outcome = await withMutation(build, mutation, () => runTrials(build, request))
+      outcomes.push(outcome)
+      if (outcome.kind !== 'survived') failed.add(outcome.trial)
+      if (outcome.kind === 'caught') killers[name] = outcome.trial
+      console.log(`${name.padEnd(14)} ${describeOutcome(outcome)}\n${' '.repeat(15)}${what}`)
+    }
+    await checkOriginalPasses(build, failed)
   }
+  await Promise.all(Array.from({ length: jobs }, () => withCopy(ROOT, job)))
+  const known = Object.fromEntries(MUTATIONS.map(({ name }) => [name, killers[name]]))
+  writeFileSync(KILLERS, `${JSON.stringify(known, undefined, 2)}\n`)
   const count = (kind: Outcome['kind']): number =>
     outcomes.filter((one) => one.kind === kind).length
   const noticed = outcomes.length - count('survived')

@@ -2,12 +2,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { transformSync } from 'esbuild'
-import { EXPIRY_MUTATIONS } from './expiry.ts'
-import { KIND_MUTATIONS } from './data-types.ts'
-import { RULE_MUTATIONS } from './rules.ts'
+import { MUTATIONS } from './all.ts'
 import type { Mutation } from './rules.ts'
-import { ORDER_MUTATIONS } from './order.ts'
-import { READER_MUTATIONS } from './readers.ts'
 
 const CORE = new URL('../../../src/core/', import.meta.url)
 
@@ -29,14 +25,7 @@ function checkEdits(mutation: Mutation): void {
 
 describe('each patch for mutation testing', () => {
   it('still matches the compiled code, and yields valid JavaScript', () => {
-    const mutations = [
-      ...RULE_MUTATIONS,
-      ...KIND_MUTATIONS,
-      ...EXPIRY_MUTATIONS,
-      ...ORDER_MUTATIONS,
-      ...READER_MUTATIONS,
-    ]
-    const stale = mutations.flatMap((mutation) => {
+    const stale = MUTATIONS.flatMap((mutation) => {
       try {
         checkEdits(mutation)
         return []

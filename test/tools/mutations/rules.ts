@@ -20,8 +20,8 @@ export interface Mutation extends Edit {
 
   /** Only scenarios with all of these features are tried. */
   features?: readonly string[]
-  /** `counting`: the model-based test of the data types must notice. `expiry`: all stories come first. */
-  world?: 'counting' | 'expiry'
+  /** `counting`: the model-based test of the data types must notice. */
+  world?: 'counting'
 }
 
 /** The first word of a name: the broken rule. */

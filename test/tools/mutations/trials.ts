@@ -1,33 +1,38 @@
-/** What is tried against a mutant: the regressions of its rule, and then generated scenarios. */
+/** What is tried against a mutant: what killed it last, the regressions, those of its rule first, and then generated scenarios. */
 import { runSeed as runModel } from '../../unit/core/data-types/model/seeds.ts'
 import { hasFeatures, runScenario, runSeed } from '../../simulation/batch.ts'
 import { REGRESSIONS } from '../../simulation/regressions/all.ts'
-import { STORIES } from '../../simulation/regressions/stories.ts'
 import { ruleOf } from './rules.ts'
 import type { Mutation } from './rules.ts'
 
 export interface TrialRequest {
-  mutation: Mutation
-  seeds: number
-  /** The name of the only trial to run. */
-  only?: string
+  /** The trials to run first. */
+  first: readonly string[]
+  /** If all of them pass: for which mutant to search on, and through how many seeds. */
+  search?: { mutation: Mutation; seeds: number }
 }
 
-export function* trialsOf(
-  mutation: Mutation,
-  seeds: number,
-): Generator<[name: string, run: () => object]> {
+/** The names of the trials: the title of a regression, `seed N`, or `seed N of the model`. */
+export function* trialsOf({ first, search }: TrialRequest): Generator<string> {
+  yield* first
+  if (search === undefined) return
+  const { mutation, seeds } = search
   const { world, features = [] } = mutation
   const citesRule = new RegExp(`\\b${ruleOf(mutation)}\\b`)
-  for (const [index, [title, scenario]] of REGRESSIONS.entries()) {
-    const isMeant = citesRule.test(title) || (world === 'expiry' && index < STORIES.length)
-    if (isMeant) yield [`"${title}"`, () => runScenario(scenario)]
-  }
+  const titles = REGRESSIONS.map(([title]) => title)
+  yield* titles.filter((title) => citesRule.test(title))
+  yield* titles.filter((title) => !citesRule.test(title))
   for (let seed = 1, left = seeds; left > 0; seed++) {
     if (!hasFeatures(seed, features)) continue
     left--
-    yield world === 'counting'
-      ? [`seed ${seed} of the model`, () => runModel(seed)]
-      : [`seed ${seed}`, () => runSeed(seed)]
+    yield world === 'counting' ? `seed ${seed} of the model` : `seed ${seed}`
   }
+}
+
+/** A regression that has been renamed or removed passes, so that the search goes on. */
+export function runTrial(name: string): object {
+  const [, seed, ofModel] = /^seed (\d+)( of the model)?$/.exec(name) ?? []
+  if (seed !== undefined) return (ofModel === undefined ? runSeed : runModel)(Number(seed))
+  const regression = REGRESSIONS.find(([title]) => title === name)
+  return regression === undefined ? {} : runScenario(regression[1])
 }
