@@ -86,7 +86,8 @@ export const FALSE_CLAIMS: Regression[] = [
   [
     'set reconciliation does not delete a write that reaches the peer in the middle of the session (R15)',
     scenario(
-      609_736,
+      // Few seeds give the timing that this needs. The mutant `R15 since` shows whether it still does.
+      51,
       {
         nodes: 5,
         endMs: 40_000,

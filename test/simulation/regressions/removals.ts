@@ -66,7 +66,7 @@ export const REMOVALS: Regression[] = [
         nodes: 5,
         joiners: 1,
         topology: 'ring',
-        endMs: 2_000,
+        endMs: 11_000,
         workload: 'put put delete',
         faults: { linkDelay: [1, 5], gossipDelay: [1, 20], commitTime: [0, 5] },
       },
@@ -76,6 +76,8 @@ export const REMOVALS: Regression[] = [
         [27, 239, { do: 'flipContext', node: 1, bit: 47, ms: 10_451 }],
         [31, 290, write(1, put(4, 4))],
         [42, 514, write(2, put(4, 4))],
+        // The overwrite reaches the corrupt peer, but its relay is lost.
+        [43, 520, { do: 'rates', faults: { gossipLoss: 1 } }],
       ],
     ),
   ],
