@@ -24,8 +24,6 @@ export interface BadLink {
   set(quality: Quality): Promise<void>
   /** From now on nothing gets through, and nobody is told. */
   partition(): Promise<void>
-  /** Packets that got through, and those that were lost on purpose, as far as this is known. */
-  counts(): Promise<string>
 }
 
 type Ends = readonly [site: string, site: string]
@@ -82,11 +80,6 @@ class NetemLink implements BadLink {
     await this.set({ delayMs: 0, loss: 1 })
   }
 
-  async counts(): Promise<string> {
-    const { stdout } = spawnSync('tc', ['-n', this.#ends[0], '-s', 'qdisc', 'show', 'dev', DEVICE])
-    return stdout.toString().trim().replaceAll(/\s+/g, ' ')
-  }
-
   #netem({ delayMs, loss }: Quality): string | undefined {
     for (const end of this.#ends) {
       const effects = ['delay', `${delayMs}ms`, 'loss', `${loss * 100}%`]
@@ -136,10 +129,6 @@ class EmulatedLink implements BadLink {
 
   async partition(): Promise<void> {
     await this.#command('cut')
-  }
-
-  async counts(): Promise<string> {
-    return this.#command('counts')
   }
 
   #command(line: string): Promise<string> {

@@ -23,16 +23,9 @@ interface Attempt {
   /** Absent for a delete. */
   value: string | undefined
   supersedes: string[]
-  /** Wall clock after the answer; absent while it is not acknowledged. */
-  acknowledgedAt: number | undefined
+  isAcknowledged: boolean
   /** Absent while it is not acknowledged, and for a delete that found nothing. */
   dot: string | undefined
-}
-
-/** An acknowledged write, for code that decides which of them a daemon must know. */
-export interface Acknowledged {
-  by: ControlClient
-  at: number
 }
 
 /** Whether a write failed in a way that does not show if it happened. */
@@ -45,7 +38,7 @@ export class Ledger {
   #values = 0
 
   get acknowledged(): number {
-    return this.#attempts.filter(isAcknowledged).length
+    return this.#attempts.filter(({ isAcknowledged }) => isAcknowledged).length
   }
 
   /** A value that no other write has, with at least this many bytes. */
@@ -154,7 +147,7 @@ export class Ledger {
     value: string | undefined,
     supersedes: string[],
   ): Attempt {
-    const attempt = { by, key, value, supersedes, acknowledgedAt: undefined, dot: undefined }
+    const attempt = { by, key, value, supersedes, isAcknowledged: false, dot: undefined }
     this.#attempts.push(attempt)
     return attempt
   }
@@ -171,7 +164,7 @@ export class Ledger {
 
   /** Asserts that a daemon that knows everything has what the writes left, and nothing else. */
   check(client: ControlClient, who: string): Promise<void> {
-    return this.checkOf(client, who, () => true)
+    return this.#checkOf(client, who, () => true)
   }
 
   /**
@@ -179,28 +172,16 @@ export class Ledger {
    * itself.
    */
   checkOwn(client: ControlClient, who: string): Promise<void> {
-    return this.checkOf(client, who, ({ by }) => by === client)
+    return this.#checkOf(client, who, (by) => by === client)
   }
 
-  /** The same for a daemon that must know some of the writes, and may know the others. */
-  async checkOf(
+  async #checkOf(
     client: ControlClient,
     who: string,
-    mustKnow: (write: Acknowledged) => boolean,
+    mustKnow: (writer: ControlClient) => boolean,
   ): Promise<void> {
-    const violations = await this.violations(client, mustKnow)
-    const text = violations.slice(0, VIOLATIONS_SHOWN).join('\n')
-    assert.equal(violations.length, 0, `${who} holds what it should not:\n${text}`)
-  }
-
-  /** What a daemon holds or lacks against that. */
-  async violations(
-    client: ControlClient,
-    mustKnow: (write: Acknowledged) => boolean,
-  ): Promise<string[]> {
     const held = await contents(client)
-    const isKnown = ({ by, acknowledgedAt: at }: Attempt): boolean =>
-      at !== undefined && mustKnow({ by, at })
+    const isKnown = ({ by, isAcknowledged }: Attempt): boolean => isAcknowledged && mustKnow(by)
     const gone = new Map<string, boolean>()
     const mayBe = new Set<string>()
     // Dots that some write replaced, and whether this daemon certainly knows that.
@@ -208,7 +189,7 @@ export class Ledger {
       const { supersedes, key, value } = attempt
       const surely = isKnown(attempt)
       for (const old of supersedes) gone.set(old, surely || gone.get(old) === true)
-      if (!isAcknowledged(attempt) && value !== undefined) mayBe.add(`${key}=${value}`)
+      if (!attempt.isAcknowledged && value !== undefined) mayBe.add(`${key}=${value}`)
     }
     const violations: string[] = []
     const acknowledged = new Set<string>()
@@ -231,15 +212,12 @@ export class Ledger {
         }
       }
     }
-    return violations
+    const text = violations.slice(0, VIOLATIONS_SHOWN).join('\n')
+    assert.equal(violations.length, 0, `${who} holds what it should not:\n${text}`)
   }
 }
 
-function isAcknowledged({ acknowledgedAt }: Attempt): boolean {
-  return acknowledgedAt !== undefined
-}
-
 function note(attempt: Attempt, { dot }: Written): void {
-  attempt.acknowledgedAt = Date.now()
+  attempt.isAcknowledged = true
   if (dot !== undefined) attempt.dot = `${dot.actor}:${dot.counter}`
 }

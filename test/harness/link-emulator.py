@@ -11,7 +11,6 @@ Lines on standard input, each answered by one line:
 
     set DELAY_MS LOSS     each frame is delayed by this, and lost with this probability; the same both ways
     cut                   everything is lost, silently, until the next "set"
-    counts                frames and bytes that passed, frames that were lost, frames dropped because too many were waiting
 
 Ends with its input.
 """
@@ -53,7 +52,6 @@ class Link:
         self.loss = 0.0
         self.waiting = []
         self.number = 0
-        self.counts = {"frames": 0, "bytes": 0, "lost": 0, "dropped": 0}
 
     def take(self, tap):
         """Everything that one side has sent."""
@@ -62,11 +60,7 @@ class Link:
                 frame = os.read(tap, FRAME_BYTES_MAX)
             except BlockingIOError:
                 return
-            if self.random.random() < self.loss:
-                self.counts["lost"] += 1
-            elif len(self.waiting) >= WAITING_MAX:
-                self.counts["dropped"] += 1
-            else:
+            if self.random.random() >= self.loss and len(self.waiting) < WAITING_MAX:
                 self.number += 1
                 due = time.monotonic() + self.delay
                 heapq.heappush(self.waiting, (due, self.number, self.far_end[tap], frame))
@@ -81,10 +75,8 @@ class Link:
             heapq.heappop(self.waiting)
             try:
                 os.write(tap, frame)
-                self.counts["frames"] += 1
-                self.counts["bytes"] += len(frame)
             except OSError:
-                self.counts["dropped"] += 1
+                pass  # The device is full or down: the frame is lost.
         return None
 
     def command(self, words):
@@ -93,11 +85,10 @@ class Link:
             self.loss = float(words[2])
         elif words[0] == "cut":
             self.loss = 1.0
-            self.counts["lost"] += len(self.waiting)
             self.waiting.clear()
-        elif words[0] != "counts":
+        else:
             raise SystemExit(f"unknown command: {words}")
-        return " ".join(f"{name}={count}" for name, count in self.counts.items())
+        return "ok"
 
 
 def main():

@@ -188,19 +188,6 @@ export class Namespaces implements Network {
     }
   }
 
-  /** Bytes of all frames that the bridges have delivered to daemons. */
-  bytesDelivered(): number {
-    let bytes = 0
-    for (const bridge of this.sites) {
-      const { stdout } = spawnSync('ip', ['-n', bridge, '-s', '-j', 'link'], { encoding: 'utf8' })
-      const devices = JSON.parse(stdout) as { ifname: string; stats64: { tx: { bytes: number } } }[]
-      for (const { ifname, stats64 } of devices) {
-        if (ifname.startsWith('port')) bytes += stats64.tx.bytes
-      }
-    }
-    return bytes
-  }
-
   /** Limits what the daemon of this number sends, with a queue of a second. Returns the reason if that is not possible. */
   throttle(index: number, kbit: number): string | undefined {
     return throttle(this.#name(index), 'eth', kbit)

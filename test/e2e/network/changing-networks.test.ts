@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { NotPermitted } from '../../tools/campaigns/campaign.ts'
-import { replacePods } from '../../tools/campaigns/scenarios/pods.ts'
+import { PlainCluster } from '../../tools/campaigns/nightly/cluster.ts'
+import { deployment } from '../../tools/campaigns/nightly/pods.ts'
 import { bytes, skipBecause, until, useFleet } from '../../harness/daemons.ts'
 import type { Settings, TestDaemon } from '../../harness/daemons.ts'
 import { Namespaces } from '../../harness/network.ts'
@@ -63,7 +64,9 @@ describe('a fleet on real networks', function () {
 
   it('loses nothing when each of three pods is replaced under writes', async function () {
     try {
-      assert.ok((await replacePods(fleet(), { pods: 3, rounds: 1, keepsNames: false })) > 0)
+      const cluster = new PlainCluster(fleet(), { seed: 1, count: 3 })
+      await deployment.run(cluster, 1)
+      cluster.assertPassed()
     } catch (error) {
       if (error instanceof NotPermitted) skipBecause(this, `not permitted here: ${error.message}`)
       throw error

@@ -8,6 +8,12 @@ const open = new Set<ProcessCluster>()
 /** The machine does not allow it. */
 export class NotPermitted extends Error {}
 
+/** For what returns the reason if the machine does not allow it. */
+export function permitted<T>(result: T | string): T {
+  if (typeof result === 'string') throw new NotPermitted(result)
+  return result
+}
+
 /** `what` says in the report of a failure what has failed. */
 export async function withFleet<T>(
   what: () => string,

@@ -4,12 +4,11 @@
  */
 import { Option } from 'commander'
 import { program, seedOption, wholeNumber } from '../../harness/program.ts'
-import { campaign, NotPermitted, withFleet } from './campaign.ts'
-import { check, hasPassed } from './guarantees/checkers/all.ts'
-import type { Result } from './guarantees/checkers/all.ts'
+import { campaign, withFleet } from './campaign.ts'
+import { check } from './guarantees/checkers/all.ts'
 import { History } from './guarantees/history.ts'
 import { PLANTS } from './guarantees/plants.ts'
-import { print, saveEvidence } from './guarantees/report.ts'
+import { judge } from './guarantees/report.ts'
 import { run } from './guarantees/run.ts'
 import type { RunOptions } from './guarantees/run.ts'
 
@@ -26,35 +25,18 @@ const { seeds, selfTest, ...options } = program(
   .parse()
   .opts<RunOptions & { seeds: number; selfTest?: true }>()
 
-/** `isFound`: there is a violation, and with a planted bug its own checker reports one. */
-async function runSeed(options: RunOptions): Promise<{ isPassed: boolean; isFound: boolean }> {
+function runSeed(options: RunOptions): ReturnType<typeof judge> {
   const { seed, plant } = options
   const title = `seed ${seed}${plant === undefined ? '' : ` with ${plant}`}`
   const history = new History()
-  const began = performance.now()
-  const isFinding = ({ name, violations }: Result): boolean =>
-    violations.length > 0 && (plant === undefined || PLANTS[plant]!.foundBy === name)
   console.log(title)
   return withFleet(
     () => title,
-    async (fleet) => {
-      let isAborted = false
-      try {
-        await run(fleet, history, options, () => check(history).some(isFinding))
-      } catch (error) {
-        if (error instanceof NotPermitted) throw error
-        isAborted = true
-        console.log(error)
-      }
-      const results = check(history)
-      for (const result of results) print(result)
-      const isPassed = !isAborted && results.every(hasPassed)
-      const seconds = Math.round((performance.now() - began) / 1_000)
-      console.log(`${title} ${isPassed ? 'passed' : 'FAILED'} after ${seconds} s`)
-      if (!isPassed && !selfTest)
-        console.log(`history and logs: ${saveEvidence(fleet.daemons, history)}`)
-      return { isPassed, isFound: results.some(isFinding) }
-    },
+    (fleet) =>
+      judge(
+        { title, history, plant, logs: () => fleet.daemons, check: () => check(history) },
+        (isDecided) => run(fleet, history, options, isDecided),
+      ),
   )
 }
 

@@ -3,11 +3,9 @@
  * root and `ip`.
  */
 import { program, seedOption, wholeNumber } from '../../harness/program.ts'
-import { campaign, NotPermitted, withFleet } from './campaign.ts'
-import { alarmsInLog } from './guarantees/alarms.ts'
-import { hasPassed } from './guarantees/checkers/all.ts'
+import { campaign, withFleet } from './campaign.ts'
 import { History } from './guarantees/history.ts'
-import { print, saveEvidence } from './guarantees/report.ts'
+import { judge } from './guarantees/report.ts'
 import { LargeCluster } from './large-fleet/cluster.ts'
 import { checkLargeFleet, run } from './large-fleet/run.ts'
 
@@ -33,23 +31,9 @@ await campaign(() =>
       const history = new History()
       const isHurried = members <= HURRIED_MEMBERS_MAX
       const cluster = new LargeCluster(fleet, history, { members, links, isHurried })
-      let isAborted = false
-      try {
-        await run(cluster, history, seed)
-      } catch (error) {
-        if (error instanceof NotPermitted) throw error
-        isAborted = true
-        console.log(error)
-      }
-      const logs = cluster.hosts.map(({ log }, index) => ({ name: `host${index}`, log }))
-      for (const { name, log } of logs)
-        history.add('alarms', { daemon: name, source: 'log', alarms: alarmsInLog(log) })
-      const results = checkLargeFleet(history)
-      for (const result of results) print(result)
-      const isPassed = !isAborted && results.every(hasPassed)
-      console.log(`${title} ${isPassed ? 'passed' : 'FAILED'}`)
-      if (!isPassed) console.log(`history and logs: ${saveEvidence(logs, history)}`)
-      return isPassed
+      const logs = () => cluster.hosts.map(({ log }, index) => ({ name: `host${index}`, log }))
+      const subject = { title, history, logs, check: () => checkLargeFleet(history) }
+      return (await judge(subject, () => run(cluster, history, seed))).isPassed
     },
   ),
 )

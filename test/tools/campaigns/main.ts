@@ -14,7 +14,6 @@ const IN_THIS_FOLDER = [
   'import-trial',
   'large-fleet',
   'nightly',
-  'pods',
   'power-loss',
   'proxied',
   'redis-programs',

@@ -2,8 +2,8 @@
  * `npm run campaign -- soak --minutes N`: whether anything grows in a small fleet under load and churn (`growth/`).
  *
  * Three daemons stay all the time and are measured. The others come and go every quarter of a minute: restarted, killed and
- * started again, or thrown away for a new one. A fixed number of keys is written and deleted over and over; watches are opened
- * and closed; `converged` is asked, and every yes checked (judge.ts).
+ * started again, or thrown away for a new one. A fixed number of keys is written and deleted over and over, beside the
+ * clients of `guarantees`, whose checkers judge the run. Only those that stay take their writes: each writer adds to the map.
  *
  * Before each sample the three collect their garbage (collector.ts): left to itself V8 does so every ten minutes or so in a process
  * that has little to do, and what grows until then says nothing. Two of them are interpreted (interpreted.ts), and the claim is
@@ -13,26 +13,27 @@
  * as it should. The first fifth is warming up: caches fill, the collector finds its size. Exit code 0 says that nothing is shown to
  * grow through the rest. The plot is an SVG file.
  */
-import { rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Mutation } from '../../../src/api/daemon.ts'
-import { converged } from '../../harness/daemons.ts'
+import { bytes } from '../../harness/daemons.ts'
 import type { DaemonOptions, TestDaemon } from '../../harness/daemons.ts'
 import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { Growth } from './growth/growth.ts'
-import { Operator } from './operator.ts'
-import { TIMEOUT_MS } from './timeouts.ts'
-import { seconds } from './scenario.ts'
-import type { Stage } from './scenario.ts'
-import { CampaignCluster } from './world.ts'
+import { judge } from './guarantees/report.ts'
+import { Loops } from './guarantees/workload.ts'
+import { PlainCluster } from './nightly/cluster.ts'
 
 const JUDGED = 2
 const STAYING = JUDGED + 1
 const SAMPLE_MS = 5_000
 const CHURN_MS = 15_000
+const OVERWRITES = { keys: 150, pauseMs: 50, largeBytes: 40_000 }
+/** The history of an hour must stay small enough to be checked. */
+const SLOWDOWN = { write: 3, read: 10, watch: 10, question: 2 }
 const WARM_UP_PART = 0.2
 /** More than the removal log has room for (`src/core/map/removal-log.ts`). */
 const REMOVALS = 70_000
@@ -73,46 +74,42 @@ function* fillers(op: Mutation['op']): Generator<Mutation> {
   }
 }
 
-async function fillRemovalLogs({ running }: CampaignCluster): Promise<void> {
+async function fillRemovalLogs(cluster: PlainCluster, one: TestDaemon): Promise<void> {
   for (const op of ['put', 'delete'] as const) {
-    for await (const answer of running[0]!.client.write(fillers(op))) {
+    for await (const answer of one.client.write(fillers(op))) {
       if ('error' in answer) throw answer.error
     }
   }
-  await converged(running, { waitMs: TIMEOUT_MS })
+  await cluster.untilYes(one, 'fleet')
+}
+
+/** Any daemon writes or deletes one of a fixed number of keys. */
+async function overwrite(cluster: PlainCluster): Promise<number> {
+  const { random, stage } = cluster
+  const client = random.pick(stage.workload.clients)
+  const key = bytes(`key-${random.int(1, OVERWRITES.keys)}`)
+  // A large value is only announced. If its disk is lost before the pull, it is missed for ever.
+  const isStaying = cluster.members.indexOf(client.replica.daemon) < STAYING
+  const value = Buffer.alloc(isStaying && random.chance(0.02) ? OVERWRITES.largeBytes : 8)
+  await stage.workload.attempt(client, () =>
+    random.chance(0.25) ? client.http.delete(key) : client.http.put(key, value),
+  )
+  return OVERWRITES.pauseMs
 }
 
 /** One of those that come and go does so, in one of three ways. */
-async function churn({ world, operator }: Stage, staying: readonly TestDaemon[]): Promise<void> {
-  const { random, load } = world
-  const one = random.pick(world.running.filter((daemon) => !staying.includes(daemon)))
-  const how = random.pick(['restart', 'kill', 'replace'] as const)
-  if (how === 'restart') await one.stop()
-  else await one.kill()
-  if (how !== 'replace') {
-    await one.start()
-    return
-  }
-  await load.stop(one)
-  rmSync(one.data, { recursive: true })
-  world.write([await (await operator.create(staying)).start()])
+async function churn(cluster: PlainCluster, staying: readonly TestDaemon[]): Promise<void> {
+  const one = cluster.random.pick(cluster.running.filter((daemon) => !staying.includes(daemon)))
+  const how = cluster.random.pick(['stop', 'kill', 'replace'] as const)
+  if (how !== 'replace') return cluster.restart(one, how)
+  await cluster.discard(one, 'kill')
+  await cluster.join([await cluster.create(staying)], { onlyReads: true })
 }
 
-/** A client that comes, waits for a change and goes. */
-async function watch({ client }: TestDaemon): Promise<void> {
-  const abort = new AbortController()
-  const changes = await client.watch(new Uint8Array(0), { signal: abort.signal })
-  for await (const _ of changes) break
-  abort.abort()
-}
-
-async function soak(stage: Stage): Promise<{ staying: TestDaemon[]; growth: Growth }> {
-  const { world, operator } = stage
-  const daemons = await operator.form(count, optionsFor)
-  const staying = daemons.slice(0, STAYING)
+async function soak(cluster: PlainCluster, title: string): Promise<void> {
+  const staying = (await cluster.form(optionsFor, STAYING)).slice(0, STAYING)
   const growth = new Growth(staying, JUDGED)
-  await fillRemovalLogs(world)
-  world.write(daemons)
+  await fillRemovalLogs(cluster, staying[0]!)
   const begun = performance.now()
   const isOver = (): boolean => performance.now() - begun > minutes * 60_000
   const sampling = async (): Promise<void> => {
@@ -121,41 +118,39 @@ async function soak(stage: Stage): Promise<{ staying: TestDaemon[]; growth: Grow
     }
   }
   const churning = async (): Promise<void> => {
-    while (!isOver()) {
-      await Promise.all([pause(CHURN_MS), ...staying.map(watch)])
-      await churn(stage, staying)
-    }
+    while (!isOver()) await pause(CHURN_MS).then(() => churn(cluster, staying))
   }
-  await world.asked(() => Promise.all([sampling(), churning()]))
-  await operator.meshed(world.running)
-  await world.settled()
-  return { staying, growth }
+  const overwrites = new Loops()
+  overwrites.add(() => overwrite(cluster))
+  cluster.fleet.onClose(() => overwrites.stop())
+  await Promise.all([sampling(), churning()])
+  await overwrites.stop()
+  await cluster.settle()
+
+  const from = WARM_UP_PART * minutes * 60
+  const { lines, grows } = growth.judge(from)
+  writeFileSync(svg, growth.svg(title, from))
+  for (const { client, name } of staying) {
+    const { context, digest } = await client.status()
+    lines.push(
+      `context of ${name}: ${context.actors} actors, of ${cluster.members.length} data directories and all their runs; ${context.dots} dots, ${digest.items} items`,
+    )
+  }
+  console.log([...lines, `the plot is ${svg}`].join('\n'))
+  if (grows) throw new Error('something grows')
 }
+
+const title = `${minutes} minutes, ${count} daemons, seed ${seed}`
 
 await campaign(() =>
   withFleet(
-    () => `seed ${seed}`,
+    () => title,
     async (fleet) => {
-      const startedAt = performance.now()
-      const world = new CampaignCluster(fleet, seed, 'soak')
-      const plan = { count, minutes, seed }
-      const { staying, growth } = await soak({ world, operator: new Operator(fleet), plan })
-      const from = WARM_UP_PART * minutes * 60
-      const { lines, grows } = growth.judge(from)
-      const title = `hearsay: ${minutes} minutes, ${count} daemons, ${world.ledger.acknowledged} writes`
-      writeFileSync(svg, growth.svg(title, from))
-      for (const { client, name } of staying) {
-        const { context, digest } = await client.status()
-        lines.push(
-          `context of ${name}: ${context.actors} actors, of ${fleet.daemons.length} data directories and all their runs; ${context.dots} dots, ${digest.items} items`,
-        )
-      }
-      const { yes, no, lies } = world.judge
-      for (const line of lines) console.log(line)
-      console.log(
-        `${grows ? 'SOMETHING GROWS' : 'nothing grows'}: ${title}; converged: yes ${yes}, no ${no}, lies ${lies.length}; ${seconds(performance.now() - startedAt)}; the plot is ${svg}`,
-      )
-      return !grows
+      console.log(title)
+      const cluster = new PlainCluster(fleet, { seed, count, workload: { slowdown: SLOWDOWN } })
+      const { history } = cluster
+      const subject = { title, history, logs: () => fleet.daemons, check: () => cluster.check() }
+      return (await judge(subject, () => soak(cluster, title))).isPassed
     },
   ),
 )

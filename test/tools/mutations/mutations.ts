@@ -16,7 +16,6 @@ import { MUTATIONS } from './all.ts'
 import { withCopy, withMutation } from './mutant.ts'
 import { randomMutations } from './random.ts'
 import { ruleOf } from './rules.ts'
-import type { Mutation } from './rules.ts'
 import type { TrialRequest } from './trials.ts'
 
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '../../..')

@@ -1,8 +1,9 @@
-/** The reports of loss or damage. No disk is lost or damaged here, so each of them is false. */
+/** The reports of loss or damage. No daemon runs on a damaged disk here, so each of them is false. */
 import type { Status } from '../../../../src/api/daemon.ts'
+import type { History } from './history.ts'
 
-const ERROR_LEVEL = 50
-/** Alarms at any level. */
+const [WARN_LEVEL, ERROR_LEVEL] = [40, 50]
+/** Warnings that are alarms. */
 const CODES = new Set([
   'DIVERGED',
   'DOT_CONFLICT',
@@ -18,10 +19,29 @@ const CODES = new Set([
   'STORE_ROLLED_BACK',
 ])
 
+/** All daemons of a fleet share a secret at any time. */
+const REFUSED_KEY = 'another network key'
+
+export interface Log {
+  name: string
+  log: string
+}
+
+/** Adds the alarms that the history does not have yet. */
+export function readLogs(history: History, logs: readonly Log[]): void {
+  for (const { name, log } of logs) {
+    const known = history.of('alarms', { daemon: name }).flatMap(({ alarms }) => alarms)
+    const alarms = alarmsInLog(log).filter((line) => !known.includes(line))
+    history.add('alarms', { daemon: name, source: 'log', alarms })
+  }
+}
+
 export function alarmsInLog(log: string): string[] {
-  return (log.match(/^\{"level":[456]0,.*\}$/gm) ?? []).filter((line) => {
+  return (log.match(/^\{"level":[3-6]0,.*\}$/gm) ?? []).filter((line) => {
     const { level, code = '' } = JSON.parse(line) as { level: number; code?: string }
-    return level >= ERROR_LEVEL || CODES.has(code)
+    return (
+      level >= ERROR_LEVEL || (level >= WARN_LEVEL && CODES.has(code)) || line.includes(REFUSED_KEY)
+    )
   })
 }
 

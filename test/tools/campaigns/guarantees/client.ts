@@ -1,4 +1,5 @@
 /** The requests to one replica. Each records what it was told in the history. */
+import assert from 'node:assert/strict'
 import path from 'node:path'
 import type { Completeness, OrderState, Status } from '../../../../src/api/daemon.ts'
 import type { ControlClient } from '../../../../src/control/client/client.ts'
@@ -157,13 +158,19 @@ export class Client {
   }
 
   async #coveredByYes(scope: string, timeoutMs: number): Promise<string[] | undefined> {
+    const askedAt = Date.now()
     if (scope === 'fleet') {
-      const { converged, members } = await this.http.convergedFleet({ timeoutMs })
-      return converged ? members : undefined
+      const { converged, asOf, members, count } = await this.http.convergedFleet({ timeoutMs })
+      if (!converged) return undefined
+      assert.ok(askedAt <= asOf && asOf <= Date.now(), 'a yes is as of a moment of the request')
+      assert.equal(members.length, count, 'a yes names all that it counts')
+      return members
     }
     if (scope === 'peers') {
-      const { converged, peers } = await this.http.converged({ timeoutMs })
-      return converged ? peers.map(({ peer }) => peer) : undefined
+      const { converged, asOf, peers } = await this.http.converged({ timeoutMs })
+      if (!converged) return undefined
+      assert.ok(askedAt <= asOf && asOf <= Date.now(), 'a yes is as of a moment of the request')
+      return peers.map(({ peer }) => peer)
     }
     const reader = this.#cluster.daemon('reader').peerId
     const answer = await this.http.convergedLeaves({ timeoutMs, connected: true })

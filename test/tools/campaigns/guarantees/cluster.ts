@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ProcessCluster, Settings, TestDaemon } from '../../../harness/daemons.ts'
+import type {
+  DaemonOptions,
+  ProcessCluster,
+  Settings,
+  TestDaemon,
+} from '../../../harness/daemons.ts'
 import { Namespaces } from '../../../harness/network.ts'
 import { PowerLoss, traced } from '../../../harness/power-loss.ts'
 import { Seeded } from '../../../harness/seeded.ts'
@@ -21,6 +26,12 @@ export const writersOf = (map: string): string[] =>
 
 const PLANTED_DAEMON = path.join(import.meta.dirname, 'planted-daemon.js')
 const TRACE_FILE = 'trace'
+
+export function withPlant(options: DaemonOptions, plant: string | undefined): DaemonOptions {
+  if (plant === undefined) return options
+  const wrap = [...(options.wrap ?? []), 'env', `PLANT=${plant}`]
+  return { ...options, program: PLANTED_DAEMON, wrap }
+}
 
 export interface ClusterOptions {
   seed: number
@@ -86,16 +97,11 @@ export class Cluster implements Cast {
   }
 
   async #create(name: string, { plant, powerLoss }: ClusterOptions): Promise<void> {
-    const machine = this.#network.options(DAEMONS.indexOf(name))
+    const machine = withPlant(this.#network.options(DAEMONS.indexOf(name)), plant)
     await this.#fleet.create({
       ...machine,
-      ...(plant === undefined ? {} : { program: PLANTED_DAEMON }),
       name,
-      wrap: [
-        ...machine.wrap!,
-        ...(plant === undefined ? [] : ['env', `PLANT=${plant}`]),
-        ...(powerLoss === true ? traced(TRACE_FILE) : []),
-      ],
+      wrap: [...machine.wrap!, ...(powerLoss === true ? traced(TRACE_FILE) : [])],
       clientTimeoutMs: TIMEOUT_MS,
       // Short timers, so that a fault of some seconds outlasts them.
       settings: {

@@ -57,8 +57,10 @@ interface Fields {
   alarms: { daemon: string; source: 'log' | 'status'; alarms: string[] }
   /** From the signal, or the first launch, until the daemon answers. */
   outage: { daemon: string; cause: OutageCause }
-  /** These daemons reach no other, and have noticed it. Only one of them is a member. */
-  isolation: { daemons: string[] }
+  /** A daemon is killed, and its disk is gone. */
+  loss: { daemon: string }
+  /** These daemons reach no other, and notice it. Unless `hasPeers`, only one of them is a member. */
+  isolation: { daemons: string[]; hasPeers?: boolean }
   /** Concurrent commands, and the reply that the manual gives for their merge. */
   race: { map: string; key: string; expected: string }
   /** A prefix now has this many keys, which have replaced those of the prefix before. */

@@ -1,5 +1,7 @@
 /** Bugs that `--plant` puts into the real daemons, each with the checker that must find it. */
+import { existsSync, writeFileSync } from 'node:fs'
 import type { KeyRestore } from '../../../../src/api/daemon.ts'
+import { formatNetworkKey } from '../../../../src/config/key-file.ts'
 import { GossipBroadcaster } from '../../../../src/core/gossip/broadcaster.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { WriteOrderWatermarks } from '../../../../src/core/map/watermarks/watermarks.ts'
@@ -9,6 +11,8 @@ import { ReplicationWaiter } from '../../../../src/daemon/data/replication-waite
 import { Watchers } from '../../../../src/daemon/data/watchers.ts'
 import { StoreWriter } from '../../../../src/daemon/engine/store-writer.ts'
 import { HostedMap } from '../../../../src/daemon/maps/hosted-map.ts'
+import { AllowList } from '../../../../src/daemon/members/allow-list.ts'
+import { FleetGate } from '../../../../src/net/admission/gate.ts'
 import type { CheckerName } from './checkers/all.ts'
 
 /** Replaces a method of a class. The replacement is made of the original one and its object. */
@@ -33,7 +37,10 @@ function changeRestores(change: (restore: KeyRestore) => KeyRestore): void {
   })
 }
 
-export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> = {
+type Plants = Record<string, { foundBy: CheckerName; install(): void }>
+
+/** Those that the faults of `guarantees` expose. */
+export const PLANTS: Plants = {
   'ack-before-sync': {
     foundBy: 'durability',
     install: () =>
@@ -124,5 +131,47 @@ export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> =
   'false-rollback': {
     foundBy: 'alarms',
     install: () => wrap(RollbackDetector, 'detect', () => (lacked) => lacked.size > 0),
+  },
+}
+
+/** With those that need a scenario of `nightly`. */
+export const ALL_PLANTS: Plants = {
+  ...PLANTS,
+  'only-last-secret': {
+    foundBy: 'alarms',
+    install: () =>
+      wrap(FleetGate, 'replaceSecrets', (replace) => (secrets) => replace(secrets.slice(-1))),
+  },
+  'ignored-allow-list': {
+    foundBy: 'isolation',
+    install: () => wrap(AllowList, 'allows', () => () => true),
+  },
+  'watch-gap-after-restart': {
+    foundBy: 'watches',
+    install: () => void (existsSync('data') && PLANTS['watch-ignores-cursor']!.install()),
+  },
+  'built-in-key': {
+    foundBy: 'isolation',
+    install() {
+      const [clusterId, secret] = [new Uint8Array(16).fill(1), new Uint8Array(32).fill(2)]
+      const key = formatNetworkKey({ clusterId, fingerprintKey: secret, secrets: [secret] })
+      writeFileSync('fleet.key', key)
+    },
+  },
+  'no-drain': {
+    foundBy: 'convergence',
+    install() {
+      wrap(GossipBroadcaster, 'add', () => () => undefined)
+      process.on('SIGTERM', () => process.exit(0))
+    },
+  },
+  'no-drain-after-false-yes': {
+    foundBy: 'convergence',
+    install() {
+      ALL_PLANTS['no-drain']!.install()
+      wrap(ReplicationWaiter, 'converged', () => async () => {
+        return { converged: true, asOf: Date.now(), durationMs: 0, peers: [], unlinked: [] }
+      })
+    },
   },
 }

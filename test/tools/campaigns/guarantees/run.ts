@@ -4,7 +4,6 @@ import { bytes, digestText } from '../../../harness/daemons.ts'
 import type { ProcessCluster } from '../../../harness/daemons.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { eventually, TIMEOUT_MS } from '../timeouts.ts'
-import { alarmsInLog } from './alarms.ts'
 import { check } from './checkers/all.ts'
 import type { Client } from './client.ts'
 import { Cluster, DAEMONS, MAPS, MEMBERS } from './cluster.ts'
@@ -34,17 +33,9 @@ export async function run(
   const random = new Seeded(options.seed, 'faults')
   const cluster = await Cluster.found(fleet, history, options)
   const stage = new Stage(cluster, history, options.seed)
-  const readLogs = (): void => {
-    for (const { name, log } of fleet.daemons) {
-      const known = history.of('alarms', { daemon: name }).flatMap(({ alarms }) => alarms)
-      const alarms = alarmsInLog(log).filter((line) => !known.includes(line))
-      history.add('alarms', { daemon: name, source: 'log', alarms })
-    }
-  }
   try {
     await form(stage)
     for (const fault of Array.from({ length: options.rounds }, () => drawRound(random)).flat()) {
-      readLogs()
       if (isDecided()) return
       console.log(`  ${fault.name}`)
       await history.during('fault', { what: fault.name }, () => fault.run(stage))
@@ -59,7 +50,6 @@ export async function run(
     for (const client of stage.workload.clients) await readFinal(stage, client)
   } finally {
     await stage.workload.stop()
-    readLogs()
   }
 }
 
@@ -111,7 +101,7 @@ async function collectVerdicts(stage: Stage): Promise<void> {
 
 /** Only reads statuses: `converged` would start the repairs that must happen by themselves. */
 export async function untilSettled(stage: Stage<Cast>): Promise<void> {
-  for (const map of MAPS) {
+  for (const map of new Set(stage.workload.clients.map(({ replica }) => replica.map))) {
     const clients = stage.workload.clients.filter(({ replica }) => replica.map === map)
     let digests: string[] = []
     const agree = async (): Promise<boolean> => {

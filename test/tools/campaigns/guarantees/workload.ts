@@ -26,10 +26,13 @@ export interface WorkloadOptions {
   slowdown?: Partial<typeof PAUSE_MS>
   questions?: readonly (typeof QUESTIONS)[number][]
   calmTimeoutMs?: number
+  /** Questions always wait as long as in a calm. */
+  hasPatientQuestions?: boolean
+  hasLargeValues?: boolean
 }
 
 export class Workload {
-  readonly clients: Client[] = []
+  clients: Client[] = []
   readonly watchers = new Map<Client, Watcher>()
   /** Every write asks for confirmation, and requests wait long enough for a slow machine. */
   isCalm = false
@@ -38,13 +41,20 @@ export class Workload {
   readonly #seed: number
   readonly #options: Required<WorkloadOptions>
   /** The clients that do more than write. */
-  readonly #readers: Client[] = []
+  #readers: Client[] = []
   readonly #writers = new Map<Client, Step>()
-  readonly #active = new Loops()
-  readonly #passive = new Loops()
+  /** Of each daemon: writes and questions, and reads and watches. */
+  readonly #loops = new Map<string, Record<'active' | 'passive', Loops>>()
 
   constructor(cluster: Cast, history: History, seed: number, options: WorkloadOptions = {}) {
-    this.#options = { slowdown: {}, questions: QUESTIONS, calmTimeoutMs: 5_000, ...options }
+    this.#options = {
+      slowdown: {},
+      questions: QUESTIONS,
+      calmTimeoutMs: 5_000,
+      hasPatientQuestions: false,
+      hasLargeValues: true,
+      ...options,
+    }
     this.#cluster = cluster
     this.#history = history
     this.#seed = seed
@@ -54,8 +64,10 @@ export class Workload {
     return this.clients.find(({ replica }) => replica.daemon === daemon && replica.map === map)!
   }
 
-  start(daemon: string, { onlyWrites = false } = {}): void {
+  start(daemon: string, { onlyWrites = false, onlyReads = false } = {}): void {
     const { slowdown, questions } = this.#options
+    const [active, passive] = [new Loops(), new Loops()]
+    this.#loops.set(daemon, { active, passive })
     for (const map of this.#cluster.mapsOf(daemon)) {
       const client = new Client(this.#cluster, this.#history, { daemon, map })
       const watcher = new Watcher(client, this.#history)
@@ -70,17 +82,17 @@ export class Workload {
           return Math.max(random.int(0, 2 * PAUSE_MS[job]), backoff) * (slowdown[job] ?? 1)
         })
       }
-      if (this.#cluster.writersOf(map).includes(daemon))
-        repeat(this.#active, 'write', this.#addWriter(client))
+      if (!onlyReads && this.#cluster.writersOf(map).includes(daemon))
+        repeat(active, 'write', this.#addWriter(client))
       if (onlyWrites) continue
       this.#readers.push(client)
-      repeat(this.#passive, 'read', (random) =>
+      repeat(passive, 'read', (random) =>
         random.chance(0.5) ? client.readRedis() : client.readHttp(),
       )
-      repeat(this.#passive, 'watch', (random) =>
-        watcher.follow(random.int(1, WATCH_EVENTS_MAX), this.#passive.signal),
+      repeat(passive, 'watch', (random) =>
+        watcher.follow(random.int(1, WATCH_EVENTS_MAX), passive.signal),
       )
-      repeat(this.#active, 'question', async (random) => {
+      repeat(active, 'question', async (random) => {
         await client.status()
         await this.ask(client, random.pick(questions), random.pick(this.#cluster.writersOf(map)))
       })
@@ -93,19 +105,33 @@ export class Workload {
     return this.attempt(client, () => this.#writers.get(client)!(random))
   }
 
-  /** Ends writes and questions. Reads and watches go on. */
-  quiesce(): Promise<void> {
-    return this.#active.stop()
+  /** Ends writes and questions, on one daemon or on all. Reads and watches go on. */
+  async quiesce(daemon?: string): Promise<void> {
+    await Promise.all(this.#loopsOf(daemon).map(({ active }) => active.stop()))
   }
 
-  async stop(): Promise<void> {
-    await Promise.all([this.#active.stop(), this.#passive.stop()])
+  async stop(daemon?: string): Promise<void> {
+    const passives = this.#loopsOf(daemon).map(({ passive }) => passive.stop())
+    await Promise.all([this.quiesce(daemon), ...passives])
+  }
+
+  /** Ends the clients of a daemon that is gone for good. */
+  remove(daemon: string): Promise<void> {
+    const isOfAnother = ({ replica }: Client): boolean => replica.daemon !== daemon
+    this.clients = this.clients.filter(isOfAnother)
+    this.#readers = this.#readers.filter(isOfAnother)
+    return this.stop(daemon)
+  }
+
+  #loopsOf(daemon: string | undefined) {
+    return daemon === undefined ? [...this.#loops.values()] : [this.#loops.get(daemon)!]
   }
 
   /** `writer`: whose token `after` takes. */
   async ask(client: Client, question: (typeof QUESTIONS)[number], writer: string): Promise<void> {
     const { daemon, map } = client.replica
-    const timeoutMs = this.#timeoutMs
+    const { hasPatientQuestions, calmTimeoutMs } = this.#options
+    const timeoutMs = hasPatientQuestions ? calmTimeoutMs : this.#timeoutMs
     if (question === 'fresh') await client.readHttp({ timeoutMs, isFresh: true })
     else if (question === 'after') {
       const after = this.#clientsOf(map).find(({ token }) => token?.writer === writer)?.token
@@ -139,9 +165,12 @@ export class Workload {
     const forms = WRITE_FORMS.filter((form) => form !== 'script' || daemon === 'b')
     let position: number | undefined = 0
     return async (random) => {
+      // A daemon that joins without a ticket has no sorted sets until it has met its fleet.
+      if (position === 0 && (await client.http.status()).format?.active === 1) return
       // After a failure only the daemon knows whether the write has happened.
       const n = 1 + (position ?? positionIn((await client.readRedis()).view, daemon))
-      const payload = 'v'.repeat(random.chance(LARGE.chance) ? LARGE.bytes : 1)
+      const isLarge = this.#options.hasLargeValues && random.chance(LARGE.chance)
+      const payload = 'v'.repeat(isLarge ? LARGE.bytes : 1)
       const peers = this.#cluster.writersOf(map).length - 1
       const confirm =
         this.isCalm || random.chance(CONFIRM_CHANCE)
@@ -173,7 +202,7 @@ export class Workload {
     try {
       await request()
     } catch (error) {
-      if (this.#passive.signal.aborted) return
+      if (this.#loops.get(replica.daemon)!.passive.signal.aborted) return
       this.#history.add('error', { ...replica, message: String(error) }, start)
     }
   }

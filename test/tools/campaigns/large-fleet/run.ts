@@ -18,6 +18,7 @@ const QUESTIONS = ['peers', 'fleet', 'after', 'fresh'] as const
 const OPTIONAL_CASES = [
   'leaves',
   'isolated',
+  'read beside a cut',
   'write without a network',
   'complete-as-of',
   'event order',
@@ -28,12 +29,9 @@ const [LEASES, SESSIONS] = ['leases/', 'sessions/']
 type LargeStage = Stage<LargeCluster>
 
 export function checkLargeFleet(history: History): Result[] {
-  return check(history)
-    .filter(({ name }) => name !== 'tools')
-    .map((result) => ({
-      ...result,
-      unchecked: result.unchecked.filter((kind) => !OPTIONAL_CASES.includes(kind)),
-    }))
+  return check(history, (kind) => !OPTIONAL_CASES.includes(kind)).filter(
+    ({ name }) => name !== 'tools',
+  )
 }
 
 /** Each member sends requests, and each request costs every member, on one machine. The pauses grow with that. */

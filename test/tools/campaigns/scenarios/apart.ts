@@ -45,7 +45,7 @@ export async function writeApart(
       one,
       someOperations(random, () => 1_000_000 * ++puts),
     )
-  for (const one of daemons) for (let i = 0; i < WRITERS; i++) load.start(one, () => write(one))
+  for (const one of daemons) for (let i = 0; i < WRITERS; i++) load.start(() => write(one))
   /** Until every daemon has taken some more. */
   const written = async (): Promise<void> => {
     const target = account.acknowledged + WRITES_BETWEEN * daemons.length

@@ -8,12 +8,13 @@
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { converged, linked, until } from '../../../harness/daemons.ts'
+import { converged, until } from '../../../harness/daemons.ts'
 import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
+import { Ledger } from '../../../harness/ledger.ts'
 import { Seeded } from '../../../harness/seeded.ts'
-import { CampaignCluster } from '../world.ts'
 import { DAMAGES, corrupt } from './corrupt.ts'
 import type { Damage } from './corrupt.ts'
+import { agreeWith } from './killed.ts'
 
 const KEYS_FIRST = 300
 const WRITES_MAX = 12
@@ -33,25 +34,25 @@ export interface Outcome {
 }
 
 export class Damaged {
-  readonly #world: CampaignCluster
+  readonly #ledger = new Ledger()
+  readonly #daemons: readonly TestDaemon[]
   readonly #victim: TestDaemon
   readonly #older: string
   #isNew = true
 
-  private constructor(world: CampaignCluster) {
-    this.#world = world
+  private constructor(daemons: readonly TestDaemon[]) {
+    this.#daemons = daemons
     // The last one, because it has the others as bootstrap peers, whatever happens to its address book.
-    this.#victim = world.running.at(-1)!
+    this.#victim = daemons.at(-1)!
     this.#older = path.join(this.#victim.dir, 'older')
   }
 
   static async start(fleet: ProcessCluster): Promise<Damaged> {
     const daemons = await fleet.startMany(3)
-    const world = new CampaignCluster(fleet, 0, 'damage')
-    const damaged = new Damaged(world)
+    const damaged = new Damaged(daemons)
     const { client } = damaged.#victim
     let more = KEYS_FIRST
-    await world.ledger.stream(client, 'first-', () => more-- > 0, 200)
+    await damaged.#ledger.stream(client, 'first-', () => more-- > 0, 200)
     // With an allow list, so that its file exists.
     await client.changeAllowList({ add: daemons.slice(0, -1).map(({ peerId }) => peerId) })
     await converged(daemons)
@@ -62,7 +63,7 @@ export class Damaged {
     const random = new Seeded(seed, 'damage')
     const damage = DAMAGES[seed % DAMAGES.length]!
     const victim = this.#victim
-    const all = this.#world.running
+    const all = this.#daemons
     // A new store has everything in its log. After it was opened again, the data is in tables.
     if (this.#isNew) await victim.restart()
     await this.#write(seed, random)
@@ -77,8 +78,7 @@ export class Damaged {
       const { store } = await victim.client.status()
       return store.loss?.madeUp === false ? undefined : store
     })
-    await linked(all)
-    await this.#world.settled()
+    await agreeWith(this.#ledger, all)
     this.#isNew = end !== undefined || loss !== undefined
     const { counters } = await victim.client.status()
     return {
@@ -91,9 +91,9 @@ export class Damaged {
   }
 
   async #write(seed: number, random: Seeded): Promise<void> {
-    const { ledger, running } = this.#world
+    const ledger = this.#ledger
     for (let i = random.int(1, WRITES_MAX); i > 0; i--) {
-      const { client } = random.pick(running)
+      const { client } = random.pick(this.#daemons)
       const op = random.pick(['own', 'put', 'delete'] as const)
       if (op === 'own') await ledger.putOwn(client, `own-${seed}-${random.int(0, 1e9)}`)
       else await ledger.replace(client, `shared-${random.int(0, 20)}`, op)

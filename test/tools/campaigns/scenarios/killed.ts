@@ -12,11 +12,14 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
-import { linked, until } from '../../../harness/daemons.ts'
+import { converged, linked, until } from '../../../harness/daemons.ts'
 import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
+import { Ledger } from '../../../harness/ledger.ts'
 import { PowerLoss, traced } from '../../../harness/power-loss.ts'
 import type { Loss } from '../../../harness/power-loss.ts'
-import { CampaignCluster } from '../world.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+import { Load } from '../load.ts'
+import { eventually, TIMEOUT_MS } from '../timeouts.ts'
 import { killWhileShowing } from './shown.ts'
 
 /** When a kill came. `lagging`: the daemon had just answered, and lacked writes of its peers. `showing`: see `shown.ts`. */
@@ -49,7 +52,9 @@ const VALUE_BYTES = [0, 0, 300, 40_000] as const
 const MANY = { writes: 300, bytes: 60_000, chance: 0.02 }
 
 export class Kills {
-  readonly #world: CampaignCluster
+  readonly #ledger = new Ledger()
+  readonly #load = new Load()
+  readonly #random: Seeded
   readonly #options: KillOptions
   readonly #daemons: readonly TestDaemon[]
   #power: PowerLoss | undefined
@@ -62,31 +67,31 @@ export class Kills {
   takenBack = 0
   starts = 0
 
-  private constructor(world: CampaignCluster, options: KillOptions) {
-    this.#world = world
+  private constructor(fleet: ProcessCluster, options: KillOptions) {
+    this.#random = new Seeded(options.seed, 'kills')
     this.#options = options
-    this.#daemons = world.fleet.daemons
+    this.#daemons = fleet.daemons
   }
 
   static async start(fleet: ProcessCluster, options: KillOptions): Promise<Kills> {
-    const { seed, daemons: count, losesPower, withoutSync } = options
+    const { daemons: count, losesPower, withoutSync } = options
     for (let i = 0; i < count; i++) {
       const bootstrap = fleet.daemons.map(({ address }) => address)
       const wrap = losesPower && i === count - 1 ? traced('trace', withoutSync) : []
       await fleet.create({ settings: { bootstrap }, wrap })
     }
-    const kills = new Kills(new CampaignCluster(fleet, seed, 'kills'), options)
+    const kills = new Kills(fleet, options)
     for (const daemon of fleet.daemons) await kills.#start(daemon)
     return kills
   }
 
   get acknowledged(): number {
-    return this.#world.ledger.acknowledged
+    return this.#ledger.acknowledged
   }
 
   /** Kills one daemon under load, and perhaps again before it has recovered. Then it is checked. */
   async run(): Promise<Killed[]> {
-    const { random, ledger } = this.#world
+    const [random, ledger] = [this.#random, this.#ledger]
     const victim = this.#options.losesPower ? this.#daemons.at(-1)! : random.pick(this.#daemons)
     const killed = await this.#killUnderLoad(victim)
     const isAlone = this.#daemons.length === 1 || random.chance(0.5)
@@ -125,13 +130,14 @@ export class Kills {
       },
       startAlone: (check: () => Promise<void>) => this.#startAndCheck(daemon, true, check),
     }
-    if (await killWhileShowing(this.#world, receiver, `w${this.#kills}/`)) this.takenBack++
+    if (await killWhileShowing(this.#ledger, this.#daemons, receiver, `w${this.#kills}/`))
+      this.takenBack++
     return killed
   }
 
   async #killUnderLoad(victim: TestDaemon): Promise<Killed[]> {
     const killed: Killed[] = []
-    const { random, ledger, load } = this.#world
+    const [random, ledger, load] = [this.#random, this.#ledger, this.#load]
     const kill = async (moment: Moment): Promise<void> => {
       await victim.kill()
       killed.push(await this.#ended(victim, moment))
@@ -164,14 +170,14 @@ export class Kills {
 
   /** One writer waits for each answer, and one streams. Both go on when their daemon answers again. */
   #write(daemon: TestDaemon): void {
-    const { random, ledger, load } = this.#world
+    const [random, ledger, load] = [this.#random, this.#ledger, this.#load]
     const { client } = daemon
     const isHeavy = random.chance(MANY.chance)
     const bytes = isHeavy ? MANY.bytes : random.pick(VALUE_BYTES)
     const few = this.#afterEachKill(MIXED_WRITES)
     const many = this.#afterEachKill(isHeavy ? MANY.writes : STREAMED_WRITES)
-    load.start(daemon, (more) => ledger.mixed(client, `m${this.#writers++}`, () => more() && few()))
-    load.start(daemon, (more) =>
+    load.start((more) => ledger.mixed(client, `m${this.#writers++}`, () => more() && few()))
+    load.start((more) =>
       ledger.stream(client, `s${this.#writers++}-`, () => more() && many(), bytes),
     )
   }
@@ -187,8 +193,7 @@ export class Kills {
 
   /** All agree, and have the contents of the ledger. */
   async agree(): Promise<void> {
-    await linked(this.#daemons)
-    await this.#world.settled()
+    await agreeWith(this.#ledger, this.#daemons)
     for (const daemon of this.#daemons) await undamaged(daemon)
   }
 
@@ -212,8 +217,19 @@ export class Kills {
   async #ended(victim: TestDaemon, moment: Moment): Promise<Killed> {
     if (!this.#losesPower(victim)) return { moment, writes: 0, names: 0 }
     const trace = path.join(victim.dir, 'trace')
-    return { moment, ...(await this.#power!.loseAfter(trace, this.#world.random)) }
+    return { moment, ...(await this.#power!.loseAfter(trace, this.#random)) }
   }
+}
+
+/** Nobody writes any more. Once the fleet says yes, each daemon must have the contents of the ledger. */
+export async function agreeWith(ledger: Ledger, daemons: readonly TestDaemon[]): Promise<void> {
+  await linked(daemons)
+  await eventually('a yes of the whole fleet', async () => {
+    const { converged, count } = await daemons[0]!.client.convergedFleet({ timeoutMs: 10_000 })
+    return converged && count === daemons.length
+  })
+  for (const { client, name } of daemons) await ledger.check(client, name)
+  await converged(daemons, { waitMs: TIMEOUT_MS })
 }
 
 export async function undamaged({ client, name }: TestDaemon): Promise<void> {

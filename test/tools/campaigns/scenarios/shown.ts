@@ -9,8 +9,8 @@ import { WAIT_MS_MAX } from '../../../../src/api/limits.ts'
 import type { ReconnectingWatchEvent } from '../../../../src/control/client/client.ts'
 import { bytes, converged, linked } from '../../../harness/daemons.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'
+import type { Ledger } from '../../../harness/ledger.ts'
 import { TIMEOUT_MS } from '../timeouts.ts'
-import type { CampaignCluster } from '../world.ts'
 
 export interface Receiver {
   daemon: TestDaemon
@@ -56,19 +56,20 @@ class Copy {
 
 /** Returns whether the kill has taken back a change that the watcher had seen. */
 export async function killWhileShowing(
-  { ledger, fleet }: CampaignCluster,
+  ledger: Ledger,
+  daemons: readonly TestDaemon[],
   receiver: Receiver,
   prefix: string,
 ): Promise<boolean> {
   const { daemon } = receiver
-  const { client } = fleet.daemons.find((one) => one !== daemon)!
+  const { client } = daemons.find((one) => one !== daemon)!
   const [confirmed, shown] = [`${prefix}confirmed`, `${prefix}shown`]
   const has = async (key: string): Promise<boolean> => (await daemon.client.get(bytes(key))).found
-  await linked(fleet.daemons)
-  await converged(fleet.daemons, { waitMs: TIMEOUT_MS })
+  await linked(daemons)
+  await converged(daemons, { waitMs: TIMEOUT_MS })
   const copy = new Copy()
   const events = await copy.resume(daemon, prefix)
-  const everywhere = { wait: fleet.daemons.length - 1, timeoutMs: WAIT_MS_MAX }
+  const everywhere = { wait: daemons.length - 1, timeoutMs: WAIT_MS_MAX }
   assert.ok(await ledger.putOwn(client, confirmed, everywhere), 'a write is not confirmed')
   assert.ok(await ledger.putOwn(client, shown))
   await copy.read(events, () => copy.keys.has(shown))
@@ -81,8 +82,8 @@ export async function killWhileShowing(
     assert.ok(await has(confirmed), `${daemon.name} has lost a write that it had confirmed`)
     isTakenBack = !(await has(shown))
   })
-  await linked(fleet.daemons)
-  await converged(fleet.daemons, { waitMs: TIMEOUT_MS })
+  await linked(daemons)
+  await converged(daemons, { waitMs: TIMEOUT_MS })
   await (await copy.resume(daemon, prefix)).return?.()
   assert.deepEqual([...copy.keys], [confirmed], `a resumed watch of ${daemon.name} is wrong`)
   return isTakenBack

@@ -1,6 +1,6 @@
 /** Runs every checker on a history. */
 import type { History } from '../history.ts'
-import { availability, convergence, deletes, durability, merging } from './data.ts'
+import { availability, convergence, deletes, durability, isolation, merging } from './data.ts'
 import { tools } from './tools.ts'
 import { alarms, completeness, confirmations, converged, order } from './verdicts.ts'
 import { watches } from './watches.ts'
@@ -12,6 +12,7 @@ const CHECKERS = {
   order,
   merging,
   deletes,
+  isolation,
   completeness,
   confirmations,
   converged,
@@ -30,7 +31,7 @@ export interface Result {
   violations: string[]
 }
 
-export function check(history: History): Result[] {
+export function check(history: History, isRequired = (_kind: string) => true): Result[] {
   return Object.entries(CHECKERS).map(([name, checker]) => {
     const counts = new Map<string, number>()
     const violations: string[] = []
@@ -39,7 +40,7 @@ export function check(history: History): Result[] {
       const who = map === undefined ? daemon : `${daemon} (${map})`
       if (problem) violations.push(`at ${Math.round(start)}, ${kind}: ${who} ${problem}`)
     })
-    const unchecked = checker.cases.filter((kind) => !counts.has(kind))
+    const unchecked = checker.cases.filter((kind) => isRequired(kind) && !counts.has(kind))
     return { name: name as CheckerName, counts, unchecked, violations }
   })
 }

@@ -52,6 +52,10 @@ export function findLack(
   return undefined
 }
 
+export function isLost(history: History, daemon: string): boolean {
+  return history.of('loss', { daemon }).length > 0
+}
+
 /** "Another daemon that crashes can lack what it showed in its last 200 ms" (consistency.md). */
 export function wasKilled(history: History, daemon: string, from: number, to: number): boolean {
   const kills = history.of('outage', { daemon, cause: 'kill' })

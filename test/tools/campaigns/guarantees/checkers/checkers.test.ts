@@ -125,6 +125,29 @@ describe('the consistency check of a recorded cluster history', () => {
     })
   }
 
+  it('flags the loss of a write whose disk is gone only if a surviving daemon has shown that write', () => {
+    for (const n of [1, 2, 3]) write(n)
+    read('a', at(3))
+    read('c', at(2))
+    add('loss', { daemon: 'a' })
+    final(at(2))
+    finds('convergence', /ends at write 1 of a, not at 2/, () => final(at(1)))
+  })
+
+  it('flags a write of a daemon that is not in the fleet', () => {
+    read('b', at(0))
+    finds('isolation', /stranger a/, () => read('b', at(1)))
+  })
+
+  it('flags a write that crosses a cut, unless it was sent before', () => {
+    write(1)
+    add('isolation', { daemons: ['a', 'c'], hasPeers: true }, 4)
+    write(2)
+    read('b', at(1))
+    read('c', at(2))
+    finds('isolation', /b .*of a from across/, () => read('b', at(2)))
+  })
+
   it('flags a replica that has lost one of two concurrent values of a key', () => {
     add('race', { map, key: 'k', expected: 'a b' })
     final(at(0), { races: { k: 'a b' } })

@@ -1,6 +1,7 @@
 /** The guarantees of the README about data. */
+import type { History, WriteId } from '../history.ts'
 import { findDeleted, findDisorder, positionIn, writersIn } from '../model.ts'
-import { acknowledgedBefore, findLack, lastSent, readsOf, wasKilled } from './checker.ts'
+import { acknowledgedBefore, findLack, isLost, lastSent, readsOf, wasKilled } from './checker.ts'
 import type { Checker } from './checker.ts'
 
 /** A running daemon serves every request, with or without a network. */
@@ -51,13 +52,44 @@ export const convergence: Checker = {
           exportHash !== first.exportHash && `differs from ${first.daemon}`,
         )
       report('final writes', final, findDisorder(view))
-      for (const { writer, n } of acknowledgedBefore(history, map, Infinity)) {
+      for (const { writer, n } of surviving(history, map)) {
         const at = positionIn(view, writer)
         const isRight = at >= n && at <= lastSent(history, { daemon: writer, map }, Infinity)
         report('final writes', final, !isRight && `ends at write ${at} of ${writer}, not at ${n}`)
       }
       for (const { prefix, keys } of history.of('bulk', { map }).slice(-1))
         report('final writes', final, bulk[prefix] !== keys && `has ${bulk[prefix]} of ${prefix}`)
+    }
+  },
+}
+
+/** The acknowledged writes. Of a daemon whose disk is lost, those that a daemon with a disk has shown. */
+function surviving(history: History, map: string): WriteId[] {
+  const reads = history.of('read', { map }).filter(({ daemon }) => !isLost(history, daemon))
+  return acknowledgedBefore(history, map, Infinity).map(({ writer, n }) => {
+    if (!isLost(history, writer)) return { writer, n }
+    return { writer, n: reads.reduce((n, { view }) => Math.max(n, positionIn(view, writer)), 0) }
+  })
+}
+
+/** No write comes from a stranger, or crosses a cut. */
+export const isolation: Checker = {
+  cases: ['read beside a cut'],
+  check(history, report) {
+    for (const read of history.of('read')) {
+      const { daemon, map, view } = read
+      const writers = writersIn(view)
+      const stranger = writers.find((one) => history.of('write', { daemon: one, map }).length === 0)
+      report('writers', read, stranger && `shows a write of the stranger ${stranger}`)
+      for (const { daemons, start, end } of history.of('isolation')) {
+        if (read.start < start || read.end > end) continue
+        const heard = writers.find(
+          (writer) =>
+            daemons.includes(writer) !== daemons.includes(daemon) &&
+            positionIn(view, writer) > lastSent(history, { daemon: writer, map }, start),
+        )
+        report('read beside a cut', read, heard && `shows a write of ${heard} from across the cut`)
+      }
     }
   },
 }

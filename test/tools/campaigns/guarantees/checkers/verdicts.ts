@@ -2,7 +2,14 @@
 import { isConfirmedBy } from '../history.ts'
 import type { Event, History, Replica, WriteId } from '../history.ts'
 import { findDisorder } from '../model.ts'
-import { acknowledgedBefore, findLack, latestOfEach, readsOf, wasKilled } from './checker.ts'
+import {
+  acknowledgedBefore,
+  findLack,
+  isLost,
+  latestOfEach,
+  readsOf,
+  wasKilled,
+} from './checker.ts'
 import type { Checker } from './checker.ts'
 
 /** A read that says `kept` shows whole writes in their order. Only an old member turns that off. */
@@ -35,7 +42,8 @@ export const confirmations: Checker = {
       if (read.after !== undefined) report('after=', read, findLack(history, read, [read.after]))
       if (read.isFresh !== true) continue
       const writes = acknowledgedBefore(history, read.map, read.start)
-      report('max-staleness=', read, findLack(history, read, writes))
+      const kept = writes.filter(({ writer }) => !isLost(history, writer))
+      report('max-staleness=', read, findLack(history, read, kept))
     }
   },
 }
@@ -82,13 +90,13 @@ export const completeness: Checker = {
         (peer) => peer !== daemon && !joins.some((one) => one.daemon === peer && one.end > since),
       )
       if (peers.length === 0) continue
-      const lacks = peers.map((peer) =>
-        findLack(history, read, durableOn(history, peer, map, since)),
-      )
-      const isFalse = lacks.every((lack) => lack !== undefined)
-      report(claim.state, read, isFalse && `says ${claim.state}, but ${lacks.join(', and ')}`)
+      const lackOf = (peer: string) => findLack(history, read, durableOn(history, peer, map, since))
+      const isFalse = peers.every((peer) => lackOf(peer) !== undefined)
+      const problem = isFalse && `says ${claim.state}, but ${peers.map(lackOf).join(', and ')}`
+      report(claim.state, read, problem)
     }
-    for (const { daemons, start, end } of history.of('isolation')) {
+    for (const { daemons, hasPeers, start, end } of history.of('isolation')) {
+      if (hasPeers === true) continue
       for (const daemon of daemons) {
         const reads = readsOf(history, { daemon, map: 'default' })
         const last = reads.findLast((one) => isReady(one) && one.start > start && one.end < end)

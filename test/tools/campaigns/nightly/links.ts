@@ -1,9 +1,9 @@
 /** How daemons are linked. */
-import type { TestDaemon } from '../../harness/daemons.ts'
-import { eventually } from './timeouts.ts'
+import type { TestDaemon } from '../../../harness/daemons.ts'
+import { eventually } from '../timeouts.ts'
 
 /** The smallest number of links that a daemon must have in a fleet that is too large for all to be linked. */
-const LINKS_LEAST = 6
+export const LINKS_LEAST = 6
 
 export async function linksOf(daemon: TestDaemon): Promise<string[]> {
   const peers = await daemon.client.peers()
@@ -11,21 +11,19 @@ export async function linksOf(daemon: TestDaemon): Promise<string[]> {
 }
 
 /**
- * Waits until all have enough links, and each can be reached from every other over them. Returns the number of links of
- * each.
+ * Waits until all have enough links, and each can be reached from every other over them.
  *
  * @param wanted `connections.wanted`: a fleet with at most one daemon more is completely linked
  */
-export async function meshed(daemons: readonly TestDaemon[], wanted: number): Promise<number[]> {
+export async function meshed(daemons: readonly TestDaemon[], wanted: number): Promise<void> {
   const count = daemons.length
   const least = count <= wanted + 1 ? count - 1 : LINKS_LEAST
   let links: string[][] = []
-  return eventually(
+  await eventually(
     `${count} daemons to have ${least} links each`,
     async () => {
       links = await Promise.all(daemons.map(linksOf))
-      if (links.some((peers) => peers.length < least)) return undefined
-      return reached(daemons, links) === count ? links.map((peers) => peers.length) : undefined
+      return links.every((peers) => peers.length >= least) && reached(daemons, links) === count
     },
     () => `links: ${links.map((one) => one.length).join(' ')}`,
   )
