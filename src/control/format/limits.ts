@@ -70,6 +70,9 @@ export const WRITE_BLOCK_LINES = 8192
  */
 export const CHUNK_BYTES = 64 * 1024
 
+/** What a response encodes ahead of its socket, and of a large value at once, bytes. Hundreds of watchers may stop at once. */
+export const READ_AHEAD_BYTES = 16 * 1024
+
 /** Keys that one step of a listing visits, so that a listing does not delay everything else. */
 export const SCAN_KEYS_MAX = 256
 

@@ -1,10 +1,10 @@
 /** JSON with a large value, encoded one slice at a time. So a reader that stops costs a slice, and no copy of the value. */
 import { isUtf8 } from 'node:buffer'
 import { CONTROL_CHARACTER } from './json.ts'
-import { CHUNK_BYTES } from './limits.ts'
+import { CHUNK_BYTES, READ_AHEAD_BYTES } from './limits.ts'
 
 /** A multiple of three, so that only the last slice has the padding of base64. */
-const SLICE_BYTES = 3 * Math.ceil(CHUNK_BYTES / 3)
+const SLICE_BYTES = 3 * Math.ceil(READ_AHEAD_BYTES / 3)
 /** It cannot occur within a JSON string, where quotes are escaped. */
 const EMPTY_VALUE = '"value":""'
 

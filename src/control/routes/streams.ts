@@ -18,7 +18,7 @@ import {
   UNBUFFERED,
 } from '../format/headers.ts'
 import { badRequest, formatBytesField } from '../format/json.ts'
-import { CHUNK_BYTES, PAGE_ITEMS } from '../format/limits.ts'
+import { PAGE_ITEMS, READ_AHEAD_BYTES } from '../format/limits.ts'
 import { appendHashFields } from '../format/collection-json.ts'
 import { queryParamBytes, queryParamValues } from '../format/percent.ts'
 import {
@@ -57,7 +57,9 @@ export function sendNdjson(
   const isMarked = httpVersion === '1.0' && headers[END_MARKER_HEADER] !== undefined
   if (isMarked) void reply.header(END_MARKER_HEADER, 'true')
   const all = isMarked ? concatStreams([chunks, [END_MARKER]]) : chunks
-  void reply.type(type).send(Readable.from(all, { objectMode: false, highWaterMark: CHUNK_BYTES }))
+  void reply
+    .type(type)
+    .send(Readable.from(all, { objectMode: false, highWaterMark: READ_AHEAD_BYTES }))
 }
 
 const RANGE = {
