@@ -16,6 +16,7 @@ import { forward } from './vm/forward.ts'
 import { image, prepareImage } from './vm/image.ts'
 import { journal } from './vm/journal.ts'
 import { Machine } from './vm/machine.ts'
+import { memory, prepareMemory } from './vm/memory.ts'
 import { readme } from './vm/readme.ts'
 import { rootDisk, tool, writeDisk } from './vm/root-disk.ts'
 import { fullDisk, install, join, move, powerCut, purge, reboot, watchdog } from './vm/service.ts'
@@ -50,9 +51,11 @@ const GUESTS: Guest[] = [
       'full-disk': fullDisk,
       watchdog,
       move,
+      memory,
       purge,
     },
     required: 2,
+    prepare: prepareMemory,
   },
 ]
 const STEPS = ['arm64', 'readme', ...GUESTS.flatMap(({ steps }) => Object.keys(steps))]

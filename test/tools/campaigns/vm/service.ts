@@ -18,7 +18,7 @@ const WRITES_BEFORE_CUT = 200
 /** `WatchdogSec` of the unit, and a margin. */
 const WATCHDOG_SECONDS = 130
 const FILLER = '/var/tmp/filler'
-const DROP_INS = '/etc/systemd/system/hearsayd.service.d'
+export const DROP_INS = '/etc/systemd/system/hearsayd.service.d'
 
 export async function install({ vm }: Site): Promise<void> {
   assert.match(await vm.run('dpkg -i /mnt/new.deb'), /hearsayd --join TICKET --service/)

@@ -1,0 +1,52 @@
+/** The daemon survives every load of `memory-load.ts` under a limit that the kernel enforces. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { copyFileSync } from 'node:fs'
+import path from 'node:path'
+import { bytes, until } from '../../../harness/daemons.ts'
+import type { Outcomes } from './memory-load.ts'
+import { DROP_INS } from './service.ts'
+import { exchange, property, REDIS, writing } from './site.ts'
+import type { Site } from './site.ts'
+
+const CGROUP = '/sys/fs/cgroup/system.slice/hearsayd.service'
+const SOCKETS = '/run/hearsay/hearsay.sock /run/hearsay/hearsay-redis.sock'
+const EXPECTED = new Set(['ok', 'refused', 'MEMORY_FULL', 'OVERLOADED'])
+const PEER_VALUES = 3
+
+export function prepareMemory(dir: string): void {
+  copyFileSync(new URL('memory-load.js', import.meta.url), path.join(dir, 'memory-load.mjs'))
+}
+
+export async function memory(site: Site): Promise<void> {
+  const { vm, hub } = site
+  const limit = writing(`${DROP_INS}/memory.conf`, '[Service]\nMemoryMax=256M\nMemorySwapMax=0')
+  await vm.run(`mkdir -p ${DROP_INS}\n${limit}\nsystemctl daemon-reload`)
+  await vm.run('systemctl restart hearsayd')
+  const pid = await property(vm, 'MainPID')
+  await exchange(site, 'before-memory')
+
+  const load = vm.run(`/usr/lib/hearsay/node /mnt/memory-load.mjs ${SOCKETS}`)
+  const writeOnPeer = async (): Promise<void> => {
+    await until(
+      'the load to begin',
+      async () => (await hub.client.get(bytes('config'))) !== undefined,
+    )
+    for (let key = 0; key < PEER_VALUES; key++)
+      await hub.client.put(bytes(`peer/${key}`), randomBytes(16_000_000))
+  }
+  const [printed] = await Promise.all([load, writeOnPeer()])
+  console.log(printed)
+  const outcomes = JSON.parse(printed) as Outcomes
+  for (const [kind, counts] of Object.entries(outcomes))
+    for (const outcome of Object.keys(counts))
+      assert.ok(EXPECTED.has(outcome), `${kind}: ${outcome}`)
+  assert.ok(outcomes['fill']!['ok']! > 20, 'stalled clients have kept others from writing')
+  assert.match(await vm.run(`cat ${CGROUP}/memory.events`), /^oom_kill 0$/m)
+  assert.equal(await property(vm, 'MainPID'), pid)
+
+  for (let key = 0; key < PEER_VALUES; key++) await hub.client.delete(bytes(`peer/${key}`))
+  await vm.run(`${REDIS} FLUSHALL`)
+  await vm.until('room for a write', `[ "$(${REDIS} SET memory/room 1)" = OK ]`)
+  await exchange(site, 'memory')
+}
