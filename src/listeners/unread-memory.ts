@@ -2,11 +2,20 @@
  * The memory that clients keep in use by reading slowly. It counts in the daemon's budget for requests, of which all slow
  * readers together get a part. A reader that needs more is disconnected, because it may be in the middle of a value.
  */
+import type { Socket } from 'node:net'
 import { MemoryReservation, SMALL_REQUEST_BYTES } from '../core/map/request-memory.ts'
 import type { RequestMemoryBudget } from '../core/map/request-memory.ts'
+import { STREAMING_SOCKET_BYTES, streamingSockets } from '../util/uncounted-memory.ts'
 
 /** Slow readers get one part in this many. The rest of the smallest budget is enough to write the largest value. */
 const BUDGET_PARTS = 4
+
+/** So many sockets may always stream, so that an operator can list and delete keys. */
+const STREAMING_SOCKETS_MIN = 8
+/** A client has stopped reading if it takes nothing between two checks. */
+const STALL_CHECK_MS = 2_000
+/** With less free on the machine, maps soon stop growing (`daemon/memory/machine-room.ts`). */
+const FREE_FOR_OTHERS_BYTES = 40 * 1024 * 1024
 
 /** Of all sockets and maps of the process. */
 let unreadBytes = 0
@@ -40,4 +49,36 @@ export class UnreadMemory {
     unreadBytes -= this.#bytes
     this.#bytes = 0
   }
+}
+
+/**
+ * Counts a socket whose buffers may fill. Returns the function that ends this, or undefined if the machine has no room.
+ * `disconnect` is called if its client has stopped reading, and others need the memory.
+ */
+export function reserveSocketBuffers(
+  budget: () => RequestMemoryBudget,
+  socket: Pick<Socket, 'writableNeedDrain' | 'bytesWritten'>,
+  disconnect: () => void,
+): (() => void) | undefined {
+  const lacks = (sockets: number, bytes: number): boolean =>
+    sockets > STREAMING_SOCKETS_MIN && !budget().fitsOnMachine(bytes)
+  if (lacks(streamingSockets.count + 1, STREAMING_SOCKET_BYTES)) return undefined
+  let blockedAt: number | undefined
+  const timer = setInterval(() => {
+    const before = blockedAt
+    blockedAt = socket.writableNeedDrain ? socket.bytesWritten : undefined
+    if (before === undefined || before !== blockedAt) return
+    if (!lacks(streamingSockets.count, FREE_FOR_OTHERS_BYTES)) return
+    // At once, so that no more clients are disconnected than it takes.
+    release()
+    disconnect()
+  }, STALL_CHECK_MS).unref()
+  let isCounted = true
+  const release = (): void => {
+    clearInterval(timer)
+    if (isCounted) streamingSockets.count--
+    isCounted = false
+  }
+  streamingSockets.count++
+  return release
 }

@@ -71,7 +71,7 @@ const AppendQuery = z.strictObject({
 type AppendQuery = z.infer<typeof AppendQuery>
 
 export function appendRoute(app: App, context: ControlContext): void {
-  bufferBodies(app, LINE_BYTES_MAX)
+  bufferBodies(app, context, LINE_BYTES_MAX)
   app.post(
     '/v1/append',
     {

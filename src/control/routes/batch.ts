@@ -23,7 +23,7 @@ export const BATCH_ROUTE = '/v1/batch'
 const sent = componentRef('Mutation')
 
 export function batchRoute(app: App, context: ControlContext): void {
-  bufferBodies(app, LINE_BYTES_MAX)
+  bufferBodies(app, context, LINE_BYTES_MAX)
   app.post(
     BATCH_ROUTE,
     {

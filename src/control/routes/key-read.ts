@@ -7,6 +7,7 @@
  * ETag is the version token of what was read. A read with `after` or `max-staleness` waits: for the write that gave a token,
  * or until the data here is known to be recent enough.
  */
+import { CHUNK_BYTES } from '../format/limits.ts'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
 import type {
@@ -184,6 +185,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         sendNdjson(reply, streamElementLines(pages, { type, all: all === true, signal }))
         return reply
       }
+      admitIfLarge(context, reply, entry.siblings)
       context.createValueHolder(reply).holdEntry(() => map, entry)
       // In pieces, because all siblings together can be longer than the longest possible string.
       if (all === true)
@@ -234,11 +236,20 @@ function sendField(
   requireKind(entry, 'hash')
   const field = map.kinds.field(entry.key, name)
   if (field === undefined) throw new HearsayError('NOT_FOUND', 'the hash does not have this field')
+  admitIfLarge(context, reply, field.siblings)
   sendEntryHeaders(reply, entry, field.siblings)
   context
     .createValueHolder(reply)
     .hold(field.siblings, () => map.kinds.field(entry.key, name)?.siblings)
   return sendValue(reply, field.siblings)
+}
+
+function admitIfLarge(
+  context: ControlContext,
+  reply: FastifyReply,
+  siblings: EntryView['siblings'],
+): void {
+  if (siblings.some(({ value }) => value.length > CHUNK_BYTES)) context.admitLongResponse(reply)
 }
 
 function replyWhetherSetHasMember(

@@ -72,7 +72,7 @@ async function sendWriteResult(
 }
 
 export function keyWriteRoutes(app: App, context: ControlContext): void {
-  bufferBodies(app, VALUE_BYTES_MAX)
+  bufferBodies(app, context, VALUE_BYTES_MAX)
   app.put(
     KEY_ROUTE,
     {

@@ -3,6 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Daemon, DaemonMap, MapReader } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import {
+  ARRIVED_COPIES,
   LARGE_VALUE_BYTES,
   outOfMemoryMessage,
   RequestMemoryBudget,
@@ -10,6 +11,7 @@ import {
   TRANSIT_COPIES,
 } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
+import { reserveSocketBuffers } from '../../listeners/unread-memory.ts'
 import type { Log } from '../../log.ts'
 import { ThrottledLog } from '../../util/throttled-log.ts'
 import { ValueHolder } from './held-values.ts'
@@ -19,8 +21,11 @@ import { onRequestEnd } from './request-end.ts'
 import { buildReplicaStateHeaders } from '../format/headers.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
 
-const SLOW_READER =
-  'an HTTP client was disconnected: it was still reading a large value that has been overwritten or deleted, and there is no memory to keep that. Read faster, or raise limits.memory'
+const SLOW_READER = {
+  value:
+    'it was still reading a large value that has been overwritten or deleted, and there is no memory to keep that. Read faster, or raise limits.memory',
+  stalled: 'it has stopped reading, and this machine needs the memory of its buffers',
+}
 
 /** Bytes of bodies and lines that have not arrived completely, for all requests together. */
 export class InputBudget {
@@ -116,33 +121,52 @@ export class ControlContext {
   }
 
   /**
-   * Whether a body may arrive beside the large ones in progress, of which one is being written. A
-   * lone one always may: its write is refused if the daemon is too small for it.
+   * Why a body may not arrive beside the large ones in progress, of which one is being written. A
+   * lone one only has to fit as it is: its write is refused if the daemon is too small for it.
+   * `admitted` is the size with which the same body was admitted before.
    */
-  admitBody(reply: FastifyReply, bytes: number): boolean {
-    if (bytes <= LARGE_VALUE_BYTES) return true
-    // A body that waits has two copies: its chunks, and their concatenation.
-    const waiting = 2 * this.#largeBodyBytes
-    const shortfall = this.#memory().transitShortfall(bytes, TRANSIT_COPIES.local)
-    if (waiting > 0 && shortfall + waiting > 0) return false
-    this.#largeBodyBytes += bytes
-    onRequestEnd(reply, () => (this.#largeBodyBytes -= bytes))
-    return true
+  admitBody(reply: FastifyReply, bytes: number, admitted = 0): HearsayError | undefined {
+    if (bytes <= LARGE_VALUE_BYTES) return undefined
+    const memory = this.#memory()
+    const waiting = ARRIVED_COPIES * (this.#largeBodyBytes - admitted)
+    const fits = memory.fitsOnMachine(ARRIVED_COPIES * bytes)
+    if (
+      waiting > 0 &&
+      (!fits || memory.transitShortfall(bytes, TRANSIT_COPIES.local) + waiting > 0)
+    )
+      return tooManyBodiesError()
+    if (!fits) return outOfMemoryError('a body of this size', 'send smaller ones')
+    this.#largeBodyBytes += bytes - admitted
+    onRequestEnd(reply, () => (this.#largeBodyBytes -= bytes - admitted))
+    return undefined
+  }
+
+  /** Call before a long response begins. Throws OVERLOADED if the machine has no room for its buffers. */
+  admitLongResponse(reply: FastifyReply): void {
+    const release = reserveSocketBuffers(this.#memory, reply.request.raw.socket, () =>
+      this.#disconnect(reply, 'stalled'),
+    )
+    if (release === undefined)
+      throw overloadedError('the clients that are reading take all the free memory of this machine')
+    onRequestEnd(reply, release)
   }
 
   /** Accounts for the large values of one response, until that is over. */
   createValueHolder(reply: FastifyReply): ValueHolder {
-    const holder = new ValueHolder(this.#memory, () => {
-      const { raw, routeOptions } = reply.request
-      this.#disconnects.warn('slow reader', { route: routeOptions.url }, SLOW_READER)
-      raw.socket.destroy()
-    })
+    const holder = new ValueHolder(this.#memory, () => this.#disconnect(reply, 'value'))
     onRequestEnd(reply, () => holder.close())
     return holder
   }
 
-  /** Aborts when the caller has disconnected, without a reason, or when the server closes, with STOPPING. */
+  #disconnect({ request }: FastifyReply, reason: keyof typeof SLOW_READER): void {
+    const message = `an HTTP client was disconnected: ${SLOW_READER[reason]}`
+    this.#disconnects.warn(reason, { route: request.routeOptions.url }, message)
+    request.raw.socket.destroy()
+  }
+
+  /** Aborts when the caller has disconnected, without a reason, or when the server closes, with STOPPING. Throws OVERLOADED. */
   createStreamSignal(reply: FastifyReply): AbortSignal {
+    this.admitLongResponse(reply)
     const controller = new AbortController()
     this.#streams.add(controller)
     onRequestEnd(reply, () => {
@@ -167,4 +191,8 @@ export function outOfMemoryError(what: string, advice: string): HearsayError {
 
 export function overloadedError(what: string): HearsayError {
   return new HearsayError('OVERLOADED', `${what}; ask again in a moment`)
+}
+
+export function tooManyBodiesError(): HearsayError {
+  return overloadedError('too many large values are arriving at once')
 }

@@ -1,7 +1,9 @@
 /** Limits on request bodies: the memory that they take, and how long they may stall. */
+import { Transform } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import { overloadedError, type ControlContext } from './context.ts'
+import { tooManyBodiesError, type ControlContext } from './context.ts'
 import { onRequestEnd } from './request-end.ts'
+import { LARGE_VALUE_BYTES } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import { errorBody } from '../format/http-errors.ts'
 import type { App } from '../schemas/openapi.ts'
@@ -19,10 +21,33 @@ export function reserveBody(
   // The web framework refuses it because of its length, before any of it is read.
   if (bytes > bytesMax) return undefined
   const { input } = context
-  if (!(chunked || context.admitBody(reply, bytes)) || !input.reserve(bytes))
-    return overloadedError('too many large values are arriving at once')
+  const refusal = chunked ? undefined : context.admitBody(reply, bytes)
+  if (refusal !== undefined) return refusal
+  if (!input.reserve(bytes)) return tooManyBodiesError()
   onRequestEnd(reply, () => input.reserve(-bytes))
   return undefined
+}
+
+/**
+ * Admits a body of unknown length in steps, as it grows. The rest of a refused one is read and
+ * dropped, so that its client gets to the error.
+ */
+function admitInSteps(context: ControlContext, reply: FastifyReply, bytesMax: number): Transform {
+  let [bytes, admitted] = [0, 0]
+  let refusal: HearsayError | undefined
+  return new Transform({
+    transform(chunk: Buffer, _encoding, done) {
+      bytes += chunk.length
+      if (refusal === undefined && bytes > Math.max(admitted, LARGE_VALUE_BYTES)) {
+        const wanted = Math.min(2 * bytes, bytesMax)
+        refusal = context.admitBody(reply, wanted, admitted)
+        admitted = wanted
+      }
+      if (refusal === undefined) done(null, chunk)
+      else done(bytes > bytesMax ? refusal : null)
+    },
+    flush: (done) => done(refusal),
+  })
 }
 
 /**
@@ -54,7 +79,14 @@ export function abortWhenStalled(
 }
 
 /** Gives the routes of this scope their bodies as bytes, whatever the content type. */
-export function bufferBodies(app: App, bodyLimit: number): void {
+export function bufferBodies(app: App, context: ControlContext, bodyLimit: number): void {
+  app.addHook('preParsing', ({ headers }, reply, body, done) => {
+    if (headers['transfer-encoding'] === undefined) return done()
+    const admitted = admitInSteps(context, reply, bodyLimit)
+    // After its own refusal the framework no longer listens, and an error would be uncaught.
+    admitted.on('error', () => body.resume())
+    done(null, body.on('error', (error) => admitted.destroy(error)).pipe(admitted))
+  })
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'buffer', bodyLimit }, (_request, body, done) =>
     done(null, body),

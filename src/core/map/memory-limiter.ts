@@ -119,6 +119,8 @@ export class MemoryLimiter {
   #pulledAt = -Infinity
   /** The value of `#budget('peers')` when an item was last skipped for lack of memory. */
   #limitAtLastSkip = Infinity
+  /** The smallest value that was skipped for its copies in transit. Clients may have taken their room. */
+  #skippedInTransitBytes = Infinity
   /**
    * Whether hard limits apply to the map's size, its buffers and the number of siblings per key.
    * Unlike the normal memory limit, they also stop overwrites and TTL changes. True for every map
@@ -139,7 +141,10 @@ export class MemoryLimiter {
     this.#sizeLimits = sizeLimits
     this.#memoryLimits = memoryLimits
     this.#updateLimits()
-    if (this.#budget('peers') > RETRY_GROWTH_FACTOR * this.#limitAtLastSkip)
+    const bytes = this.#skippedInTransitBytes
+    const hasTransitRoom = bytes < Infinity && this.requests.hasRoomToFetch(bytes)
+    if (hasTransitRoom) this.#skippedInTransitBytes = Infinity
+    if (hasTransitRoom || this.#budget('peers') > RETRY_GROWTH_FACTOR * this.#limitAtLastSkip)
       this.skipped.allowRefetch(Infinity)
   }
 
@@ -274,7 +279,8 @@ export class MemoryLimiter {
   ): boolean {
     const shortfall = this.#transitShortfall(item)
     if (shortfall > 0) {
-      // A retry needs a map that is smaller by that much.
+      this.#skippedInTransitBytes = Math.min(this.#skippedInTransitBytes, item.envelopeBytes)
+      // A map that is smaller by that much also makes room.
       this.#skipItemForLackOfMemory(item, this.#limits.peers - change.bytes + shortfall, false)
       return false
     }

@@ -25,6 +25,11 @@ export interface FreeMemory {
   isExhausted?: boolean
   /** What the process may still take for a moment, beyond its limit too: for the copies of a large value. */
   transit?: number
+  /**
+   * What the process may really still take before the kernel kills it, whatever uses the rest. If
+   * that is less than `wanted`, garbage may be collected first.
+   */
+  onMachine?: (wanted: number) => number
 }
 
 /**
@@ -45,6 +50,8 @@ export const LARGE_VALUE_BYTES = 1024 * 1024
  * the item and its record, and in LevelDB. A peer has fewer, so it accepts what an equal writer has.
  */
 export const TRANSIT_COPIES = { local: 9, peer: 8 }
+/** So many of them exist when the value has arrived. */
+export const ARRIVED_COPIES = 2
 
 export function outOfMemoryMessage(what: string, advice: string): string {
   return `this daemon has too little free memory for ${what}: ${advice}, or give the daemon more memory`
@@ -80,7 +87,7 @@ export class RequestMemoryBudget {
   fits(footprint: MemoryFootprint): boolean {
     const bytes = footprint.heap + footprint.external
     if (bytes <= SMALL_REQUEST_BYTES) return true
-    const fits = this.#fitsInFractionOfFreeMemory(footprint, 1)
+    const fits = this.#fitsInFractionOfFreeMemory(footprint, 1) && this.fitsOnMachine(bytes)
     if (fits) this.#peakBytes = Math.max(this.#peakBytes, this.#reservedBytes + bytes)
     return fits
   }
@@ -101,10 +108,22 @@ export class RequestMemoryBudget {
     return this.#probeFreeMemory().isExhausted === true
   }
 
-  /** How much memory is lacking for `copies` of a value in transit. Not positive if they fit. */
+  fitsOnMachine(bytes: number): boolean {
+    return bytes <= (this.#probeFreeMemory().onMachine?.(bytes) ?? Infinity)
+  }
+
+  /** How much memory is lacking for `copies` of a value that has arrived. Not positive if they fit. */
   transitShortfall(valueBytes: number, copies: number): number {
     if (valueBytes <= LARGE_VALUE_BYTES) return 0
-    return copies * valueBytes - (this.#probeFreeMemory().transit ?? Infinity)
+    const { transit = Infinity, onMachine } = this.#probeFreeMemory()
+    const toCome = (copies - ARRIVED_COPIES) * valueBytes
+    return Math.max(copies * valueBytes - transit, toCome - (onMachine?.(toCome) ?? Infinity))
+  }
+
+  /** Whether a peer's value could arrive and be committed now. It collects no garbage, so it suits polling. */
+  hasRoomToFetch(valueBytes: number): boolean {
+    const { transit = Infinity, onMachine } = this.#probeFreeMemory()
+    return TRANSIT_COPIES.peer * valueBytes <= Math.min(transit, onMachine?.(0) ?? Infinity)
   }
 
   get freeHeap(): number {

@@ -15,6 +15,7 @@ import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
 import type { FreeMemory } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
 import { runEverySecond } from '../base/every-second.ts'
+import { MachineRoom } from './machine-room.ts'
 import { processMemory } from './process-memory.ts'
 import type { ProcessMemory } from './process-memory.ts'
 
@@ -80,6 +81,7 @@ export interface MemoryMonitorHost {
 export class MemoryMonitor {
   readonly #host: MemoryMonitorHost
   readonly #memory: ProcessMemory
+  readonly #machine: MachineRoom
   readonly #endObserving: () => void
   readonly #stopPolling: () => void
   readonly #limit: number
@@ -98,6 +100,7 @@ export class MemoryMonitor {
   constructor(host: MemoryMonitorHost, memory = processMemory) {
     this.#host = host
     this.#memory = memory
+    this.#machine = new MachineRoom(memory)
     this.#limit = memoryLimit(host.limit, memory)
     this.#requestsHeapMin = REQUESTS_HEAP_SHARE_MIN * memory.heapLimit()
     this.#endObserving = memory.onCollections((collections) => {
@@ -105,6 +108,7 @@ export class MemoryMonitor {
       if (collections.includes('young')) this.#busyAt = performance.now()
     })
     this.#stopPolling = runEverySecond(() => {
+      this.#machine.free(0)
       this.#measure(false)
       this.#collectGarbageIfIdle()
     })
@@ -155,6 +159,7 @@ export class MemoryMonitor {
       isExhausted: heap < map,
       // Not by measurement, which would count the garbage of the previous value.
       transit: Math.max(machineMemoryFor(this.#limit) - PROGRAM_BYTES - map, TRANSIT_BYTES_MIN),
+      onMachine: this.#machine.free,
     }
   }
 
@@ -182,7 +187,11 @@ export class MemoryMonitor {
     const ofHeap = (share: number): number => share * this.#memory.heapLimit() - heap
     const ofAll = (share: number): number => (share / WRITES_SHARE) * this.#limit - all
     const bound = (share: number): number => map + Math.min(ofHeap(share), ofAll(share))
-    const found = { writes: bound(WRITES_SHARE), peers: bound(PEERS_SHARE) }
+    const onMachine = this.#machine.mapGrowth()
+    const found = {
+      writes: Math.min(bound(WRITES_SHARE), map + onMachine.writes),
+      peers: Math.min(bound(PEERS_SHARE), map + onMachine.peers),
+    }
     if (collected || found.writes > this.#bounds.writes) {
       const passing = collected ? this.#takePeakRequestBytes() : 0
       const next = (old: number, now: number): number => Math.max(now, Math.min(old, now + passing))
@@ -194,6 +203,7 @@ export class MemoryMonitor {
       }
       const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
       this.#limitingResource = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
+      if (found.writes === map + onMachine.writes) this.#limitingResource = 'machine'
     }
     this.#host.measured(this.#bounds, () => this.#memoryLeftForRequests())
   }

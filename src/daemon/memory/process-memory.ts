@@ -3,8 +3,12 @@ import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { bytesExcludedFromMemoryLimit } from '../../util/uncounted-memory.ts'
-import { cgroupLimit } from './cgroup-limit.ts'
+import {
+  bytesExcludedFromMemoryLimit,
+  STREAMING_SOCKET_BYTES,
+  streamingSockets,
+} from '../../util/uncounted-memory.ts'
+import { cgroupKernelBytes, cgroupLimit } from './cgroup-limit.ts'
 import { machineOrCgroupMemoryBytes, oldGenerationLimit } from './heap-limit.ts'
 
 export type GcKind = 'full' | 'young'
@@ -15,6 +19,7 @@ export const processMemory = {
   youngUsed: youngGenerationUsed,
   youngSize: youngGenerationSize,
   external: externalMemoryUsed,
+  footprint,
   machineMemory: totalMemoryOrCgroupLimit,
   collect: collectGarbage,
   onCollections: observeGarbageCollections,
@@ -50,6 +55,24 @@ function externalMemoryUsed(): number {
   return getHeapStatistics().external_memory - bytesExcludedFromMemoryLimit()
 }
 
+/** A large write asks for each of its keys. */
+const ALLOCATED_MAX_AGE_MS = 1
+const KERNEL_MAX_AGE_MS = 1_000
+let allocated = { bytes: 0, at: -Infinity }
+let kernel = { bytes: 0, at: -Infinity }
+
+/**
+ * The heap and what it refers to, with garbage, the kernel's memory, and what sockets may yet take.
+ * Not the resident size: that stays high with what the allocator keeps for reuse, and would refuse requests for good.
+ */
+function footprint(): number {
+  const at = performance.now()
+  if (at - allocated.at > ALLOCATED_MAX_AGE_MS)
+    allocated = { bytes: getHeapStatistics().total_physical_size + externalMemoryUsed(), at }
+  if (at - kernel.at > KERNEL_MAX_AGE_MS) kernel = { bytes: cgroupKernelBytes(), at }
+  return allocated.bytes + kernel.bytes + streamingSockets.count * STREAMING_SOCKET_BYTES
+}
+
 /** Memory of the machine, or the least that a container, pod or slice allows. */
 function totalMemoryOrCgroupLimit(): number {
   return Math.min(machineOrCgroupMemoryBytes(), cgroupLimit())
@@ -63,6 +86,7 @@ function collectGarbage(collection: GcKind = 'full'): void {
     setFlagsFromString('--expose-gc')
     collector = runInNewContext('gc') as () => void
   }
+  allocated.at = -Infinity
   if (collection === 'full') collector()
   else collector({ type: 'minor' })
 }

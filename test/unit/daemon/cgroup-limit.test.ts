@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { cgroupLimit } from '../../../src/daemon/memory/cgroup-limit.ts'
+import { cgroupKernelBytes, cgroupLimit } from '../../../src/daemon/memory/cgroup-limit.ts'
 
 describe('the cgroup memory limit', () => {
   let root: string
@@ -53,6 +53,14 @@ describe('the cgroup memory limit', () => {
       assert.equal(cgroupLimit(root), limit)
     })
   }
+
+  it("also counts the kernel's memory that cannot be reclaimed", () => {
+    assert.equal(cgroupKernelBytes(root), 0)
+    write('proc/self/cgroup', '0::/a/b')
+    const stat = 'anon 9000\nkernel 500\nkernel_stack 70\nsock 8\nslab_reclaimable 100'
+    write('sys/fs/cgroup/a/b/memory.stat', stat)
+    assert.equal(cgroupKernelBytes(root), 408)
+  })
 
   it('is unlimited on a system without cgroups', () => assert.equal(cgroupLimit(root), Infinity))
 })

@@ -1,7 +1,9 @@
 /** How large the map may become, and when garbage is collected. The memory is simulated. */
+import type { Item } from '../../../src/core/map/item.ts'
 import assert from 'node:assert/strict'
 import { MemoryLimiter } from '../../../src/core/map/memory-limiter.ts'
 import type { MapSizeLimits } from '../../../src/core/map/memory-limiter.ts'
+import { TRANSIT_COPIES } from '../../../src/core/map/request-memory.ts'
 import type { RequestMemoryBudget } from '../../../src/core/map/request-memory.ts'
 import { MemoryBudget } from '../../../src/daemon/memory/memory-budget.ts'
 import type { MemoryShare } from '../../../src/daemon/memory/memory-budget.ts'
@@ -29,6 +31,9 @@ class Memory implements ProcessMemory {
   youngUsed = () => this.young
   youngSize = () => this.young
   external = () => 500 + this.unswept
+  /** What clients take that the limits do not count. */
+  sockets = 0
+  footprint = () => this.heapUsed() + this.external() + this.sockets
   machineMemory = () => this.machine
   collect = (collection: GcKind = 'full') => {
     this.unswept = 0
@@ -212,6 +217,59 @@ describe('the memory monitor', () => {
     requests.release(large)
     assert.equal(named.memory.requests.fits(large), true)
     share.stop()
+  })
+
+  describe('on a machine of 256 MiB', () => {
+    const large = { heap: 0, external: 20 * MIB }
+
+    beforeEach(() => {
+      Object.assign(memory, { limit: 256 * MIB, machine: 256 * MIB, live: 30 * MIB })
+      start()
+    })
+
+    it('refuses large requests, large values and growth while clients take the memory', () => {
+      const isOpen = (): boolean[] => [
+        requests.fits(large),
+        requests.transitShortfall(4 * MIB, TRANSIT_COPIES.local) <= 0,
+        !watch.room().nearlyFull,
+      ]
+      assert.deepEqual(isOpen(), [true, true, true])
+      memory.sockets = 130 * MIB
+      memory.report?.(['full'])
+      assert.deepEqual(isOpen(), [false, false, false])
+      assert.equal(requests.fits({ heap: 1_000, external: 1_000 }), true)
+      memory.sockets = 0
+      time.tick(1_000)
+      assert.deepEqual(isOpen(), [true, true, true])
+    })
+
+    it('collects garbage before it refuses, but not for each refusal', () => {
+      memory.garbage = 130 * MIB
+      assert.equal(requests.fits(large), true)
+      memory.sockets = 130 * MIB
+      for (let request = 0; request < 100; request++) assert.equal(requests.fits(large), false)
+      assert.equal(memory.collections, 2)
+    })
+
+    it('collects garbage that nears the end of the memory, without a request', () => {
+      memory.garbage = 190 * MIB
+      time.tick(1_000)
+      assert.equal(memory.garbage, 0)
+    })
+
+    it("fetches a peer's large value again when the clients have given its room back", () => {
+      const item = { actor: 'a', counter: 1, key: 'k', envelopeBytes: 14 * MIB } as Item
+      memory.sockets = 60 * MIB
+      assert.equal(
+        map.memory.admitOrSkipItem(map, item, () => []),
+        false,
+      )
+      time.tick(5_000)
+      assert.equal(map.memory.skipped.has(item), true)
+      memory.sockets = 0
+      time.tick(1_000)
+      assert.equal(map.memory.skipped.has(item), false)
+    })
   })
 
   it('accepts writes at once although startup has left the heap full of garbage', () => {
