@@ -5,16 +5,16 @@
 import type { Socket } from 'node:net'
 import { MemoryReservation, SMALL_REQUEST_BYTES } from '../core/map/request-memory.ts'
 import type { RequestMemoryBudget } from '../core/map/request-memory.ts'
-import { STREAMING_SOCKET_BYTES, streamingSockets } from '../util/uncounted-memory.ts'
+import { streamingSockets } from '../util/uncounted-memory.ts'
 
 /** Slow readers get one part in this many. The rest of the smallest budget is enough to write the largest value. */
 const BUDGET_PARTS = 4
 
 /** So many sockets may always stream, so that an operator can list and delete keys. */
-const STREAMING_SOCKETS_MIN = 8
+const STREAMING_SOCKETS_MIN = 32
 /** A client has stopped reading if it takes nothing between two checks. */
 const STALL_CHECK_MS = 2_000
-/** With less free on the machine, maps soon stop growing (`daemon/memory/machine-room.ts`). */
+/** What further sockets leave free on the machine: a little more than maps need to grow (`daemon/memory/machine-room.ts`). */
 const FREE_FOR_OTHERS_BYTES = 40 * 1024 * 1024
 
 /** Of all sockets and maps of the process. */
@@ -60,15 +60,15 @@ export function reserveSocketBuffers(
   socket: Pick<Socket, 'writableNeedDrain' | 'bytesWritten'>,
   disconnect: () => void,
 ): (() => void) | undefined {
-  const lacks = (sockets: number, bytes: number): boolean =>
-    sockets > STREAMING_SOCKETS_MIN && !budget().fitsOnMachine(bytes)
-  if (lacks(streamingSockets.count + 1, STREAMING_SOCKET_BYTES)) return undefined
+  const isTooMany = (sockets: number): boolean =>
+    sockets > STREAMING_SOCKETS_MIN && !budget().fitsOnMachine(FREE_FOR_OTHERS_BYTES)
+  if (isTooMany(streamingSockets.count + 1)) return undefined
   let blockedAt: number | undefined
   const timer = setInterval(() => {
     const before = blockedAt
     blockedAt = socket.writableNeedDrain ? socket.bytesWritten : undefined
     if (before === undefined || before !== blockedAt) return
-    if (!lacks(streamingSockets.count, FREE_FOR_OTHERS_BYTES)) return
+    if (!isTooMany(streamingSockets.count)) return
     // At once, so that no more clients are disconnected than it takes.
     release()
     disconnect()

@@ -11,7 +11,7 @@ const MiB = 1024 * 1024
 /** The reserves below are for a machine of at least this size, and shrink with a smaller one. */
 const SMALL_MACHINE_BYTES = 256 * MiB
 /** Code, the store's buffers, and what the allocator keeps. On a large machine the default limit leaves more. */
-const NATIVE_BYTES = 56 * MiB
+const NATIVE_BYTES = 40 * MiB
 /** For what cannot ask first: a peer's largest value as it arrives, and small requests. */
 const UNASKED_BYTES = 32 * MiB
 /** What maps leave to requests. Changes of peers may take half of it. */

@@ -234,7 +234,7 @@ describe('the memory monitor', () => {
         !watch.room().nearlyFull,
       ]
       assert.deepEqual(isOpen(), [true, true, true])
-      memory.sockets = 130 * MIB
+      memory.sockets = 146 * MIB
       memory.report?.(['full'])
       assert.deepEqual(isOpen(), [false, false, false])
       assert.equal(requests.fits({ heap: 1_000, external: 1_000 }), true)
@@ -244,9 +244,9 @@ describe('the memory monitor', () => {
     })
 
     it('collects garbage before it refuses, but not for each refusal', () => {
-      memory.garbage = 130 * MIB
+      memory.garbage = 146 * MIB
       assert.equal(requests.fits(large), true)
-      memory.sockets = 130 * MIB
+      memory.sockets = 146 * MIB
       for (let request = 0; request < 100; request++) assert.equal(requests.fits(large), false)
       assert.equal(memory.collections, 2)
     })
@@ -259,7 +259,7 @@ describe('the memory monitor', () => {
 
     it("fetches a peer's large value again when the clients have given its room back", () => {
       const item = { actor: 'a', counter: 1, key: 'k', envelopeBytes: 14 * MIB } as Item
-      memory.sockets = 60 * MIB
+      memory.sockets = 80 * MIB
       assert.equal(
         map.memory.admitOrSkipItem(map, item, () => []),
         false,

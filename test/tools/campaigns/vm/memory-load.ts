@@ -16,7 +16,7 @@ const MB = 1_000_000
 const WATCHERS = 200
 const READERS = 20
 const ROUNDS = 3
-const PATIENCE_SECONDS = 10
+const PATIENCE_SECONDS = 20
 
 /** For each kind of request, how often it was `ok`, and how often it had each error. */
 export type Outcomes = Record<string, Record<string, number>>
@@ -95,6 +95,7 @@ async function fill(): Promise<void> {
   }
 }
 
+await send('put', 'keys/began', Buffer.from('1'))
 await send('put', 'keys/scans/1', documentOf(14 * MB))
 await stallWatchers()
 await repeat(READERS, () => stallRedis('PSUBSCRIBE *\r\n'))

@@ -3,16 +3,18 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { copyFileSync } from 'node:fs'
 import path from 'node:path'
-import { bytes, until } from '../../../harness/daemons.ts'
+import type { Status } from '../../../../src/api/status.ts'
+import { bytes } from '../../../harness/daemons.ts'
 import type { Outcomes } from './memory-load.ts'
 import { DROP_INS } from './service.ts'
-import { exchange, property, REDIS, writing } from './site.ts'
+import { CURL, exchange, property, REDIS, untilHubHas, writing } from './site.ts'
 import type { Site } from './site.ts'
 
 const CGROUP = '/sys/fs/cgroup/system.slice/hearsayd.service'
 const SOCKETS = '/run/hearsay/hearsay.sock /run/hearsay/hearsay-redis.sock'
 const EXPECTED = new Set(['ok', 'refused', 'MEMORY_FULL', 'OVERLOADED'])
 const PEER_VALUES = 3
+const MAP_BYTES_MIN = 30_000_000
 
 export function prepareMemory(dir: string): void {
   copyFileSync(new URL('memory-load.js', import.meta.url), path.join(dir, 'memory-load.mjs'))
@@ -28,10 +30,7 @@ export async function memory(site: Site): Promise<void> {
 
   const load = vm.run(`/usr/lib/hearsay/node /mnt/memory-load.mjs ${SOCKETS}`)
   const writeOnPeer = async (): Promise<void> => {
-    await until(
-      'the load to begin',
-      async () => (await hub.client.get(bytes('config'))) !== undefined,
-    )
+    await untilHubHas(hub, 'began')
     for (let key = 0; key < PEER_VALUES; key++)
       await hub.client.put(bytes(`peer/${key}`), randomBytes(16_000_000))
   }
@@ -41,9 +40,11 @@ export async function memory(site: Site): Promise<void> {
   for (const [kind, counts] of Object.entries(outcomes))
     for (const outcome of Object.keys(counts))
       assert.ok(EXPECTED.has(outcome), `${kind}: ${outcome}`)
-  assert.ok(outcomes['fill']!['ok']! > 20, 'stalled clients have kept others from writing')
   assert.match(await vm.run(`cat ${CGROUP}/memory.events`), /^oom_kill 0$/m)
   assert.equal(await property(vm, 'MainPID'), pid)
+  const { mapBytes } = (JSON.parse(await vm.run(`${CURL} http://localhost/v1/status`)) as Status)
+    .memory
+  assert.ok(mapBytes! > MAP_BYTES_MIN, `stalled clients have stopped the map at ${mapBytes} bytes`)
 
   for (let key = 0; key < PEER_VALUES; key++) await hub.client.delete(bytes(`peer/${key}`))
   await vm.run(`${REDIS} FLUSHALL`)
