@@ -316,8 +316,13 @@ function makeExpireCommand(key: string, until: number): Command<boolean> {
       if (isOver) removeKey(start, key)
       return false
     }
-    for (const incarnation of isOver ? [] : expiryTimesByIncarnation(start, key, start.wall).keys())
+    for (const incarnation of isOver
+      ? []
+      : expiryTimesByIncarnation(start, key, start.wall).keys()) {
+      if (start.siblings(expiryRecordSubkey(key, incarnation)).length === 0)
+        start.budget.requireRoomForExpiryRecord()
       writeExpiryRecord(start, key, { incarnation, deadline })
+    }
     const upgradeTtl = makeTtlUpgradeCommand(key, deadline, start.wall)
     return (txn) => {
       if (isOver) removeKey(txn, key)

@@ -142,6 +142,12 @@ export class WriteMemoryBudget {
     if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
   }
 
+  /** A full map takes expiry records beyond its limit, but only as far as the machine has memory. */
+  requireRoomForExpiryRecord(): void {
+    if (this.#freeMapBytes > 0 || this.#change.replica.memory.requests.fitsOnMachine(0)) return
+    throw new RefusedWrite('MEMORY_FULL', outOfMemoryMessage('another TTL', 'delete keys'))
+  }
+
   /** Allows the write to grow the map by `growthBytes`, even if the map is full. */
   exemptFromMemoryLimit(growthBytes: number): void {
     this.#exemptGrowth += Math.max(0, growthBytes)

@@ -285,6 +285,20 @@ describe('garbage collection', () => {
     )
   })
 
+  it('takes a new TTL in a full map only while the machine has memory, and always a changed one', () => {
+    const world = new ExpiryFixture(1)
+    const [a] = world.nodes
+    const { memory } = a.live.replica
+    for (const key of ['early', 'late']) world.do(a, `SET ${key} v`)
+    memory.set({ writes: 0, peers: 0 })
+    world.do(a, 'EXPIRE early 100')
+    memory.requests.setFreeMemoryProbe(() => ({ heap: 1e9, all: 1e9, onMachine: () => -1 }))
+    world.do(a, 'EXPIRE early 200')
+    assert.deepEqual(world.refusals(), [])
+    world.do(a, 'EXPIRE late 100')
+    assert.deepEqual(world.refusals(), ['MEMORY_FULL'])
+  })
+
   it('counts the bytes of a replicated counter tombstone, even on a daemon at its memory limit', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
