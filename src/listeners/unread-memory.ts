@@ -12,6 +12,8 @@ const BUDGET_PARTS = 4
 
 /** So many sockets may always stream, so that an operator can list and delete keys. */
 const STREAMING_SOCKETS_MIN = 32
+/** So many may also stall, as under a pager. Fewer than the above, or they would keep all others out. */
+const STALLED_SOCKETS_MIN = 4
 /** A client has stopped reading if it takes nothing between two checks. */
 const STALL_CHECK_MS = 2_000
 /** What further sockets leave free on the machine: a little more than maps need to grow (`daemon/memory/machine-room.ts`). */
@@ -60,15 +62,14 @@ export function reserveSocketBuffers(
   socket: Pick<Socket, 'writableNeedDrain' | 'bytesWritten'>,
   disconnect: () => void,
 ): (() => void) | undefined {
-  const isTooMany = (sockets: number): boolean =>
-    sockets > STREAMING_SOCKETS_MIN && !budget().fitsOnMachine(FREE_FOR_OTHERS_BYTES)
-  if (isTooMany(streamingSockets.count + 1)) return undefined
+  const isShort = (): boolean => !budget().fitsOnMachine(FREE_FOR_OTHERS_BYTES)
+  if (streamingSockets.count >= STREAMING_SOCKETS_MIN && isShort()) return undefined
   let blockedAt: number | undefined
   const timer = setInterval(() => {
     const before = blockedAt
     blockedAt = socket.writableNeedDrain ? socket.bytesWritten : undefined
     if (before === undefined || before !== blockedAt) return
-    if (!isTooMany(streamingSockets.count)) return
+    if (streamingSockets.count <= STALLED_SOCKETS_MIN || !isShort()) return
     // At once, so that no more clients are disconnected than it takes.
     release()
     disconnect()

@@ -36,8 +36,8 @@ async function responseTo(sent: ClientRequest): Promise<IncomingMessage> {
   return response.on('error', () => undefined)
 }
 
-/** Returns whether it succeeded. Without a length, the body is chunked. */
-async function send(kind: string, path: string, body?: Buffer, hasLength = true): Promise<boolean> {
+/** Returns `ok`, or the code of the error. Without a length, the body is chunked. */
+async function send(kind: string, path: string, body?: Buffer, hasLength = true): Promise<string> {
   const sent = open(body === undefined ? 'GET' : 'PUT', path)
   if (!hasLength) sent.write(body)
   const response = await responseTo(sent.end(hasLength ? body : undefined))
@@ -45,7 +45,13 @@ async function send(kind: string, path: string, body?: Buffer, hasLength = true)
   const code = isOk ? 'ok' : /"code":"(\w+)"/.exec(await text(response))![1]!
   if (isOk) await once(response.resume(), 'end')
   count(kind, code)
-  return isOk
+  return code
+}
+
+/** Asks again while the daemon says so. */
+async function insist(...sent: Parameters<typeof send>): Promise<void> {
+  for (let tries = 0; tries < PATIENCE_SECONDS && (await send(...sent)) === 'OVERLOADED'; tries++)
+    await sleep(1_000)
 }
 
 function count(kind: string, outcome: string): void {
@@ -90,7 +96,7 @@ async function readSlowly(): Promise<void> {
 /** Fills the map until it refuses, also after the daemon has had time to disconnect stalled clients. */
 async function fill(): Promise<void> {
   for (let refusals = 0; refusals < PATIENCE_SECONDS;) {
-    if (await send('fill', `keys/fill/${nextKey++}`, randomBytes(MB / 2))) refusals = 0
+    if ((await send('fill', `keys/fill/${nextKey++}`, randomBytes(MB / 2))) === 'ok') refusals = 0
     else await sleep(1_000, refusals++)
   }
 }
@@ -102,15 +108,15 @@ await repeat(READERS, () => stallRedis('PSUBSCRIBE *\r\n'))
 const large = randomBytes(16 * MB)
 await Promise.all([
   repeat(ROUNDS, readSlowly),
-  repeat(ROUNDS, () => send('filter', 'keys?prefix=scans/&where-json=id=1')),
-  repeat(ROUNDS, () => send('large', 'keys/large', large)),
-  repeat(ROUNDS, () => send('chunked', 'keys/chunked', large, false)),
+  repeat(ROUNDS, () => insist('filter', 'keys?prefix=scans/&where-json=id=1')),
+  repeat(ROUNDS, () => insist('large', 'keys/large', large)),
+  repeat(ROUNDS, () => insist('chunked', 'keys/chunked', large, false)),
   fill(),
 ])
 // The full map gets the same load.
 await stallWatchers()
-await Promise.all([readSlowly(), send('large', 'keys/large', large)])
-await send('filter', 'keys?prefix=scans/&where-json=id=1')
+await Promise.all([readSlowly(), insist('large', 'keys/large', large)])
+await insist('filter', 'keys?prefix=scans/&where-json=id=1')
 console.log(JSON.stringify(outcomes))
 for (const client of stalled) client.destroy()
 agent.destroy()

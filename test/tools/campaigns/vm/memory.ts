@@ -40,6 +40,8 @@ export async function memory(site: Site): Promise<void> {
   for (const [kind, counts] of Object.entries(outcomes))
     for (const outcome of Object.keys(counts))
       assert.ok(EXPECTED.has(outcome), `${kind}: ${outcome}`)
+  for (const kind of ['put', 'fill', 'filter'])
+    assert.ok('ok' in outcomes[kind]!, `stalled clients have kept out every ${kind}`)
   assert.match(await vm.run(`cat ${CGROUP}/memory.events`), /^oom_kill 0$/m)
   assert.equal(await property(vm, 'MainPID'), pid)
   const { mapBytes } = (JSON.parse(await vm.run(`${CURL} http://localhost/v1/status`)) as Status)
