@@ -53,7 +53,11 @@ export class DamageInjector {
     switch (step.do) {
       case 'restoreDisk': {
         const copy = this.#copies.get(step.copy)
-        if (copy !== undefined && copy.of !== node) this.#causes.cloned.add(copy.of)
+        if (copy !== undefined && copy.of !== node) {
+          this.#causes.cloned.add(copy.of)
+          // Its earlier runs are on that disk only as a peer's, which have no order (O3).
+          this.#fleet.order.replaced(node)
+        }
         return copy && this.#replaceDisk(node, copy.image, step.downMs)
       }
       case 'wipeDisk':

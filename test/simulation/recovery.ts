@@ -2,6 +2,8 @@
  * The liveness phase of a run. All faults end. Then, in bounded time and bytes, the fleet must
  * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
  */
+import { isTombstone } from '../../src/core/data-types/counter/item-state.ts'
+import { estimateItemBytes } from '../../src/core/map/item.ts'
 import { SIZES } from '../../src/core/contract/repair-sizes.ts'
 import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
 import { DIVERGED_MS } from '../../src/core/readers/divergence.ts'
@@ -102,7 +104,10 @@ export class Recovery {
     const liveBytes = Math.max(
       ...fleet.running.map(({ live: { replica } }) => replica.bytes - replica.tombstones.bytes),
     )
-    const hasRoom = fleet.running.every(({ live }) => live.replica.memory.capacity > 2 * liveBytes)
+    // A tombstone is stored before it can be evicted.
+    const items = fleet.running.flatMap(({ live }) => [...live.replica.fromKey('')])
+    const needed = Math.max(2 * liveBytes, ...items.filter(isTombstone).map(estimateItemBytes))
+    const hasRoom = fleet.running.every(({ live }) => live.replica.memory.capacity > needed)
     if (hasRoom && this.#sim.causes.lostDisks.size === 0 && this.#world.format !== 'format 1') {
       this.#sim.eventuallyAll(
         'first sync beside tombstones',
