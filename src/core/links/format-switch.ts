@@ -206,7 +206,7 @@ export class DataFormatSwitch {
     if (this.#maxOfferedFormat === 1) return 'this daemon has the setting upgrade.format: 1'
     const names = this.#membersBlockingUpgrade().map(({ record }) => record.name || record.peer)
     if (names.length === 0)
-      return 'this daemon has not met all of its fleet yet: try again when it is ready'
+      return 'this daemon has not met all of its fleet yet: try again in a moment'
     return `these members are too old for it, or have upgrade.format: 1: ${names.join(', ')}`
   }
 
