@@ -101,8 +101,8 @@ async function fill(): Promise<void> {
   }
 }
 
+await send('document', 'keys/scans/1', documentOf(14 * MB))
 await send('put', 'keys/began', Buffer.from('1'))
-await send('put', 'keys/scans/1', documentOf(14 * MB))
 await stallWatchers()
 await repeat(READERS, () => stallRedis('PSUBSCRIBE *\r\n'))
 const large = randomBytes(16 * MB)
