@@ -4,6 +4,7 @@
  * Its clock stays at 0, so nothing expires, as while Redis loads a file. A key was alive when the next command ran, which may
  * have renewed it. Where a key did expire, Redis has written a DEL.
  */
+import { crc32 } from 'node:zlib'
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { runCommandStep } from '../../core/data-types/write/command-step.ts'
 import { mergedValueBytes, visibleKeyType } from '../../core/data-types/read/reading.ts'
@@ -23,13 +24,17 @@ import { readStringValueBytes, expiryTimeOf } from '../../redis/db/values.ts'
 import { readCollectionEntries } from '../../redis/db/results.ts'
 import type { Entry, RedisKey } from './keys.ts'
 
-/** Hashes are for anti-entropy, and this map has no peers. */
-const NO_HASH = new Uint8Array(32)
-const dummyHash = (): Uint8Array => NO_HASH
+/** This map has no peers, so a hash only has to tell items apart (`isSameItem`), also from those of another import. */
+function checksum(bytes: Uint8Array): Uint8Array {
+  const hash = Buffer.alloc(16)
+  hash.writeUInt32BE(crc32(bytes))
+  return hash
+}
+
 const noop = (): void => undefined
 
 export class MemoryMap {
-  readonly #replica = new Replica(dummyHash)
+  readonly #replica = new Replica(checksum)
   readonly #view = committedView(this.#replica, 0)
   readonly #writer = { actor: 'import'.padEnd(16), head: 0 }
 
@@ -48,7 +53,7 @@ export class MemoryMap {
         wall: 0,
         latestWall: 0,
         clockInDoubt: false,
-        hash: dummyHash,
+        hash: checksum,
         limits: { valueBytes: VALUE_BYTES_MAX, siblings: 1 },
         isWhole: false,
       }
