@@ -2,6 +2,7 @@
  * The liveness phase of a run. All faults end. Then, in bounded time and bytes, the fleet must
  * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
  */
+import { isExpiryRecord } from '../../src/core/data-types/hooks/item-rules.ts'
 import { isTombstone } from '../../src/core/data-types/counter/item-state.ts'
 import { estimateItemBytes } from '../../src/core/map/item.ts'
 import { SIZES } from '../../src/core/contract/repair-sizes.ts'
@@ -246,7 +247,7 @@ export class Recovery {
     )
   }
 
-  /** In one of the next windows of `ms`, nobody writes, and the links carry no more than digests take. */
+  /** In one of the next windows of `ms`, nobody writes without cause, and the links carry no more than digests take. */
   #checkIdle(ms: number, property = 'idle'): void {
     const { network, running, sizes } = this.#fleet
     const countDots = (): number =>
@@ -255,7 +256,13 @@ export class Recovery {
     this.#sim.eventually(property, SETTLE_MS, () => {
       const [before, dotsBefore] = [network.bytes, countDots()]
       this.#fleet.pass(ms)
-      if (countDots() > dotsBefore) return `${countDots() - dotsBefore} new dots`
+      // Beside a full node, an expiry record may be deleted every ten minutes, and each peer may rewrite it (E11).
+      const records = running.flatMap(({ live }) =>
+        [...live.replica.fromKey('')].filter(isExpiryRecord),
+      )
+      const isFull = running.some(({ live }) => live.replica.memory.isSkippingItems)
+      const dots = countDots() - dotsBefore
+      if (dots > (isFull ? 2 * records.length : 0)) return `${dots} new dots`
       const directions = running.reduce((sum, node) => sum + network.peersOf(node).length, 0)
       const bytes = Math.round((network.bytes - before) / intervals / directions)
       // A replica that is out of order also requests the watermarks with each comparison (O9). The
