@@ -4,14 +4,15 @@ import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 
-const DECISION = 'all members can read it'
+/** The switch of a fleet, or that of a founder which knew no member, when its first peer follows. */
+const DECISION = /all members can read it$|it has its first peer$/
 
 export function releaseChecker(fleet: SimCluster): Observer {
   /** Members whose record had not arrived where the switch was decided. They count as later joiners. */
   const tooLate = new Set<SimNode>()
   return {
     after(node, _event, effects) {
-      if (effects.some((one) => one.type === 'log' && one.message.endsWith(DECISION))) {
+      if (effects.some((one) => one.type === 'log' && DECISION.test(one.message))) {
         for (const other of fleet.peers)
           if (fleet.roster.lists.of(node).get(other.id) === undefined) tooLate.add(other)
       }
