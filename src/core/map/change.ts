@@ -123,7 +123,7 @@ export class Change {
 
   /** The stored items of a key after this change, the winner first. */
   siblings(key: string): Item[] {
-    const before = this.replica.findSiblings(key)
+    const before = this.replica.siblings(key)
     const added = this.#addedByKey.get(key)
     if (added === undefined && this.removed.size === 0) return before
     const kept = before.length === 0 ? before : before.filter((item) => !this.removed.has(item))

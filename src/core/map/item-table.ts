@@ -192,7 +192,7 @@ export class ItemTable {
 
   /** Overwrites the only item of a key. */
   replace(old: Item, item: Item): void {
-    const from = this.#addressOf(old)!
+    const from = this.#lookupCache.get(old.key) ?? this.#addressOf(old)!
     const to = this.#records.pack(item)
     this.#byKey.replace(from, to)
     this.#byDot.delete(from)

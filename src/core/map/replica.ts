@@ -184,7 +184,7 @@ export class Replica {
     return this.#items.siblings(key, true)
   }
 
-  /** Like `siblings`, but bypasses the cache. For writes, whose keys are rarely read again soon. */
+  /** Like `siblings`, but bypasses the cache. For scans and upkeep, whose keys are rarely read again soon. */
   findSiblings(key: string): Item[] {
     return this.#items.siblings(key, false)
   }
