@@ -7,7 +7,6 @@
  * ETag is the version token of what was read. A read with `after` or `max-staleness` waits: for the write that gave a token,
  * or until the data here is known to be recent enough.
  */
-import { CHUNK_BYTES } from '../format/limits.ts'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
 import type {
@@ -185,8 +184,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         sendNdjson(reply, streamElementLines(pages, { type, all: all === true, signal }))
         return reply
       }
-      admitIfLarge(context, reply, entry.siblings)
-      context.createValueHolder(reply).holdEntry(() => map, entry)
+      context.holdLargeValues(reply, entry.siblings, () => map.get(entry.key)?.siblings)
       // In pieces, because all siblings together can be longer than the longest possible string.
       if (all === true)
         sendNdjson(reply, formatEntryJsonChunks(entry, entry.token), 'application/json')
@@ -236,20 +234,9 @@ function sendField(
   requireKind(entry, 'hash')
   const field = map.kinds.field(entry.key, name)
   if (field === undefined) throw new HearsayError('NOT_FOUND', 'the hash does not have this field')
-  admitIfLarge(context, reply, field.siblings)
+  context.holdLargeValues(reply, field.siblings, () => map.kinds.field(entry.key, name)?.siblings)
   sendEntryHeaders(reply, entry, field.siblings)
-  context
-    .createValueHolder(reply)
-    .hold(field.siblings, () => map.kinds.field(entry.key, name)?.siblings)
   return sendValue(reply, field.siblings)
-}
-
-function admitIfLarge(
-  context: ControlContext,
-  reply: FastifyReply,
-  siblings: EntryView['siblings'],
-): void {
-  if (siblings.some(({ value }) => value.length > CHUNK_BYTES)) context.admitLongResponse(reply)
 }
 
 function replyWhetherSetHasMember(

@@ -14,7 +14,8 @@ import { HearsayError } from '../../errors.ts'
 import { reserveSocketBuffers } from '../../listeners/unread-memory.ts'
 import type { Log } from '../../log.ts'
 import { ThrottledLog } from '../../util/throttled-log.ts'
-import { ValueHolder } from './held-values.ts'
+import { isLarge, ValueHolder } from './held-values.ts'
+import type { ReadStored, Values } from './held-values.ts'
 import { MapScopedStatus } from './map-scoped-status.ts'
 import { onlyPermittedMapOf, mapInPath } from './map-choice.ts'
 import { onRequestEnd } from './request-end.ts'
@@ -142,13 +143,20 @@ export class ControlContext {
   }
 
   /** Call before a long response begins. Throws OVERLOADED if the machine has no room for its buffers. */
-  admitLongResponse(reply: FastifyReply): void {
+  #admitLongResponse(reply: FastifyReply): void {
     const release = reserveSocketBuffers(this.#memory, reply.request.raw.socket, () =>
       this.#disconnect(reply, 'stalled'),
     )
     if (release === undefined)
       throw overloadedError('the clients that are reading take all the free memory of this machine')
     onRequestEnd(reply, release)
+  }
+
+  /** For a response that sends only these values. Throws OVERLOADED. */
+  holdLargeValues(reply: FastifyReply, values: Values, readStored: ReadStored): void {
+    if (!values.some(({ value }) => isLarge(value))) return
+    this.#admitLongResponse(reply)
+    this.createValueHolder(reply).hold(values, readStored)
   }
 
   /** Accounts for the large values of one response, until that is over. */
@@ -166,7 +174,7 @@ export class ControlContext {
 
   /** Aborts when the caller has disconnected, without a reason, or when the server closes, with STOPPING. Throws OVERLOADED. */
   createStreamSignal(reply: FastifyReply): AbortSignal {
-    this.admitLongResponse(reply)
+    this.#admitLongResponse(reply)
     const controller = new AbortController()
     this.#streams.add(controller)
     onRequestEnd(reply, () => {

@@ -11,9 +11,9 @@ import { CHUNK_BYTES } from '../format/limits.ts'
 /** How often the map is asked whether it still has a held value, milliseconds. */
 const CHECK_MS = 250
 
-type Values = readonly Pick<SiblingView, 'value'>[]
+export type Values = readonly Pick<SiblingView, 'value'>[]
 /** Reads the values that the map has now in the place of the held ones. */
-type ReadStored = () => Values | undefined
+export type ReadStored = () => Values | undefined
 
 interface HeldValue {
   readers: Set<ValueHolder>
@@ -22,6 +22,10 @@ interface HeldValue {
 }
 
 const heldValues = new Map<ArrayBufferLike, HeldValue>()
+
+export function isLarge(value: Uint8Array): boolean {
+  return value.length > CHUNK_BYTES
+}
 
 /** What one response holds. */
 export class ValueHolder {
@@ -41,7 +45,7 @@ export class ValueHolder {
 
   hold(values: Values, readStored: ReadStored): void {
     for (const { value } of values) {
-      if (value.length <= CHUNK_BYTES || this.#isClosed) continue
+      if (!isLarge(value) || this.#isClosed) continue
       const held = heldValues.get(value.buffer) ?? this.#track(value.buffer, readStored)
       held.readers.add(this)
       this.#buffers.add(value.buffer)

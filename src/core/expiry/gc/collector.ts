@@ -17,6 +17,7 @@ import type { CatchUpChecks } from '../../convergence/catch-up-checks.ts'
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import type { GarbageSize } from '../../data-types/incarnations/key-incarnation-index.ts'
 import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
+import { userKeyOf } from '../../data-types/keys/subkeys.ts'
 import { sameBytes, toBinaryString } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
 import type { Change } from '../../map/change.ts'
@@ -45,7 +46,6 @@ import { ReconnectRound } from './reconnect-round.ts'
 import { GcRoundProtocol } from './round.ts'
 import { turnDelayMs } from './turns.ts'
 import { makeDeleteKeyIncarnationsCommand } from './write-commands.ts'
-import { userKeyOf } from '../../data-types/keys/subkeys.ts'
 
 /** The minimum pause between two GC rounds. A daemon without peers uses the shorter one below. */
 const ROUND_PAUSE_MS = 1_000
