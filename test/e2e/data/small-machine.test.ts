@@ -34,12 +34,15 @@ describe('a daemon on a small machine', function () {
   it('refuses readers that it has no memory for, and disconnects stalled ones so that others go on', async () => {
     const put = (key: string) => daemon.client.put(bytes(key), new Uint8Array(3 * MiB))
     await put('config')
-    let response: IncomingMessage
-    do response = await responseTo(open('GET', 'export').end())
-    while (response.statusCode === 200)
-    assert.match(await text(response), /OVERLOADED.*free memory of this machine/)
+    // A garbage collection can end the shortage, and without one no client is disconnected.
+    await until('a stalled client to be disconnected', async () => {
+      let response: IncomingMessage
+      do response = await responseTo(open('GET', 'export').end())
+      while (response.statusCode === 200)
+      assert.match(await text(response), /OVERLOADED.*free memory of this machine/)
+      return daemon.log.includes('it has stopped reading')
+    })
     await until('room for a large value', () => put('other').then(Boolean, () => false))
-    await until('the reason in the log', () => daemon.log.includes('it has stopped reading'))
   })
 
   it('counts an upload of unknown length among the large ones', async () => {
