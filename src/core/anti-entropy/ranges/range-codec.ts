@@ -1,15 +1,16 @@
 /**
  * Wire encoding of range fingerprints and item lists. A malformed message decodes to `undefined`.
  */
-import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
+import { fromBinaryString, sliceToBinary, toBinaryString } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { HASH_PREFIX_BYTES } from '../../map/item.ts'
+import type { Dot } from '../../map/item.ts'
 import { compareBounds } from '../../map/range-bound.ts'
 import type { RangeBound } from '../../map/range-bound.ts'
 import { ActorTable, decodeActors, decodeDots } from '../../dots/codec.ts'
 import type { Bound as WireBound, Range as WireRange, Ranges } from '../../wire/messages.ts'
 import { BRANCHES, FINGERPRINT_BYTES, RANGES_MAX } from './range-reconciliation.ts'
-import type { Range, RangeSummary } from './range-reconciliation.ts'
+import type { ListedItem, Range, RangeSummary } from './range-reconciliation.ts'
 
 export function encodeRangeSummaries(
   summaries: readonly RangeSummary[],
@@ -31,8 +32,9 @@ export function encodeRangeSummaries(
         hashes: none,
       }
     }
-    const dots = table.encodeDots(summary.entries.map((entry) => entry.dot))
-    const hashes = fromBinaryString(summary.entries.map((entry) => entry.hash).join(''))
+    const entries = summary.entries()
+    const dots = table.encodeDots(entries.map((entry) => entry.dot))
+    const hashes = fromBinaryString(entries.map((entry) => entry.hash).join(''))
     return { ...bounds, fingerprint: none, count: 0, listed: true, dots, hashes }
   })
   return { session, clock, actors: table.actors, ranges }
@@ -65,14 +67,13 @@ function decodeRange(
     const fingerprint = toBinaryString(range.fingerprint)
     return { lower, upper, listed: false, fingerprint, count: range.count }
   }
-  const dots = decodeDots(range.dots, actors)
-  if (dots === undefined || range.hashes.length !== dots.length * HASH_PREFIX_BYTES) {
-    return undefined
-  }
-  const entries = dots.map((dot, index) => {
-    const at = index * HASH_PREFIX_BYTES
-    return { dot, hash: toBinaryString(range.hashes.subarray(at, at + HASH_PREFIX_BYTES)) }
+  const count = decodeDots(range.dots, actors)?.length
+  if (count === undefined || range.hashes.length !== count * HASH_PREFIX_BYTES) return undefined
+  const withHash = (dot: Dot, index: number): ListedItem => ({
+    dot,
+    hash: sliceToBinary(range.hashes, index * HASH_PREFIX_BYTES, HASH_PREFIX_BYTES),
   })
+  const entries = (): ListedItem[] => decodeDots(range.dots, actors)!.map(withHash)
   return { lower, upper, listed: true, entries }
 }
 

@@ -128,12 +128,12 @@ export class RangeReconciliationPhase {
       host.sizes,
       seed,
     )
+    candidates.dots = this.#progress.excludeDotsSkippedForMemory(candidates.dots)
     const isTruncated = response.length >= RANGES_MAX || next.length >= RANGES_MAX
     if (isTruncated || candidates.partial) this.#isTruncated = true
     if (next.length > 0 && this.#roundTripCount < ROUND_TRIPS_MAX)
       return this.#sendRangeRequest(next)
     if (next.length > 0) this.#isTruncated = true
-    candidates.dots = this.#progress.excludeDotsSkippedForMemory(candidates.dots)
     result.keysByRangeStep += candidates.keys.size + candidates.dots.length
     host.divergenceListener?.recordUnmatchedDots(
       candidates.unmatched ?? [],

@@ -42,9 +42,15 @@ export interface Range {
   upper: RangeBound
 }
 
+export interface ListedItem {
+  dot: Dot
+  hash: string
+}
+
+/** A message can list 250,000 items, so `entries` makes the objects of one range at a time. */
 export type RangeSummary =
   | (Range & { listed: false; fingerprint: string; count: number })
-  | (Range & { listed: true; entries: { dot: Dot; hash: string }[] })
+  | (Range & { listed: true; entries: () => ListedItem[] })
 
 export interface RepairCandidates {
   keys: Set<string>
@@ -164,7 +170,7 @@ export function processRangeResponse(
     if (mine.fingerprint === theirs.fingerprint && mine.count === theirs.count) continue
     const { lower, upper } = theirs
     if (Math.min(mine.count, theirs.count) <= sizes.listed) {
-      next.push({ lower, upper, listed: true, entries: [] })
+      next.push({ lower, upper, listed: true, entries: () => [] })
     } else {
       next.push(...splitRange(replica, theirs, BRANCHES).map((r) => fingerprintRange(replica, r)))
     }
@@ -191,10 +197,11 @@ function itemsInRange(replica: Replica, range: Range): Item[] {
 }
 
 function summarizeRangeAsItemList(replica: Replica, { lower, upper }: Range): RangeSummary {
-  const entries = itemsInRange(replica, { lower, upper }).map((item) => ({
-    dot: { actor: item.actor, counter: item.counter },
-    hash: hashPrefix(item),
-  }))
+  const entries = (): ListedItem[] =>
+    itemsInRange(replica, { lower, upper }).map((item) => ({
+      dot: { actor: item.actor, counter: item.counter },
+      hash: hashPrefix(item),
+    }))
   return { lower, upper, listed: true, entries }
 }
 
@@ -232,7 +239,7 @@ function compareItemLists(
   mayBeRemoved: (item: Item) => boolean,
 ): void {
   const mine = new Map(itemsInRange(replica, part).map((item) => [dotToLookupKey(item), item]))
-  for (const { dot, hash } of theirs.entries) {
+  for (const { dot, hash } of theirs.entries()) {
     const item = mine.get(dotToLookupKey(dot))
     if (item === undefined) {
       const other = replica.held(dot.actor, dot.counter)

@@ -36,7 +36,7 @@ describe('range reconciliation of a large replica with a small one', () => {
     lower: rangeBoundAtTime(0, from),
     upper: rangeBoundAtTime(0, to),
     listed: true,
-    entries: entries.map(({ actor, counter }) => ({ dot: { actor, counter }, hash: '' })),
+    entries: () => entries.map(({ actor, counter }) => ({ dot: { actor, counter }, hash: '' })),
   })
 
   /** What one session finds, and how many of its own items it looked at. */
@@ -89,7 +89,9 @@ describe('range reconciliation of a large replica with a small one', () => {
     const same = items[COUNT >> 1]!
     const claim = listOf([same])
     assert.ok(claim.listed)
-    claim.entries[0]!.hash = hashPrefix(same)
+    const entries = claim.entries()
+    entries[0]!.hash = hashPrefix(same)
+    claim.entries = () => entries
     for (let session = 1; session <= 20; session++) {
       assert.equal(compared([claim], session).keys.has(same.key), false)
     }
