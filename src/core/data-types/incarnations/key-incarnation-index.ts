@@ -10,7 +10,7 @@
  */
 import { NEVER, estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { compareBinaryStrings } from '../../dots/bytes.ts'
+import { compareBinaryStrings, copyBinaryString } from '../../dots/bytes.ts'
 import { RangeIndex } from '../../map/range-index.ts'
 import type { Cursor } from '../../map/range-index.ts'
 import { subkeyPrefix, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
@@ -307,10 +307,9 @@ export class KeyIncarnationIndex {
     if (subkey === undefined) return this.#markStringItemDirty(item, delta)
     const { key, tag, field } = subkey
     if (tag === 't') return
-    const incarnation = this.#getOrCreateForUpdate(
-      key,
-      tag === 'e' ? field : keyIncarnationIdOf(item),
-    )
+    // A mere slice would keep the whole subkey in memory.
+    const id = tag === 'e' ? copyBinaryString(field) : keyIncarnationIdOf(item)
+    const incarnation = this.#getOrCreateForUpdate(key, id)
     if (tag === 'e') incarnation.records += delta
     else this.#updateElementStats(incarnation, item, tag, delta)
   }

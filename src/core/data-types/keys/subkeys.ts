@@ -57,10 +57,10 @@ export function isNonStringItem({ key, hasCounts }: Item): boolean {
 /**
  * One-entry caches of the subkey prefix that was built last, and of the prefix that was parsed
  * last. A large write needs the same prefix many times. Returning the same string object also
- * speeds up `Map` lookups, because V8 stores a string's hash in the object.
+ * speeds up `Map` lookups, because V8 stores a string's hash in the object, and lets indexes share it.
  */
 let lastBuiltPrefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
-let lastParsed: { prefix: string; key: string; tag: PartTag } | undefined
+let lastParsed: { prefix: string; key: string; tag: SubkeyTag } | undefined
 
 /**
  * Returns the common prefix of all subkeys of `key`. With `tag`, the prefix matches only the
@@ -83,28 +83,28 @@ export function encodeSubkey(key: string, tag: SubkeyTag, field = ''): string {
 /** Splits a subkey into user key, type tag and field. Undefined for any other internal key. */
 export function parseSubkey(internalKey: string): ParsedSubkey | undefined {
   if (!isSubkey(internalKey)) return undefined
-  if (lastParsed !== undefined && internalKey.startsWith(lastParsed.prefix)) {
-    return {
-      key: lastParsed.key,
-      tag: lastParsed.tag,
-      field: internalKey.slice(lastParsed.prefix.length),
-    }
+  if (lastParsed === undefined || !internalKey.startsWith(lastParsed.prefix)) {
+    const parsed = parsePrefix(internalKey)
+    if (parsed === undefined) return undefined
+    lastParsed = parsed
   }
+  const { prefix, key, tag } = lastParsed
+  const field = internalKey.slice(prefix.length)
+  if (tag === 't' && field !== '') return undefined
+  if (tag === 'e' && field.length !== INCARNATION_BYTES) return undefined
+  return { key, tag, field }
+}
+
+function parsePrefix(internalKey: string): typeof lastParsed {
   let end = internalKey.indexOf('\0', SUBKEY_MARKER.length)
   while (end !== -1 && internalKey[end + 1] === '\xff') end = internalKey.indexOf('\0', end + 2)
   const tag = end === -1 ? undefined : TAGS_BY_FIRST_CHARACTER.get(internalKey.charAt(end + 1))
   if (tag === undefined || !internalKey.startsWith(tag, end + 1)) return undefined
-  const field = internalKey.slice(end + 1 + tag.length)
-  if (tag === 't' && field !== '') return undefined
-  if (tag === 'e' && field.length !== INCARNATION_BYTES) return undefined
   // Indexes keep the key, and a mere slice would keep the whole subkey in memory.
   const key = copyBinaryString(
     internalKey.slice(SUBKEY_MARKER.length, end).replaceAll(SUBKEY_MARKER, '\0'),
   )
-  if (tag !== 'e' && tag !== 't') {
-    lastParsed = { prefix: internalKey.slice(0, internalKey.length - field.length), key, tag }
-  }
-  return { key, tag, field }
+  return { prefix: internalKey.slice(0, end + 1 + tag.length), key, tag }
 }
 
 /** Strips the field from a parsed subkey, which leaves the encoded user key and the type tag. */
