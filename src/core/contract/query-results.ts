@@ -125,8 +125,16 @@ export interface ResyncResult {
    * - `no-member`: the member that this leaf replicates from did not respond in time.
    * - `member-incomplete`: that member is not fully synced itself.
    * - `not-saved`: a disk write failed.
+   * - `no-memory`: there is too little memory for one commit that drops the items.
    */
-  outcome: 'resynced' | 'not-needed' | 'no-member' | 'member-incomplete' | 'not-saved' | 'busy'
+  outcome:
+    | 'resynced'
+    | 'not-needed'
+    | 'no-member'
+    | 'member-incomplete'
+    | 'not-saved'
+    | 'no-memory'
+    | 'busy'
   itemsDropped: number
   itemsReceived: number
   /** False if the pull is still running when the result is returned. */

@@ -44,6 +44,8 @@ const PENDING_HASHES_MAX = 4096
  * the old ones.
  */
 const ENCODING_CACHE_SIZE = 16
+/** A full replica can have 100,000 gaps, and the cache would keep many old versions of that set. */
+const CACHED_ENCODING_BYTES_MAX = 4096
 
 /** Memory of one actor in the compact version vector: its id and its highest counter. */
 const PACKED_ACTOR_BYTES = 24
@@ -264,6 +266,7 @@ export class CausalContext extends CausalContextView {
     hashed.set(fromBinaryString(actor))
     hashed.set(bytes, ACTOR_BYTES)
     const encoded = { actor, set, bytes, hash: this.#hash(hashed) }
+    if (bytes.length > CACHED_ENCODING_BYTES_MAX) return encoded
     this.#encodingCache[this.#nextCacheSlot] = encoded
     this.#nextCacheSlot = (this.#nextCacheSlot + 1) % ENCODING_CACHE_SIZE
     return encoded
@@ -344,4 +347,8 @@ export type DotsByActor = ReadonlyMap<ActorId, Intervals>
 
 export function intervalsOfActor(dots: DotsByActor, actor: ActorId): Intervals {
   return dots.get(actor) ?? intervals.EMPTY
+}
+
+export function countDots(dots: DotsByActor): number {
+  return [...dots.values()].reduce((sum, set) => sum + intervals.count(set), 0)
 }

@@ -17,7 +17,7 @@ import type { DigestComparison, Digest } from '../anti-entropy/digest.ts'
 import type { Now } from '../base/now.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
-import { intervalsOfActor } from '../dots/context.ts'
+import { countDots, intervalsOfActor } from '../dots/context.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
@@ -183,8 +183,4 @@ function intersect(a: DotsByActor, b: DotsByActor): DotsByActor {
     ([actor, dots]) => [actor, intervals.intersect(dots, intervalsOfActor(b, actor))] as const,
   )
   return new Map(both.filter(([, dots]) => dots.length > 0))
-}
-
-function countDots(part: DotsByActor): number {
-  return [...part.values()].reduce((sum, dots) => sum + intervals.count(dots), 0)
 }

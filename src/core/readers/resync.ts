@@ -14,11 +14,15 @@
 import type { EngineContext } from '../context/engine-context.ts'
 import type { ResyncResult } from '../contract/query-results.ts'
 import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
+import { countDots } from '../dots/context.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import { isSameItem, ItemSet } from '../map/item-identity.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { DivergenceDetector } from './divergence.ts'
+
+/** The heap that a dropped item takes until its commit ends. */
+const DROPPED_ITEM_BYTES = 1_000
 
 interface ResyncRun {
   id: number
@@ -91,6 +95,10 @@ export class ReaderResync {
     if (localOnly.size + unmatched.size + replica.watermarks.outOfOrderActors.length === 0) {
       return this.#finishRun(run, 'not-needed')
     }
+    const count =
+      countDots(replica.heldDotsOf(localOnly)) + countDots(replica.heldDotsOf(unmatched))
+    if (!replica.memory.requests.fits({ heap: count * DROPPED_ITEM_BYTES, external: 0 }))
+      return this.#finishRun(run, 'no-memory')
     const items = [...new ItemSet([...replica.heldOf(localOnly), ...replica.heldOf(unmatched)])]
     if (items.length === 0) return this.#dropItems(run, items)
     run.saving = items

@@ -21,10 +21,14 @@ const REFUSALS = {
   'no-member': ['TIMEOUT', 'no member has answered'],
   'member-incomplete': ['NOT_READY', 'its member is not complete, and may lack what it would drop'],
   'not-saved': ['STORE_FAILED', 'what it would drop could not be saved: check the disk'],
+  'no-memory': [
+    'MEMORY_FULL',
+    'that takes about 1 KB of memory for each value: restart it with more memory for the resync',
+  ],
   busy: ['BUSY', 'another resync is running'],
 } as const
 
-/** Throws TIMEOUT, NOT_READY, STORE_FAILED, BUSY. Nothing was dropped then. */
+/** Throws TIMEOUT, NOT_READY, STORE_FAILED, MEMORY_FULL, BUSY. Nothing was dropped then. */
 export async function resync(driver: Pick<CoreDriver, 'submitQuery'>): Promise<Resynced> {
   const { outcome, ...result } = (await driver.submitQuery({ type: 'resync', withinMs: RESYNC_MS }))
     .result
@@ -44,10 +48,14 @@ export async function exportKeysToFile(
   let text = ''
   for (const key of new Set(items.map((item) => userKeyOf(item.key)))) {
     const entry = map.get(fromBinaryString(key))
-    if (entry !== undefined) text += `${[...exportedLines(map, entry)].join('')}\n`
-    if (text.length < PIECE_BYTES) continue
-    await appendDurably(file, text, 0o600)
-    text = ''
+    if (entry === undefined) continue
+    for (const piece of exportedLines(map, entry)) {
+      text += piece
+      if (text.length < PIECE_BYTES) continue
+      await appendDurably(file, text, 0o600)
+      text = ''
+    }
+    text += '\n'
   }
   await appendDurably(file, text, 0o600)
   return file

@@ -60,7 +60,8 @@ export class ResyncScheduler {
 
   #onFailure({ name }: HostedMap, err: unknown): void {
     if (this.#isStopped) return
-    const isExpected = err instanceof HearsayError && err.code !== 'STORE_FAILED'
+    const isExpected =
+      err instanceof HearsayError && err.code !== 'STORE_FAILED' && err.code !== 'MEMORY_FULL'
     this.#log[isExpected ? 'debug' : 'warn']({ map: name, err }, 'the resync must wait')
     clearTimeout(this.#retry)
     this.#retry = setTimeout(() => this.startDueResyncs(), RETRY_MS)

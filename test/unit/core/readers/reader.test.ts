@@ -199,6 +199,23 @@ describe('a read-only replica (reader)', () => {
       assert.equal(fleet.answer(fleet.shop, RESYNC).result.itemsReceived, 300)
     })
 
+    it('a resync drops nothing if it has too little memory for that', () => {
+      const fleet = new Shops()
+      const { hub, shop } = fleet
+      fleet.fill(300)
+      for (const node of fleet.peers) fleet.crash(node)
+      fleet.replaceDisk(hub, undefined)
+      fleet.restart(hub)
+      fleet.pass(12 * MINUTE_MS)
+      const leave = (heap: number): void =>
+        shop.live.replica.memory.requests.setFreeMemoryProbe(() => ({ heap, all: heap }))
+      leave(100_000)
+      assert.equal(fleet.answer(shop, RESYNC).result.outcome, 'no-memory')
+      assert.equal(shop.live.replica.size, 300)
+      leave(1_000_000)
+      assert.equal(fleet.answer(shop, RESYNC).result.itemsDropped, 300)
+    })
+
     it('a resync fails without a fully synced upstream, or if the divergent data cannot be saved', () => {
       const fleet = restored()
       const { hub, shop } = fleet
