@@ -40,8 +40,8 @@ until repair.removalHold has passed, or until you decide:
             verify" there, and look at its disk and memory.
 
 Your decision skips keys that were deleted or written in the meantime. It covers
-up to 65,536 values. If there are more, they appear after the next comparison:
-look again after a refusal.`,
+up to 65,536 values, fewer with little memory. If there are more, they appear
+after the next comparison: look again after a refusal.`,
     )
   return withExamples(withEncodingOptions(command), [
     'hearsay removals',

@@ -61,10 +61,12 @@ const WINDOW_MINUTES = 60
  */
 const KEYS_FRACTION = 0.01
 /**
- * Maximum number of items in quarantine, at about 200 bytes each. While the quarantine is full,
- * further suspect removals are ignored. No removal is lost, because anti-entropy reports it again.
+ * The number of items in quarantine is limited by memory, within these bounds. While the quarantine
+ * is full, further suspect removals are ignored. No removal is lost, because anti-entropy reports it
+ * again.
  */
-const QUARANTINED_ITEMS_MAX = 65_536
+const QUARANTINED_ITEMS = { least: 4_096, most: 65_536 }
+const QUARANTINED_ITEM_BYTES = 512
 /**
  * How long an operator's approval of a mass removal stays valid. Anti-entropy may need several
  * sessions to find all removed keys, and the approval must cover them all.
@@ -173,6 +175,11 @@ export class RemovalGuard {
     return this.#quarantine.size
   }
 
+  get #quarantinedItemsMax(): number {
+    const fitting = this.#replica.memory.logBytesMax / QUARANTINED_ITEM_BYTES
+    return Math.min(Math.max(fitting, QUARANTINED_ITEMS.least), QUARANTINED_ITEMS.most)
+  }
+
   /** Stops tracking items that were removed, for whatever reason. */
   onItemsRemoved(items: Iterable<Item>): void {
     if (this.#quarantine.size === 0) return
@@ -249,7 +256,7 @@ export class RemovalGuard {
     const entry = this.#quarantine.get(item)
     const voucher = report.isFirstHand(item) ? peer : undefined
     if (entry === undefined) {
-      if (this.#quarantine.size < QUARANTINED_ITEMS_MAX) {
+      if (this.#quarantine.size < this.#quarantinedItemsMax) {
         this.#addToQuarantine(item, {
           sequenceNumber: ++this.#lastSequenceNumber,
           peer,

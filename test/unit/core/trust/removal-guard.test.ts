@@ -35,6 +35,15 @@ describe('the guard against mass removals (R13)', () => {
     assert.equal(guard.evaluateReportedRemoval(claim('p', [items[15]!]), HOUR_MS + 1), 'fits')
   })
 
+  it('quarantines fewer items if memory is small, and still holds back the others', () => {
+    const replica = new Replica(hash)
+    replica.memory.set({ writes: 64 * 2 ** 20, peers: Infinity })
+    const guard = new RemovalGuard(replica, { removalsMax: 0, removalHold: HOUR_MS }, 0)
+    for (let i = 1; i <= 10_000; i++)
+      assert.equal(guard.evaluateReportedRemoval(claim('p', [item(i)]), 0), 'hold')
+    assert.equal(guard.quarantinedItemCount, 8_192)
+  })
+
   it('counts over a sliding window of an hour', () => {
     const { guard, items } = guardOf(20, 10)
     const at = (i: number): number => i * 10 * 60_000
