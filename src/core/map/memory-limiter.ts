@@ -15,17 +15,19 @@
  * the causal context. So the items that it supersedes stay (R5 atomic-replacement), nothing looks
  * removed, and anti-entropy fetches the item when there is room (R19 skip-when-full).
  *
- * A full map still accepts removals, overwrites that do not grow it, and some internal items, such
- * as a peer's TTL changes. Leaf daemons are not trusted, and one with write access to a named map
- * could abuse these exemptions. So a named map also has hard limits, with no exemptions. Above
- * twice the higher limit, it accepts no item at all. Its buffers are bounded in proportion to its
- * size (N4 map-isolation).
+ * A full map still accepts removals and overwrites that do not grow it. TTL changes and tombstones
+ * lead to free memory, so they are exempt from both limits, up to a margin of real memory.
+ *
+ * Leaf daemons are not trusted, and one with write access to a named map could abuse these
+ * exemptions. So a named map also has hard limits, with no exemptions. Above twice the higher
+ * limit, it accepts no item at all. Its buffers are bounded in proportion to its size
+ * (N4 map-isolation).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { NAME } from '../../api/maps.ts'
 import { isExemptFromMemoryLimit } from '../data-types/hooks/item-rules.ts'
-import { estimateItemBytes } from './item.ts'
+import { KIND_EXPIRY_RECORD, estimateItemBytes } from './item.ts'
 import type { Item } from './item.ts'
 import type { WriteRejection } from './write-rejection.ts'
 import { RequestMemoryBudget, TRANSIT_COPIES } from './request-memory.ts'
@@ -51,6 +53,12 @@ const COUNT_LIMITS: Record<keyof MapSizeLimits, CountLimit> = {
   writes: { items: 90_000_000, entries: 15_000_000 },
   peers: { items: 100_000_000, entries: 16_000_000 },
 }
+
+/**
+ * How far exempt items may exceed the memory limit for peers, in multiples of its distance from the
+ * limit for local writes. Peers get more, so that a daemon accepts what an equal one has written.
+ */
+const EXEMPT_MARGINS: MapSizeLimits = { writes: 0.5, peers: 1 }
 
 /** The state of a map after a commit. */
 export interface MapUsage {
@@ -163,6 +171,14 @@ export class MemoryLimiter {
       this.#memoryLimits[source] + this.overcountBytes,
       this.#usage.hasReached(COUNT_LIMITS[source]) ? this.#usage.bytes : Infinity,
     )
+  }
+
+  /** The size to which items that are exempt from the limits may grow the map. */
+  capacityForExemptItems(source: keyof MapSizeLimits): number {
+    if (this.#usage.hasReached(COUNT_LIMITS.peers)) return this.#usage.bytes
+    const { writes, peers } = this.#memoryLimits
+    if (peers === Infinity) return Infinity
+    return peers + EXEMPT_MARGINS[source] * (peers - writes) + this.overcountBytes
   }
 
   /** The tighter of the two limits as they were set. It does not depend on the map's contents. */
@@ -281,17 +297,19 @@ export class MemoryLimiter {
     if (shortfall > 0) {
       this.#skippedInTransitBytes = Math.min(this.#skippedInTransitBytes, item.envelopeBytes)
       // A map that is smaller by that much also makes room.
-      this.#skipItemForLackOfMemory(item, this.#limits.peers - change.bytes + shortfall, false)
+      this.#skipItemForLackOfMemory(item, this.#limits.peers - change.bytes + shortfall)
       return false
     }
-    if (
-      this.#fits(change, estimateItemBytes(item), superseded) ||
-      isExemptFromMemoryLimit(item, superseded)
-    )
-      return true
-    const growth = netGrowthBytes(estimateItemBytes(item), maybeSuperseded)
-    const needsRoom = growth > 0 && !isExemptFromMemoryLimit(item, maybeSuperseded)
-    this.#skipItemForLackOfMemory(item, needsRoom ? growth : -Infinity, false)
+    const bytes = estimateItemBytes(item)
+    if (fits(change, bytes, superseded, this.#limits.peers)) return true
+    const limitIf = (items: () => readonly Item[]): number =>
+      isExemptFromMemoryLimit(item, items)
+        ? this.capacityForExemptItems('peers')
+        : this.#limits.peers
+    if (fits(change, bytes, superseded, limitIf(superseded))) return true
+    const growth = netGrowthBytes(bytes, maybeSuperseded)
+    const margin = limitIf(maybeSuperseded) - this.#limits.peers
+    this.#skipItemForLackOfMemory(item, growth > 0 ? growth - margin : -Infinity)
     return false
   }
 
@@ -306,19 +324,19 @@ export class MemoryLimiter {
       Math.max(this.#budget('peers'), BUFFER_BYTES_MIN)
     if (change.bytes + estimateItemBytes(item) <= ceiling && siblingCount < SIBLINGS_HARD_MAX)
       return false
-    this.#skipItemForLackOfMemory(
-      item,
-      this.#limits.peers - change.bytes + estimateItemBytes(item),
-      true,
-    )
+    this.#skipItemForLackOfMemory(item, this.#limits.peers - change.bytes + estimateItemBytes(item))
     return true
   }
 
-  #skipItemForLackOfMemory(item: Item, roomNeeded: number, isOverHardLimit: boolean): void {
+  #skipItemForLackOfMemory(item: Item, roomNeeded: number): void {
     this.itemsLeftOut++
     this.skipped.add(
       item,
-      { bytes: estimateItemBytes(item), freeBytesNeeded: roomNeeded, isOverHardLimit },
+      {
+        bytes: estimateItemBytes(item),
+        freeBytesNeeded: roomNeeded,
+        isTtlChange: item.kind === KIND_EXPIRY_RECORD,
+      },
       this.capacity,
     )
     this.#limitAtLastSkip = this.#budget('peers')
@@ -332,20 +350,13 @@ export class MemoryLimiter {
   ): boolean {
     const size = items.reduce((bytes, item) => bytes + estimateItemBytes(item), 0)
     return (
-      this.#fits(change, size, superseded) &&
+      fits(change, size, superseded, this.#limits.peers) &&
       items.every((item) => this.#transitShortfall(item) <= 0)
     )
   }
 
   #transitShortfall(item: Item): number {
     return this.requests.transitShortfall(item.envelopeBytes, TRANSIT_COPIES.peer)
-  }
-
-  #fits(change: PendingChangeSize, addedBytes: number, superseded: () => readonly Item[]): boolean {
-    const { peers } = this.#limits
-    if (change.bytes + addedBytes <= peers) return true
-    const growth = netGrowthBytes(addedBytes, superseded)
-    return growth <= 0 || change.bytes + growth <= peers
   }
 
   /**
@@ -374,6 +385,17 @@ export class MemoryLimiter {
     this.#pulledAt = mono
     return true
   }
+}
+
+function fits(
+  change: PendingChangeSize,
+  addedBytes: number,
+  superseded: () => readonly Item[],
+  limit: number,
+): boolean {
+  if (change.bytes + addedBytes <= limit) return true
+  const growth = netGrowthBytes(addedBytes, superseded)
+  return growth <= 0 || change.bytes + growth <= limit
 }
 
 function netGrowthBytes(addedBytes: number, superseded: () => readonly Item[]): number {

@@ -33,11 +33,8 @@ export interface SkipDetails {
    * replace stored items.
    */
   freeBytesNeeded: number
-  /**
-   * Whether a hard limit caused the skip (N4 map-isolation). Only then can the item be a TTL
-   * change, because those are exempt from the normal memory limit.
-   */
-  isOverHardLimit: boolean
+  /** Whether it is an expiry record. Without it, a key may only seem expired (E11 collect-then-evict). */
+  isTtlChange: boolean
 }
 
 /**
@@ -49,13 +46,13 @@ class SkippedItemGroup implements SkipDetails {
   readonly dots = new MutableDotSet()
   bytes = 0
   freeBytesNeeded = Infinity
-  isOverHardLimit = false
+  isTtlChange = false
   dotSetBytes = 0
 
   addToTotals(skip: SkipDetails, dotSetBytes: number): void {
     this.bytes += skip.bytes
     this.freeBytesNeeded = Math.min(this.freeBytesNeeded, skip.freeBytesNeeded)
-    this.isOverHardLimit ||= skip.isOverHardLimit
+    this.isTtlChange ||= skip.isTtlChange
     this.dotSetBytes += dotSetBytes
   }
 
@@ -89,7 +86,7 @@ export class SkippedItems {
   }
 
   get mightIncludeTtlChanges(): boolean {
-    return this.#union.isOverHardLimit
+    return this.#union.isTtlChange
   }
 
   get dots(): DotsByActor {

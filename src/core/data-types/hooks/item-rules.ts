@@ -30,7 +30,7 @@ export function isExpiryRecord({ key }: Item): boolean {
 }
 
 /**
- * Whether a peer's item must be accepted even above the memory limit. Two kinds are exempt:
+ * Whether a peer's item is accepted even somewhat above the memory limit. Two kinds are exempt:
  *
  * - An item written by EXPIRE or PERSIST. Without it, the key would expire at the wrong time
  *   (E11 collect-then-evict).

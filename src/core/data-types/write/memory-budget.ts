@@ -142,9 +142,9 @@ export class WriteMemoryBudget {
     if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
   }
 
-  /** A full map takes expiry records beyond its limit, but only as far as the machine has memory. */
+  /** A full map takes expiry records beyond its limit, up to a margin. */
   requireRoomForExpiryRecord(): void {
-    if (this.#freeMapBytes > 0 || this.#change.replica.memory.requests.fitsOnMachine(0)) return
+    if (this.#change.bytes < this.#change.replica.memory.capacityForExemptItems('writes')) return
     throw new RefusedWrite('MEMORY_FULL', outOfMemoryMessage('another TTL', 'delete keys'))
   }
 

@@ -187,7 +187,8 @@ export class GarbageEvictor {
 
   #evictExpiredKeyIncarnations(scope: EvictionScope, done: (count: number) => void): void {
     const { replica } = this.#engine
-    if (scope === 'none') return done(0)
+    // A key may only seem expired, if its extension was skipped.
+    if (scope === 'none' || replica.memory.skipped.mightIncludeTtlChanges) return done(0)
     const evicted = selectKeyIncarnationsToEvict(
       replica,
       this.#engine.now().wall,

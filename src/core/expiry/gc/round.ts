@@ -222,7 +222,7 @@ export class GcRoundProtocol {
   /**
    * Whether a pull has fetched all of the peer's TTL changes, which is all that a GC round needs. A
    * replica at its memory limit skips values, so its pull ends as `behind`. That is good enough,
-   * because it never skips a TTL change (E11 collect-then-evict).
+   * unless it has skipped a TTL change too (E11 collect-then-evict).
    */
   #isCaughtUpEnoughForGc(outcome: CatchUpOutcome): boolean {
     if (outcome === 'behind') return this.#engine.replica.memory.isSkippingItemsExceptTtlChanges

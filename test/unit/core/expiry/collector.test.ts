@@ -285,18 +285,49 @@ describe('garbage collection', () => {
     )
   })
 
-  it('takes a new TTL in a full map only while the machine has memory, and always a changed one', () => {
-    const world = new ExpiryFixture(1)
-    const [a] = world.nodes
-    const { memory } = a.live.replica
-    for (const key of ['early', 'late']) world.do(a, `SET ${key} v`)
-    memory.set({ writes: 0, peers: 0 })
-    world.do(a, 'EXPIRE early 100')
-    memory.requests.setFreeMemoryProbe(() => ({ heap: 1e9, all: 1e9, onMachine: () => -1 }))
-    world.do(a, 'EXPIRE early 200')
-    assert.deepEqual(world.refusals(), [])
-    world.do(a, 'EXPIRE late 100')
-    assert.deepEqual(world.refusals(), ['MEMORY_FULL'])
+  describe('beyond the memory limit', () => {
+    const UNLIMITED = { writes: Infinity, peers: Infinity }
+    const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`)
+
+    /** Leaves no memory for values, and a margin for some expiry records. */
+    function fill({ live: { replica } }: SimNode): void {
+      const peers = replica.bytes - replica.memory.overcountBytes
+      replica.memory.set(UNLIMITED, { writes: peers - 4_000, peers })
+    }
+
+    it('takes new TTLs only within a margin, and always a changed one', () => {
+      const world = new ExpiryFixture(1)
+      const [a] = world.nodes
+      world.do(a, ...KEYS.map((key) => `SET ${key} v`))
+      fill(a)
+      for (const key of KEYS) world.do(a, `EXPIRE ${key} 100`)
+      const refused = world.refusals().length
+      assert.ok(refused >= 30 && refused < KEYS.length, `${refused} refused`)
+      world.do(a, 'EXPIRE key0 200')
+      assert.deepEqual(world.refusals(), Array(refused).fill('MEMORY_FULL'))
+    })
+
+    it("skips a peer's TTLs beyond the margin, and neither frees those keys nor asks again until it has room", () => {
+      const world = new ExpiryFixture(2)
+      const [a, b] = world.nodes
+      const { replica } = b.live
+      world.do(b, ...KEYS.map((key) => `SET ${key} v EX 20`))
+      fill(b)
+      for (const key of KEYS) world.do(a, `PERSIST ${key}`)
+      const records = replica.size - KEYS.length
+      assert.ok(records > 0 && records < 30, `${records} expiry records`)
+      world.fleet.pass(ROUNDS_MS)
+      const { itemsLeftOut } = replica.memory
+      world.fleet.pass(ROUNDS_MS)
+      assert.equal(replica.memory.itemsLeftOut, itemsLeftOut)
+      assert.deepEqual(world.held(), [2 * KEYS.length, KEYS.length + records])
+      replica.memory.set(UNLIMITED)
+      world.fleet.pass(ROUNDS_MS)
+      assert.deepEqual(
+        KEYS.filter((key) => world.shows(b, key) === ''),
+        [],
+      )
+    })
   })
 
   it('counts the bytes of a replicated counter tombstone, even on a daemon at its memory limit', () => {
