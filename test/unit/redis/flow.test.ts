@@ -257,7 +257,27 @@ describe('the Redis connection handler', () => {
     for (let round = 0; round < 7; round++) await publish(MIB / 2)
     assert.equal(stateOf(reader), 'reading')
     assert.deepEqual(stalled.map(stateOf).sort(), ['closed', 'closed', 'reading', 'reading'])
-    redis.log.take('warn', /disconnected: it does not keep up with its messages/)
+    redis.log.take('warn', /disconnected: it does not keep up with its replies or messages/)
+    for (const client of stalled) client.socket.destroy()
+    await redis.settle()
+    assert.equal(requests.freeHeap, 32 * MIB)
+  })
+
+  it('disconnects clients that have stopped reading when their large replies together outgrow the memory', async () => {
+    const { requests } = redis.driver.map.memory
+    await redis.client().say(`SET a ${VALUE}`)
+    requests.setFreeMemoryProbe(() => ({ heap: Infinity, all: 32 * MIB }))
+    requests.setFreeMemoryProbe = () => undefined
+    const server = redis.anotherServer({ memoryBytes: 64 * MIB })
+    const stalled = Array.from({ length: 4 }, () => redis.client(server))
+    for (const client of stalled) {
+      client.socket.block()
+      await client.say(`MGET${' a'.repeat(60)}`)
+    }
+    assert.ok(!stalled.map(stateOf).includes('closed'))
+    redis.clock.tick(2_000)
+    assert.deepEqual(stalled.map(stateOf).sort(), ['closed', 'closed', 'reading', 'reading'])
+    redis.log.take('warn', /disconnected: it does not keep up with its replies or messages/)
     for (const client of stalled) client.socket.destroy()
     await redis.settle()
     assert.equal(requests.freeHeap, 32 * MIB)
