@@ -16,8 +16,8 @@ import type { CountAndHashSum, Cursor, ItemBound, RangeIndexOptions } from './ra
 import { SlabAllocator } from './slabs.ts'
 import type { Address } from './slabs.ts'
 
-/** The heap of a record: its address in three indexes, with their free slots, and in the cache. */
-const INDEX_BYTES_PER_ITEM = 40
+/** The heap of a record: its address in three indexes, with their free slots, its abbreviated key, and the cache. */
+const INDEX_BYTES_PER_ITEM = 48
 
 const EXCLUSIVE = { inclusive: false }
 
@@ -39,7 +39,10 @@ export class ItemTable {
     this.#slabs = new SlabAllocator((from, to) => this.#onMove(from, to), slabBytesMax)
     const records = (this.#records = new PackedItems(this.#slabs))
     this.#orders = {
-      key: { compare: (a, b) => records.compareKeys(a, b) || records.compareDots(a, b) },
+      key: {
+        compare: (a, b) => records.compareKeys(a, b) || records.compareDots(a, b),
+        keyOf: (address) => records.keyOf(address),
+      },
       dot: { compare: (a, b) => records.compareDots(a, b), isMostlyAppended: true },
       time: {
         compare: (a, b) => records.compareBounds(a, b),
@@ -82,7 +85,7 @@ export class ItemTable {
     const records = this.#records
     const cached = usesCache ? this.#lookupCache.get(key) : undefined
     if (cached !== undefined) return [records.unpack(cached, key)]
-    const cursor = this.#byKey.from(this.#atKey(key))
+    const cursor = this.#seekKey(key)
     const first = cursor.nextItem()
     if (!this.#hasKey(first, key)) return []
     // Start with an exact-size array: this runs for every key of a pull, most keys have one item,
@@ -97,9 +100,12 @@ export class ItemTable {
 
   fromKey(start: string): ItemCursor {
     return new ItemCursor(this, this.#records, (last) => {
-      if (last === undefined) return this.#byKey.from(this.#atKey(start))
+      if (last === undefined) return this.#seekKey(start)
       const [atKey, atDot] = [this.#atKey(last.key), this.#atDot(last)]
-      return this.#byKey.from((address) => atKey(address) || atDot(address), EXCLUSIVE)
+      return this.#byKey.from((address) => atKey(address) || atDot(address), {
+        ...EXCLUSIVE,
+        key: last.key,
+      })
     })
   }
 
@@ -192,7 +198,7 @@ export class ItemTable {
 
   /** Overwrites the only item of a key. */
   replace(old: Item, item: Item): void {
-    const from = this.#lookupCache.get(old.key) ?? this.#addressOf(old)!
+    const from = this.#lookupCache.get(old.key) ?? this.#seekKey(old.key).nextItem()!
     const to = this.#records.pack(item)
     this.#byKey.replace(from, to)
     this.#byDot.delete(from)
@@ -214,6 +220,10 @@ export class ItemTable {
     this.#byDot.replace(from, to)
     this.#byTime.replace(from, to)
     this.#lookupCache.update(this.#records.keyOf(to), to)
+  }
+
+  #seekKey(key: string): Cursor<Address> {
+    return this.#byKey.from(this.#atKey(key), { key })
   }
 
   #addressOf(dot: Dot): Address | undefined {

@@ -16,6 +16,10 @@
  * - The fields that order an item, and its hash, do not change while it is in the tree.
  * - A cursor is valid until the tree next changes.
  */
+import { AbbreviatedKeys } from './abbreviated-keys.ts'
+import type { SlotRange } from './abbreviated-keys.ts'
+import { insertEntry, removeEntry } from './slot-arrays.ts'
+
 export interface HashLanes {
   readonly lane0: number
   readonly lane1: number
@@ -38,6 +42,8 @@ export interface RangeIndexOptions<T> {
   isMostlyAppended?: boolean
   /** Returns an item's hash. If set, the tree maintains sums of the hashes. */
   lanesOf?: (item: T) => HashLanes
+  /** Set if items sort by a binary string first. Searches then read fewer items. */
+  keyOf?: (item: T) => string
 }
 
 export type ItemBound<T> = (item: T) => number
@@ -47,8 +53,6 @@ const NODE_SLOTS = 128
 const NODE_SLOTS_MIN = NODE_SLOTS / 4
 /** A bulk load fills nodes only this far, to leave room for inserts. */
 const NODE_SLOTS_BULK = (NODE_SLOTS * 7) / 8
-/** Slot arrays grow in steps of this size. V8's default growth by half would waste memory. */
-const SLOTS_STEP = 8
 
 const EMPTY_SUM: CountAndHashSum = { count: 0, lanes: [0, 0, 0, 0] }
 
@@ -72,6 +76,8 @@ class Node<T> extends Aggregate {
   length: number
   /** The next leaf, for iteration. */
   next: Node<T> | undefined = undefined
+  /** A cache of the keys of `slots`, with the option `keyOf`. A search fills it. */
+  keys: AbbreviatedKeys | undefined = undefined
 
   constructor(slots: T[], children: Node<T>[] | undefined, length: number) {
     super()
@@ -117,6 +123,7 @@ export class Cursor<T> implements IterableIterator<T> {
 export class RangeIndex<T> implements Iterable<T> {
   readonly #compare: (a: T, b: T) => number
   readonly #lanesOf: ((item: T) => HashLanes) | undefined
+  readonly #keyOf: ((item: T) => string) | undefined
   readonly #isMostlyAppended: boolean
   /** The root of the tree. It is not a `#` field, so that tests can walk the tree. */
   private root: Node<T> = new Node<T>([], undefined, 0)
@@ -125,6 +132,7 @@ export class RangeIndex<T> implements Iterable<T> {
     this.#compare = options.compare
     this.#isMostlyAppended = options.isMostlyAppended === true
     this.#lanesOf = options.lanesOf
+    this.#keyOf = options.keyOf
   }
 
   /** Builds the tree in O(n) from items in strictly ascending order. */
@@ -140,7 +148,11 @@ export class RangeIndex<T> implements Iterable<T> {
       ([start, end]) => new Node(items.slice(start, end), undefined, end - start),
     )
     level.forEach((leaf, i) => (leaf.next = level[i + 1]))
-    for (const leaf of level) index.#recomputeAggregate(leaf)
+    for (const leaf of level) {
+      index.#recomputeAggregate(leaf)
+      // Now, so that reads do not grow the heap after the load has been found to fit.
+      if (options.keyOf !== undefined) index.#keysOf(leaf)
+    }
     while (level.length > 1) {
       const below = level
       level = splitIntoNodeSizedRanges(below.length).map(([start, end]) => {
@@ -170,7 +182,7 @@ export class RangeIndex<T> implements Iterable<T> {
    * called with the new item's predecessor and successor.
    */
   insert(item: T, onNeighbour?: (neighbour: T) => void): boolean {
-    if (!this.#insert(this.root, item, onNeighbour)) return false
+    if (!this.#insert(this.root, item, this.#keyOf?.(item), onNeighbour)) return false
     if (this.root.length === NODE_SLOTS) {
       const root = new Node([leastItem(this.root)], [this.root], 1)
       this.#recomputeAggregate(root)
@@ -182,7 +194,7 @@ export class RangeIndex<T> implements Iterable<T> {
 
   /** Removes the item that equals `probe`; false if there is none. */
   delete(probe: T): boolean {
-    if (this.#delete(this.root, probe) === undefined) return false
+    if (this.#delete(this.root, probe, this.#keyOf?.(probe)) === undefined) return false
     if (this.root.length === 1 && this.root.children !== undefined) {
       this.root = this.root.children[0]!
     }
@@ -190,11 +202,11 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /**
-   * Puts `item` in the slot of `old`. No other item may sort between the two. Returns false if
-   * `old` is absent.
+   * Puts `item` in the slot of `old`. No other item may sort between the two, and `keyOf` must be
+   * the same for both. Returns false if `old` is absent.
    */
   replace(old: T, item: T): boolean {
-    return this.#replace(this.root, old, item)
+    return this.#replace(this.root, old, item, this.#keyOf?.(old))
   }
 
   /** The item that equals `probe`. */
@@ -213,13 +225,16 @@ export class RangeIndex<T> implements Iterable<T> {
 
   /**
    * Iterates in ascending order from the first item at or above the bound. If `inclusive` is false,
-   * items at the bound are skipped.
+   * items at the bound are skipped. If the bound is at a `key` (see `keyOf`), naming it saves time.
    */
-  from(bound?: ItemBound<T>, options?: { inclusive?: boolean }): Cursor<T> {
+  from(bound?: ItemBound<T>, options?: { inclusive?: boolean; key?: string }): Cursor<T> {
     const skipEqual = options?.inclusive === false ? 1 : 0
     let node = this.root
     for (;;) {
-      const below = bound === undefined ? 0 : countSlotsBelow(node, bound, skipEqual)
+      const below =
+        bound === undefined
+          ? 0
+          : countSlotsBelow(node, bound, skipEqual, this.#slotsToSearch(node, options?.key))
       if (node.children === undefined) return new Cursor(node, below)
       node = node.children[Math.max(below - 1, 0)]!
     }
@@ -269,7 +284,7 @@ export class RangeIndex<T> implements Iterable<T> {
     const totals = new Aggregate()
     let node = this.root
     for (;;) {
-      const below = countSlotsBelow(node, bound, 0)
+      const below = countSlotsBelow(node, bound, 0, this.#slotsToSearch(node))
       const at = node.children === undefined ? below : Math.max(below - 1, 0)
       // Sum from the nearer end of the node.
       if (at <= node.length / 2) {
@@ -314,35 +329,40 @@ export class RangeIndex<T> implements Iterable<T> {
     node.lane3 = totals.lane3
   }
 
-  #insert(node: Node<T>, item: T, onNeighbour: ((neighbour: T) => void) | undefined): boolean {
+  #insert(
+    node: Node<T>,
+    item: T,
+    key: string | undefined,
+    onNeighbour: ((neighbour: T) => void) | undefined,
+  ): boolean {
     const { slots, length } = node
     const isLast =
       this.#isMostlyAppended && length > 0 && this.#compare(slots[length - 1]!, item) < 0
-    const found = isLast ? ~length : this.#binarySearch(node, item)
+    const found = isLast ? ~length : this.#binarySearch(node, item, key)
     if (node.children === undefined) {
       if (found >= 0) return false
       if (onNeighbour !== undefined) visitNeighbours(node, ~found, onNeighbour)
-      node.slots = insertEntry(node.slots, node.length++, ~found, item)
+      this.#insertSlot(node, ~found, item)
     } else {
       const at = found < 0 ? Math.max(~found - 1, 0) : found
       const child = node.children[at]!
-      if (!this.#insert(child, item, onNeighbour)) return false
-      node.slots[at] = leastItem(child)
+      if (!this.#insert(child, item, key, onNeighbour)) return false
+      this.#updateSlotOfChild(node, at)
       if (child.length === NODE_SLOTS) this.#split(node, at)
     }
     this.#addItem(node, item)
     return true
   }
 
-  #replace(node: Node<T>, old: T, item: T): boolean {
+  #replace(node: Node<T>, old: T, item: T, key: string | undefined): boolean {
     if (node.children === undefined) {
       const found = this.#findSlot(node, old)
       if (found < 0) return false
       node.slots[found] = item
     } else {
-      const at = this.#childFor(node, old)
+      const at = this.#childFor(node, old, key)
       const child = node.children[at]!
-      if (!this.#replace(child, old, item)) return false
+      if (!this.#replace(child, old, item, key)) return false
       node.slots[at] = leastItem(child)
     }
     this.#subtractItem(node, old)
@@ -350,20 +370,21 @@ export class RangeIndex<T> implements Iterable<T> {
     return true
   }
 
-  #delete(node: Node<T>, probe: T): T | undefined {
+  #delete(node: Node<T>, probe: T, key: string | undefined): T | undefined {
     let removed: T | undefined
     if (node.children === undefined) {
       const found = this.#findSlot(node, probe)
       if (found < 0) return undefined
       removed = node.slots[found]
       node.slots = removeEntry(node.slots, node.length--, found)
+      node.keys?.remove(found)
     } else {
-      const at = this.#childFor(node, probe)
+      const at = this.#childFor(node, probe, key)
       const child = node.children[at]!
-      removed = this.#delete(child, probe)
+      removed = this.#delete(child, probe, key)
       if (removed === undefined) return undefined
       if (child.length < NODE_SLOTS_MIN) this.#rebalance(node, at)
-      else node.slots[at] = leastItem(child)
+      else this.#updateSlotOfChild(node, at)
     }
     this.#subtractItem(node, removed!)
     return removed
@@ -380,8 +401,8 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /** The index of the child whose subtree covers `item`. */
-  #childFor(node: Node<T>, item: T): number {
-    const found = this.#binarySearch(node, item)
+  #childFor(node: Node<T>, item: T, key: string | undefined): number {
+    const found = this.#binarySearch(node, item, key)
     return found < 0 ? Math.max(~found - 1, 0) : found
   }
 
@@ -389,10 +410,9 @@ export class RangeIndex<T> implements Iterable<T> {
    * Binary search: the index of the slot that equals `item`, or the complement of its insertion
    * point.
    */
-  #binarySearch(node: Node<T>, item: T): number {
+  #binarySearch(node: Node<T>, item: T, key?: string): number {
     const { slots } = node
-    let low = 0
-    let high = node.length
+    let { from: low, to: high } = this.#slotsToSearch(node, key)
     while (low < high) {
       const middle = (low + high) >>> 1
       const order = this.#compare(slots[middle]!, item)
@@ -401,6 +421,29 @@ export class RangeIndex<T> implements Iterable<T> {
       else high = middle
     }
     return ~low
+  }
+
+  /** The slots that a search must read. Earlier ones are below `key`, and later ones above it. */
+  #slotsToSearch(node: Node<T>, key?: string): SlotRange {
+    if (key === undefined || node.length === 0) return { from: 0, to: node.length }
+    return this.#keysOf(node).tiesOf(key)
+  }
+
+  #keysOf(node: Node<T>): AbbreviatedKeys {
+    return (node.keys ??= new AbbreviatedKeys(node.slots.slice(0, node.length).map(this.#keyOf!)))
+  }
+
+  #insertSlot(node: Node<T>, at: number, item: T): void {
+    node.slots = insertEntry(node.slots, node.length++, at, item)
+    node.keys = node.keys?.withKey(at, this.#keyOf!(item))
+  }
+
+  #updateSlotOfChild(parent: Node<T>, at: number): void {
+    const least = leastItem(parent.children![at]!)
+    if (parent.slots[at] === least) return
+    parent.slots[at] = least
+    parent.keys?.remove(at)
+    parent.keys = parent.keys?.withKey(at, this.#keyOf!(least))
   }
 
   #split(parent: Node<T>, at: number): void {
@@ -415,15 +458,15 @@ export class RangeIndex<T> implements Iterable<T> {
     left.slots = left.slots.slice(0, splitAt)
     left.children = left.children?.slice(0, splitAt)
     left.length = splitAt
+    left.keys = undefined
     if (left.children === undefined) {
       right.next = left.next
       left.next = right
     }
     this.#recomputeAggregate(right)
     subtractAggregate(left, right)
-    parent.slots = insertEntry(parent.slots, parent.length, at + 1, leastItem(right))
     parent.children = insertEntry(parent.children!, parent.length, at + 1, right)
-    parent.length++
+    this.#insertSlot(parent, at + 1, leastItem(right))
   }
 
   /**
@@ -444,6 +487,7 @@ export class RangeIndex<T> implements Iterable<T> {
     const splitAt = merge ? slots.length : slots.length >>> 1
     this.#setSlots(left, slots.slice(0, splitAt), below?.slice(0, splitAt))
     parent.slots[first] = leastItem(left)
+    parent.keys = undefined
     if (merge) {
       if (below === undefined) left.next = right.next
       parent.slots = removeEntry(parent.slots, parent.length, first + 1)
@@ -459,6 +503,7 @@ export class RangeIndex<T> implements Iterable<T> {
     node.slots = slots
     node.children = children
     node.length = slots.length
+    node.keys = undefined
     this.#recomputeAggregate(node)
   }
 }
@@ -468,10 +513,15 @@ function leastItem<T>(node: Node<T>): T {
 }
 
 /** Counts a node's slots below the bound. If `includeEqual` is 1, slots at the bound count too. */
-function countSlotsBelow<T>(node: Node<T>, bound: ItemBound<T>, includeEqual: 0 | 1): number {
+function countSlotsBelow<T>(
+  node: Node<T>,
+  bound: ItemBound<T>,
+  includeEqual: 0 | 1,
+  { from, to }: SlotRange,
+): number {
   const { slots } = node
-  let low = 0
-  let high = node.length
+  let low = from
+  let high = to
   while (low < high) {
     const middle = (low + high) >>> 1
     const order = bound(slots[middle]!)
@@ -490,32 +540,6 @@ function visitNeighbours<T>(leaf: Node<T>, at: number, onNeighbour: (neighbour: 
   const after = at < leaf.length ? leaf.slots[at] : leaf.next?.slots[0]
   if (before !== undefined) onNeighbour(before)
   if (after !== undefined) onNeighbour(after)
-}
-
-/**
- * Inserts `entry` at `at` into an array with `length` used slots. Returns the array, or a grown
- * copy.
- */
-function insertEntry<E>(array: E[], length: number, at: number, entry: E): E[] {
-  let grown = array
-  if (length === array.length) {
-    grown = new Array<E>(length + SLOTS_STEP)
-    for (let i = 0; i < at; i++) grown[i] = array[i]!
-  }
-  for (let i = length; i > at; i--) grown[i] = array[i - 1]!
-  grown[at] = entry
-  return grown
-}
-
-/**
- * Removes the entry at `at` from an array with `length` used slots. Returns the array, or a shrunk
- * copy.
- */
-function removeEntry<E>(array: E[], length: number, at: number): E[] {
-  for (let i = at + 1; i < length; i++) array[i - 1] = array[i]!
-  // Clear the unused slot, so that its item can be garbage-collected.
-  array[length - 1] = undefined as E
-  return array.length - length < 2 * SLOTS_STEP ? array : array.slice(0, length)
 }
 
 /** Divides 0..length into runs of nearly equal size for the nodes of a new tree. */

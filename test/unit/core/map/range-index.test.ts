@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import * as fc from 'fast-check'
+import { compareBinaryStrings } from '../../../../src/core/dots/bytes.ts'
 import { RangeIndex } from '../../../../src/core/map/range-index.ts'
 import type { HashWords } from '../../../../src/core/map/range-index.ts'
 
@@ -369,5 +370,65 @@ describe('range index', () => {
     const cursor = RangeIndex.fromSorted([item(1)], OPTIONS).from()
     assert.equal(cursor.next().value, item(1))
     for (let i = 0; i < 3; i++) assert.deepEqual(cursor.next(), { done: true, value: undefined })
+  })
+})
+
+describe('a range index with abbreviated keys', () => {
+  /** Keys that share prefixes of many lengths, end early, and have the least and greatest bytes. */
+  const stem = fc.constantFrom('', 'a', 'a\0', 'user:000', 'user:000\xff\xff\xff\xff')
+  const batch = fc.record({
+    stem,
+    isInsert: fc.boolean(),
+    start: fc.nat(2_000),
+    stride: fc.constantFrom(1, -1, 37),
+    count: fc.nat(1_500),
+  })
+
+  it('answers as a sorted array does, through splits and merges', () => {
+    fc.assert(
+      fc.property(fc.array(batch, { maxLength: 10 }), (batches) => {
+        const index = new RangeIndex<string>({ compare: compareBinaryStrings, keyOf: (key) => key })
+        const model = new Set<string>()
+        for (const { stem, isInsert, start, stride, count } of batches) {
+          for (let i = 0; i < count; i++) {
+            const key = stem + Math.abs(start + i * stride).toString(4)
+            if (isInsert) assert.equal(index.insert(key), !model.has(key))
+            else assert.equal(index.delete(key), model.has(key))
+            model[isInsert ? 'add' : 'delete'](key)
+          }
+          const sorted = [...model].sort()
+          assert.deepEqual([...index], sorted)
+          const some = sorted.filter((_, i) => i % 29 === 0)
+          for (const key of [
+            stem,
+            `${stem}\u0100z`,
+            ...some.flatMap((k) => [k, `${k}\0`, `${k}\u0100`]),
+          ]) {
+            const found = index.from((one) => compareBinaryStrings(one, key), { key }).nextItem()
+            assert.equal(
+              found,
+              sorted.find((one) => one >= key),
+            )
+          }
+        }
+      }),
+      { numRuns: 40 },
+    )
+  })
+
+  it('reads only the items whose abbreviations tie', () => {
+    const keys = Array.from({ length: 20_000 }, (_, i) => `user:${100_000 + i}`)
+    const index = RangeIndex.fromSorted(keys, {
+      compare: compareBinaryStrings,
+      keyOf: (key) => key,
+    })
+    let reads = 0
+    const key = 'user:112345'
+    const bound = (one: string): number => {
+      reads++
+      return compareBinaryStrings(one, key)
+    }
+    const cursor = index.from(bound, { key })
+    assert.deepEqual([cursor.nextItem(), reads], [key, 1])
   })
 })
