@@ -34,9 +34,9 @@ export class StagingMemory {
     const {
       hasHardLimits: isConfined,
       bufferBytesMax: bufferBytes,
-      logBytesMax: logBytes,
+      bufferShareBytes: shareBytes,
     } = this.#memory
-    const wanted = isConfined ? bufferBytes : Math.max(logBytes, SHARE_MIN * this.#pullBytesMax)
+    const wanted = isConfined ? bufferBytes : Math.max(shareBytes, SHARE_MIN * this.#pullBytesMax)
     return Math.min(wanted, SHARE_MAX * this.#pullBytesMax)
   }
 

@@ -9,7 +9,8 @@ import type { Address } from './slabs.ts'
 
 type Slots = (Address | undefined)[]
 
-/** Bounds on the cache's slot count, which is a power of two. `SLOTS_MAX` slots take 4 MiB. */
+const SLOT_BYTES = 8
+/** Bounds on the cache's slot count, which is a power of two. */
 const SLOTS_MIN = 64
 const SLOTS_MAX = 512 * 1024
 /** With fewer slots per item, collisions would evict many entries. */
@@ -17,9 +18,11 @@ const SLOTS_PER_ITEM = 4
 
 export class ItemLookupCache {
   readonly #records: PackedItems
+  readonly #bytesMax: () => number
   #slots: Slots = []
 
-  constructor(records: PackedItems) {
+  constructor(records: PackedItems, bytesMax: () => number) {
+    this.#bytesMax = bytesMax
     this.#records = records
   }
 
@@ -31,10 +34,13 @@ export class ItemLookupCache {
 
   /** Caches a record that has no siblings. The cache grows in proportion to `replicaItemCount`. */
   add(key: string, address: Address, replicaItemCount: number): void {
+    const wanted = Math.min(
+      replicaItemCount * SLOTS_PER_ITEM,
+      SLOTS_MAX,
+      this.#bytesMax() / SLOT_BYTES,
+    )
     // Resizing clears the cache, because every key hashes to different slots.
-    if (this.#slots.length < Math.min(replicaItemCount * SLOTS_PER_ITEM, SLOTS_MAX)) {
-      this.#slots = allocateSlots(replicaItemCount)
-    }
+    if (this.#slots.length < wanted) this.#slots = allocateSlots(wanted)
     const slot = this.#hashKeyToSlot(key)
     this.#slots[this.#slots[slot] === undefined ? slot : slot ^ 1] = address
   }
@@ -64,8 +70,8 @@ export class ItemLookupCache {
   }
 }
 
-function allocateSlots(replicaItemCount: number): Slots {
+function allocateSlots(wanted: number): Slots {
   let count = SLOTS_MIN
-  while (count < replicaItemCount * SLOTS_PER_ITEM && count < SLOTS_MAX) count *= 2
+  while (count < wanted) count *= 2
   return new Array<Address | undefined>(count).fill(undefined)
 }

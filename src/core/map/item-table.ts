@@ -34,8 +34,8 @@ export class ItemTable {
   #staged: Address[] = []
   #version = 0
 
-  /** @param slabBytesMax returns the size limit of a slab */
-  constructor(slabBytesMax: () => number) {
+  /** The callbacks return the size limits of a slab, and of the lookup cache. */
+  constructor(slabBytesMax: () => number, cacheBytesMax = (): number => Infinity) {
     this.#slabs = new SlabAllocator((from, to) => this.#onMove(from, to), slabBytesMax)
     const records = (this.#records = new PackedItems(this.#slabs))
     this.#orders = {
@@ -53,7 +53,7 @@ export class ItemTable {
     this.#byKey = new RangeIndex(this.#orders.key)
     this.#byDot = new RangeIndex(this.#orders.dot)
     this.#byTime = new RangeIndex(this.#orders.time)
-    this.#lookupCache = new ItemLookupCache(records)
+    this.#lookupCache = new ItemLookupCache(records, cacheBytesMax)
   }
 
   get size(): number {
@@ -211,8 +211,8 @@ export class ItemTable {
   }
 
   /** Frees the memory of removed items. Call it after each commit. */
-  compact(): void {
-    this.#slabs.compact()
+  compact(isMemoryTight: boolean): void {
+    this.#slabs.compact(isMemoryTight)
   }
 
   #onMove(from: Address, to: Address): void {

@@ -90,15 +90,13 @@ interface PendingChangeSize {
  * milliseconds.
  */
 const PULL_RETRY_MS = 5 * 60_000
-/**
- * The size limit of each in-memory log (such as the change log), as a fraction of the map's
- * capacity.
- */
-const LOG_SHARE = 1 / 16
+const BUFFER_SHARE = 1 / 16
+const TIGHT_SHARE = 0.8
 const LISTED_MEMBERS_MAX = 5
 /**
  * Items that were skipped for lack of memory are fetched again once the map's size limit has grown
- * by this factor. The limit fluctuates with measured free memory, so a smaller rise may be noise.
+ * by this factor above its earlier peak. The limit fluctuates with measured free memory, and the
+ * arrival of the skipped items themselves lowers it, so a smaller rise may be noise.
  */
 const RETRY_GROWTH_FACTOR = 1.25
 /**
@@ -125,7 +123,9 @@ export class MemoryLimiter {
    * `mayPull` rate-limits such pulls.
    */
   #pulledAt = -Infinity
-  /** The value of `#budget('peers')` when an item was last skipped for lack of memory. */
+  /** The highest value of `#budget('peers')` that was set. */
+  #highestBudget = 0
+  /** The value of `#highestBudget` when an item was last skipped for lack of memory. */
   #limitAtLastSkip = Infinity
   /** The smallest value that was skipped for its copies in transit. Clients may have taken their room. */
   #skippedInTransitBytes = Infinity
@@ -135,6 +135,8 @@ export class MemoryLimiter {
    * but `default`, because untrusted daemons may write those maps.
    */
   hasHardLimits = false
+  /** The heap that the process can spare for each log or cache. The map's budget is mostly outside the heap. */
+  heapShareBytes = Infinity
   /** The number of local writes rejected for lack of memory since startup. */
   writesRefused = 0
   /** The number of peers' items skipped for lack of memory since startup. */
@@ -149,6 +151,7 @@ export class MemoryLimiter {
     this.#sizeLimits = sizeLimits
     this.#memoryLimits = memoryLimits
     this.#updateLimits()
+    this.#highestBudget = Math.max(this.#highestBudget, this.#budget('peers'))
     const bytes = this.#skippedInTransitBytes
     const hasTransitRoom = bytes < Infinity && this.requests.hasRoomToFetch(bytes)
     if (hasTransitRoom) this.#skippedInTransitBytes = Infinity
@@ -196,12 +199,22 @@ export class MemoryLimiter {
     return Math.max(0, this.#usage.bytes - this.#usage.memoryBytes)
   }
 
+  /** Whether the map's real memory is near its limit, so that holes in slabs are worth compacting. */
+  get isTight(): boolean {
+    return this.#usage.memoryBytes > TIGHT_SHARE * this.#memoryLimits.writes
+  }
+
+  /** The share of the map's budget with which each of its buffers and logs scales. */
+  get bufferShareBytes(): number {
+    return BUFFER_SHARE * this.budgetBytes
+  }
+
   /**
    * The size limit of each in-memory log, such as the change log and the removal log. These logs
    * grow as keys are deleted, so without a limit deletes could consume the memory that they free.
    */
   get logBytesMax(): number {
-    return LOG_SHARE * this.budgetBytes
+    return Math.min(this.bufferShareBytes, this.heapShareBytes)
   }
 
   /**
@@ -209,7 +222,7 @@ export class MemoryLimiter {
    * the overwritten values that open snapshots keep.
    */
   get oldValueBytesMax(): number {
-    return Math.min(Math.max(this.logBytesMax, OLD_VALUE_BYTES.least), OLD_VALUE_BYTES.most)
+    return Math.min(Math.max(this.bufferShareBytes, OLD_VALUE_BYTES.least), OLD_VALUE_BYTES.most)
   }
 
   /**
@@ -273,7 +286,7 @@ export class MemoryLimiter {
   #describeFullMap(): string {
     if (this.#usage.hasReached(COUNT_LIMITS.writes))
       return 'this map has as many keys or elements as one map can hold, whatever the memory: delete some, or use another map'
-    return this.hasHardLimits
+    return this.hasHardLimits && this.#limits.writes === this.#sizeLimits.writes
       ? 'this map is nearly full, and this write would make it larger: if it is an outbox, check that "hearsay forward" delivers; else give it more room ("hearsay doctor" says how)'
       : 'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon with more memory ("hearsay doctor" says how)'
   }
@@ -339,7 +352,7 @@ export class MemoryLimiter {
       },
       this.capacity,
     )
-    this.#limitAtLastSkip = this.#budget('peers')
+    this.#limitAtLastSkip = this.#highestBudget
   }
 
   /** Whether all of these items fit the memory limit together. Records nothing as skipped. */

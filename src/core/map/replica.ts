@@ -67,7 +67,7 @@ export class Replica {
    * Purges of expired items that may have to be undone, because no peer has yet confirmed that this
    * daemon's clock is right.
    */
-  readonly tentative = new TentativeRemovalLog(() => this.memory.logBytesMax)
+  readonly tentative = new TentativeRemovalLog(() => this.memory.bufferShareBytes)
   /**
    * Second-hand removals: dots that count as removed only because a peer said so. This replica saw
    * neither the item nor the delete.
@@ -101,7 +101,10 @@ export class Replica {
   format: Format = 1
   /** A human-readable reason why the map still uses data format 1. */
   whyFormat1 = (): string => 'this map has format 1'
-  readonly #items = new ItemTable(() => this.memory.bufferBytesMax * SLAB_SHARE)
+  readonly #items = new ItemTable(
+    () => this.memory.bufferBytesMax * SLAB_SHARE,
+    () => this.memory.heapShareBytes,
+  )
   /** The off-heap memory of the stored items. */
   readonly slabs: { readonly liveBytes: number } = this.#items
   /** Enforces the map's memory limits on local writes and on items from peers. */
@@ -345,7 +348,7 @@ export class Replica {
    */
   settle(): void {
     this.#indexes.recomputeKeyDeadlines()
-    this.#items.compact()
+    this.#items.compact(this.memory.isTight)
     this.memory.setUsage({
       bytes: this.bytes,
       memoryBytes:

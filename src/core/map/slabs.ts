@@ -4,7 +4,8 @@
  *
  * Slabs are append-only and never reused, so a view of a record stays valid. Releasing a record
  * leaves a hole. When less than half of a slab is live, its records are moved and V8 frees the
- * slab. So slabs take at most about twice the live size.
+ * slab. So slabs take at most about twice the live size. If memory is tight, fewer holes suffice:
+ * otherwise scattered deletes would make no room.
  */
 import { viewForLatin1 } from '../../util/latin1.ts'
 
@@ -25,6 +26,8 @@ const ALIGNMENT = 4
  */
 const SLAB_BYTES_MIN = 8 * 1024
 const SLAB_BYTES_MAX = 64 * 1024
+/** A slab is compacted below this share of live bytes. The tight one moves seven bytes to free one. */
+const LIVE_SHARE_MIN = { usual: 1 / 2, tight: 7 / 8 }
 const ADDRESSES_PER_SLAB = SLAB_BYTES_MAX / ALIGNMENT
 
 /** The offset of a record in its slab, in bytes. */
@@ -56,10 +59,6 @@ export class Slab {
     this.text = viewForLatin1(this.bytes)
   }
 
-  get isSparse(): boolean {
-    return 2 * this.liveBytes < this.bytes.length
-  }
-
   addressAt(offset: number): Address {
     return this.number * ADDRESSES_PER_SLAB + offset / ALIGNMENT
   }
@@ -76,7 +75,8 @@ export class SlabAllocator {
   readonly #freeNumbers: number[] = []
   #newest: Slab | undefined
   #liveBytes = 0
-  /** The slabs that were found less than half full since the latest `compact` call. */
+  #liveShareMin = LIVE_SHARE_MIN.usual
+  /** The slabs that were found sparse since the latest `compact` call. */
   #newlySparse = new Set<Slab>()
   /** Those that were found so before it. The next call moves their records. */
   #dueForCompaction = new Set<Slab>()
@@ -123,14 +123,15 @@ export class SlabAllocator {
     slab.liveBytes -= aligned(length)
     this.#liveBytes -= aligned(length) + (slab.attachments?.get(offset)?.length ?? 0)
     slab.attachments?.delete(offset)
-    if (slab !== this.#newest && slab.isSparse) this.#newlySparse.add(slab)
+    if (slab !== this.#newest && this.#isSparse(slab)) this.#newlySparse.add(slab)
   }
 
   /**
-   * After a commit, moves the remaining records out of slabs that are less than half full. Each
-   * waits one extra commit, because a large delete in progress would remove the records just moved.
+   * After a commit, moves the remaining records out of sparse slabs. Each waits one extra commit,
+   * because a large delete in progress would remove the records just moved.
    */
-  compact(): void {
+  compact(isMemoryTight = false): void {
+    this.#liveShareMin = isMemoryTight ? LIVE_SHARE_MIN.tight : LIVE_SHARE_MIN.usual
     if (this.#newlySparse.size + this.#dueForCompaction.size === 0) return
     for (const slab of this.#dueForCompaction) this.#evacuate(slab)
     for (const slab of this.#newlySparse) if (slab.liveBytes === 0) this.#evacuate(slab)
@@ -138,10 +139,14 @@ export class SlabAllocator {
     this.#newlySparse = new Set()
   }
 
+  #isSparse({ liveBytes, usedBytes }: Slab): boolean {
+    return liveBytes < this.#liveShareMin * usedBytes
+  }
+
   #slabWithRoom(size: number): Slab {
     const full = this.#newest
     if (full !== undefined && full.usedBytes + size <= full.bytes.length) return full
-    if (full?.isSparse === true) this.#newlySparse.add(full)
+    if (full !== undefined && this.#isSparse(full)) this.#newlySparse.add(full)
     const wanted = Math.min(2 * (full?.bytes.length ?? 0), SLAB_BYTES_MAX, this.#bytesMax())
     const number = this.#freeNumbers.pop() ?? this.#slabs.length
     this.#newest = new Slab(number, Math.max(Math.floor(wanted), SLAB_BYTES_MIN))

@@ -9,17 +9,23 @@ import type { MapRoom } from '../../api/daemon.ts'
 import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { FreeMemory } from '../../core/map/request-memory.ts'
-import { MemoryMonitor } from './memory-monitor.ts'
+import { MemoryMonitor, memoryLimit } from './memory-monitor.ts'
 import { processMemory } from './process-memory.ts'
 
-/** Named maps grow until all maps together have this share of what they may take. */
-const NAMED_SHARE = 0.9
+/**
+ * Named maps grow until all maps together have these shares of what local writes to `default` may take. With the margin for
+ * expiry records they still stay below it.
+ */
+const NAMED_SHARES: MapSizeLimits = { writes: 0.9, peers: 0.94 }
 /** Peers may fill a named map beyond its size by this factor, so that concurrent writes near the limit still converge. */
 const PEERS_FACTOR = 1.25
 /** If less than this share of a map's budget is free, an operator should act. */
 const NEARLY_FULL_SHARE = 0.05
 /** After a refused write a map counts as nearly full for this long, even if a garbage collection has made some room. */
 const REFUSED_RECENTLY_MS = 60_000
+
+/** Each log or cache of a map may take this share of the heap or the limit. Deletes fill them, also when all else is full. */
+const HEAP_SHARE = 1 / 64
 
 /** A new map below this size gets its share of the latest measurement. A measurement visits all maps, and a start may open thousands. */
 const SMALL_MAP_BYTES = 1024 * 1024
@@ -29,6 +35,8 @@ export interface BudgetedMap {
   replica(): Pick<Replica, 'bytes' | 'memory'>
   /** The size of a named map. */
   bytesMax?: (() => number) | undefined
+  /** Called about once a second. */
+  onMeasured?(): void
 }
 
 export interface MemoryShare {
@@ -41,6 +49,7 @@ export interface MemoryShare {
 export class MemoryBudget {
   readonly #limit: number | undefined
   readonly #memory: typeof processMemory
+  readonly #heapShareBytes: number
   readonly #maps = new Set<BudgetedMap>()
   /** It runs while there are maps. */
   #monitor: MemoryMonitor | undefined
@@ -51,6 +60,7 @@ export class MemoryBudget {
   constructor(limit: number | undefined, memory = processMemory) {
     this.#limit = limit
     this.#memory = memory
+    this.#heapShareBytes = HEAP_SHARE * Math.min(memoryLimit(limit, memory), memory.heapLimit())
   }
 
   /** Keeps the bounds of a map up to date, until `stop`. */
@@ -121,13 +131,18 @@ export class MemoryBudget {
       const { memory } = map.replica()
       const others = total - memoryBytesOf(map.replica())
       const size = map.bytesMax?.() ?? Infinity
-      const share = size === Infinity ? 1 : NAMED_SHARE
+      const bounds =
+        size === Infinity
+          ? { writes, peers }
+          : { writes: NAMED_SHARES.writes * writes, peers: NAMED_SHARES.peers * writes }
+      memory.heapShareBytes = this.#heapShareBytes
       memory.requests.setFreeMemoryProbe(spare)
       memory.requests.useDaemonWideTotal(reserved)
       memory.set(
         { writes: size, peers: PEERS_FACTOR * size },
-        { writes: share * writes - others, peers: share * peers - others },
+        { writes: bounds.writes - others, peers: bounds.peers - others },
       )
+      map.onMeasured?.()
     }
     this.#maps.forEach(this.#setBounds)
   }

@@ -22,14 +22,14 @@ import type { ProcessMemory } from './process-memory.ts'
 const MiB = 1024 * 1024
 /**
  * Shares of the heap's limit, and of all memory that is allowed. Writes may make the map larger up to the first, changes of
- * peers up to the second.
+ * peers up to the second. Expiry records get as much again (`memory-limiter.ts`), and the map must still pass `load-guard.ts`.
  */
 const WRITES_SHARE = 0.7
-const PEERS_SHARE = 0.76
+const PEERS_SHARE = 0.74
 /** The share for the map and the requests in progress together (`core/map/request-memory.ts`). Requests get at most half of all memory. */
 const REQUESTS_SHARE = 0.82
 /** Requests get at least this, however full the map is: enough to write the largest value. */
-const REQUESTS_HEAP_SHARE_MIN = REQUESTS_SHARE - PEERS_SHARE
+const REQUESTS_HEAP_SHARE_MIN = 0.06
 const REQUESTS_BYTES_MIN = 72 * MiB
 /**
  * Share of the memory of the machine or container, if no setting gives a limit. The rest is for garbage, the program and

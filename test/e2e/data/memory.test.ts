@@ -135,6 +135,23 @@ describe('a daemon with little memory', function () {
     assert.match(await client.metrics(), /^hearsay_memory_nearly_full 1$/m)
   })
 
+  it('has room again after a fifth of the keys of a full map were deleted, here and there', async () => {
+    const daemon = await fleet().start({ settings: { limits: { memory: '64MiB' } } })
+    const redis = new WireClient(path.join(daemon.dir, 's-redis.sock'))
+    const value = 'v'.repeat(500)
+    const batch = (first: number): number[] => Array.from({ length: 1_000 }, (_, i) => first + i)
+    const put = async (first: number): Promise<boolean> => {
+      const replies = await redis.all(batch(first).map((key) => ['SET', key, value]))
+      return replies.every(({ sign }) => sign === '+')
+    }
+    let count = 0
+    while (await put(count)) count += 1_000
+    for (let first = 0; first < count; first += 1_000)
+      await redis.ask('DEL', ...batch(first).filter((key) => key % 5 === 0))
+    await until('room for a thousand keys', () => put(2 * count))
+    redis.end()
+  })
+
   it('skips replicated keys while its memory is full, and converges after the peer deletes them', async () => {
     const [large, small] = await fleet().startMany(2, {}, (i) => (i === 0 ? {} : SMALL))
     assert.ok(large !== undefined && small !== undefined)
@@ -146,6 +163,27 @@ describe('a daemon with little memory', function () {
     await write(large, 'delete', 100, KEYS)
     await converged([large, small], { waitMs: 60_000 })
     assert.equal((await small.client.status()).keys, 100)
+  })
+
+  it("survives more of a peer's TTLs than its heap holds, and can restart with them", async () => {
+    const wrap = ['env', 'NODE_OPTIONS=--max-old-space-size=64']
+    const [large, small] = await fleet().startMany(2, {}, (i) => (i === 0 ? {} : { wrap }))
+    assert.ok(large !== undefined && small !== undefined)
+    const redis = new WireClient(path.join(large.dir, 's-redis.sock'))
+    const keys = Array.from({ length: 3 * KEYS }, (_, i) => `${i}`.padEnd(KEY_CHARACTERS, 'k'))
+    await redis.all(
+      keys.flatMap((key) => [
+        ['SET', key, 'v'],
+        ['EXPIRE', key, 86_400],
+      ]),
+    )
+    const hasLeftOut = async (count: number): Promise<boolean> =>
+      ((await small.client.status()).counters['itemsLeftOut'] ?? 0) > count
+    await until('more left out than all values', () => hasLeftOut(keys.length), { waitMs: 60_000 })
+    await small.kill()
+    await small.start()
+    await until('items that are left out again', () => hasLeftOut(0), { waitMs: 60_000 })
+    redis.end()
   })
 
   it('releases memory when it is idle', async () => {

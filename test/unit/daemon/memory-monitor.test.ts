@@ -142,6 +142,36 @@ describe('the memory monitor', () => {
     share.stop()
   })
 
+  it('leaves room for `default` beside a named map that expiry records have filled', () => {
+    start()
+    const named = { bytes: 0, memory: new MemoryLimiter() }
+    const share = budget.registerMap({ replica: () => named, bytesMax: () => 1_000_000 })
+    named.bytes = named.memory.capacityForExemptItems('peers')
+    memory.live += named.bytes
+    memory.report?.(['full'])
+    assert.ok(boundOf('writes') > map.bytes)
+    share.stop()
+  })
+
+  it('lets a map that expiry records have filled pass the check at the next start', () => {
+    start()
+    memory.live += map.memory.capacityForExemptItems('peers') - map.bytes
+    assert.ok(memory.live > 0.75 * memory.limit)
+    assert.doesNotThrow(() => new LoadGuard('/data', memory).check())
+  })
+
+  it('does not fetch a skipped value again only because its own arrival had lowered the limit', () => {
+    Object.assign(memory, { limit: 1024 * MIB, machine: 1024 * MIB, live: 30 * MIB })
+    start(64 * MIB)
+    const item = { actor: 'a', counter: 1, key: 'k', envelopeBytes: 15 * MIB } as Item
+    memory.live += 30 * MIB
+    memory.report?.(['full'])
+    map.memory.admitOrSkipItem(map, item, () => [])
+    memory.live -= 30 * MIB
+    time.tick(1_000)
+    assert.equal(map.memory.skipped.has(item), true)
+  })
+
   it('registers a thousand small maps in less than quadratic time', () => {
     start()
     let visits = 0

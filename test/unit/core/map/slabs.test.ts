@@ -69,6 +69,20 @@ describe('the slab allocator', () => {
     )
   })
 
+  it('frees the memory of scattered releases only if memory is tight', () => {
+    const slabBytesAfterReleases = (isTight: boolean): number => {
+      const tenants = new Tenants()
+      for (let i = 0; i < 1_000; i++) tenants.add(filled(1_000, i))
+      tenants.slabs.compact(isTight)
+      for (let i = 0; i < 200; i++) tenants.release(4 * i)
+      tenants.check()
+      const used = new Set([...tenants.all.keys()].map((address) => tenants.slabs.slabOf(address)))
+      return [...used].reduce((sum, slab) => sum + slab.bytes.length, 0)
+    }
+    assert.ok(slabBytesAfterReleases(false) > 1_000_000)
+    assert.ok(slabBytesAfterReleases(true) < 900_000)
+  })
+
   it('starts with a small slab, and keeps to the size limit of slabs', () => {
     const slabs = new SlabAllocator(
       () => undefined,
