@@ -1,4 +1,5 @@
 /** The state of a leaf as text: for `leaves`, `doctor` and the web UI. */
+import { DEFAULT_MAP } from '../api/maps.ts'
 import type { LeafProblemKind } from '../api/problems.ts'
 import type { Leaf, LeafProblem } from '../api/leaves.ts'
 import { suggestForwarding } from './maps.ts'
@@ -36,10 +37,11 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
   full: [
     'a map is full, or nearly so',
     (_, map) =>
-      suggestForwarding(map) +
-      (map === undefined
+      (map === DEFAULT_MAP ? '' : `${suggestForwarding(map)} `) +
+      (map === undefined || map === DEFAULT_MAP
         ? ''
-        : ` To raise its size, where the admin key is: "hearsay map create ${map} --size SIZE".`),
+        : `To raise its size, where the admin key is: "hearsay map create ${map} --size SIZE". `) +
+      '"hearsay doctor" on the leaf says whether its memory is the limit.',
   ],
   'disk-low': ['its disk is full, or nearly so', 'Free some space on it.'],
   silent: [

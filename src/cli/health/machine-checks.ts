@@ -67,9 +67,13 @@ export const heap: Check = {
     const { heapUsedBytes, heapLimitBytes, mapBytes = 0, mapBytesMax = 0 } = memory
     const refused = 'Writes that make the map larger are refused, or will be soon.'
     if (detectInStatus('full', status, now)) {
+      const skipped =
+        (status.counters['itemsLeftOut'] ?? 0) > 0
+          ? ' Values of peers were skipped: a large one needs eight times its size while it is written.'
+          : ''
       return (
         `The ${memory.boundBy === 'size' ? 'map' : 'memory'} is nearly full: the map has ${formatByteSize(mapBytes)} of at most ${formatByteSize(mapBytesMax)}. ` +
-        `${refused} ${suggestLowMemoryFix(status, memory.boundBy)}`
+        `${refused}${skipped} ${suggestLowMemoryFix(status, memory.boundBy)}`
       )
     }
     if (heapUsedBytes < HEAP_SHARE_MAX * heapLimitBytes) return undefined
