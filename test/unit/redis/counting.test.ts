@@ -1,5 +1,8 @@
 /** DBSIZE, and other commands that must not read every key or member. */
 import assert from 'node:assert/strict'
+import { Change } from '../../../src/core/map/change.ts'
+import { makeRegister } from '../../../src/core/map/item.ts'
+import { hash } from '../../harness/fleet.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 const each = (length: number, line: string): string =>
@@ -32,6 +35,27 @@ for (const format of [1, 2] as const) {
     })
   })
 }
+
+describe('DBSIZE beside a deleted TTL of data format 1', () => {
+  const redis = MemoryRedis.forEachTest(1)
+  const say = (line: string): Promise<string> => redis.client().say(line)
+
+  it("does not count a peer's late string of the lifetime that has ended", async () => {
+    const { map } = redis.driver
+    await say('SADD k a; PEXPIRE k 100')
+    const { expiry, ms } = [...map.fromKey('')].find(({ key }) => key.endsWith('\0t'))!
+    // The TTL has ended, but not the lifetime of its items.
+    redis.clock.setSystemTime(expiry - 1)
+    await say('SADD k b; DEL k')
+    const late = { actor: 'p'.repeat(16), counter: 1, key: 'k', ms, tick: 0, expiry }
+    const change = new Change(map, Date.now())
+    // As a peer's write does, it replaces the hidden member.
+    for (const item of map.fromKey('')) if (!item.key.endsWith('\0t')) change.remove(item)
+    change.add(makeRegister({ ...late, value: new Uint8Array(1) }, hash))
+    change.apply()
+    assert.equal(await say('EXISTS k; DBSIZE'), ':0; :0')
+  })
+})
 
 describe('the cost of Redis counting commands:', () => {
   const redis = MemoryRedis.forEachTest()

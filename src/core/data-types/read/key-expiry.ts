@@ -9,6 +9,7 @@ import type { MapView } from '../keys/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { updateRankIndexes } from './rank-access.ts'
 import { keyExpiryTime, isTombstone, visibleKeyType } from './reading.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
 import { concurrentTtlDeadlines } from '../keys/ttl-subkey.ts'
 
 /**
@@ -51,7 +52,9 @@ function computeKeyExpiry(
     const isString = only.kind === KIND_REGISTER && !only.hasCounts
     const isCounter =
       only.kind === KIND_COUNTER && only.incarnation !== undefined && only.expiry === 0
-    if (other === undefined && (isString || isCounter)) {
+    // The tombstone of a TTL in data format 1 is no counted subkey, but can hide an expiring string.
+    const mayBeHidden = only.expiry !== 0 && replica.hasOnlyTombstones(encodeSubkey(key, 't'))
+    if (other === undefined && (isString || isCounter) && !mayBeHidden) {
       return only.expiry || (replica.incarnations.of(only)?.deadline ?? NEVER)
     }
   }
