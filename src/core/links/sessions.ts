@@ -260,10 +260,10 @@ export class AntiEntropySessions {
         this.#onDigestsCompared(peer, theirs, comparison, startedAt),
       decidePullStart: (isUrgent) => {
         const { mono } = this.#engine.now()
+        if (this.#engine.commits.storeFailure !== undefined) return 'later'
         const start = decidePullStart(peer, peers.values(), isUrgent, mono)
         if (isUrgent || start === 'later') return start
-        return this.#engine.commits.storeFailure === undefined &&
-          replica.memory.mayPull(replica.bytes, mono, peer.canOmitSkippedItems)
+        return replica.memory.mayPull(replica.bytes, mono, peer.canOmitSkippedItems)
           ? start
           : 'later'
       },

@@ -285,6 +285,23 @@ describe('garbage collection', () => {
     )
   })
 
+  it('does not send its backlog to a member whose store has failed, round after round', () => {
+    const world = new ExpiryFixture(2)
+    const [a, b] = world.nodes
+    b.disk.full = true
+    world.do(b, 'SET fails v')
+    let chunks = 0
+    world.fleet.observers.push({
+      before: (_, event) => {
+        const message = event.type === 'message' && decodeLinkMessage(event.bytes)
+        if (typeof message === 'object' && message.type === 'chunk') chunks++
+      },
+    })
+    world.do(a, 'SET k v EX 1')
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(chunks, 0)
+  })
+
   describe('beyond the memory limit', () => {
     const UNLIMITED = { writes: Infinity, peers: Infinity }
     const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`)
