@@ -144,7 +144,9 @@ export class PendingWrites {
   }
 
   observe(dot: Fact, key: string | undefined): boolean {
-    if (dot.isPlain !== true && this.#superseded.has(dotToLookupKey(dot))) return true
+    // The other content of a dot that was used twice may be that of a command.
+    const isPlain = dot.isPlain === true && (key === undefined || key === dot.item?.key)
+    if (!isPlain && this.#superseded.has(dotToLookupKey(dot))) return true
     return (key !== undefined && this.#keys.has(key)) || this.#dots.has(dotToLookupKey(dot))
   }
 }
