@@ -165,7 +165,7 @@ const LOGGED: Record<string, string> = {
   RANGE_BELIEVED:
     'A peer reported changes that no other peer knows, and no second peer confirmed them in time. They are accepted now. If new writes of a daemon do not arrive here, restart that daemon.',
   RANGE_DOUBTED:
-    'A peer reported changes that no other peer knows. They are ignored until a second peer reports them, too.',
+    'A peer reported changes that no other peer knows. They are ignored until their values arrive, or a second peer reports them too.',
   REMOVALS_APPLIED:
     'A large deletion was held back for the time of the setting repair.removalHold. Nobody refused it, so the keys are deleted now.',
   REMOVALS_HELD:

@@ -30,6 +30,11 @@ export const PLAUSIBLE_JUMP_MAX = 2 ** 20
  */
 export const RANGE_CONFIRM_TIMEOUT_MS = 10 * 60_000
 /**
+ * The wait begins again whenever the known counter has risen by this much. The first sync of a large
+ * map takes longer than the timeout, and its items prove the range bit by bit.
+ */
+const PROGRESS_MIN = PLAUSIBLE_JUMP_MAX / 16
+/**
  * Maximum number of actors whose highest counter is remembered. The oldest entry is evicted first.
  * Eviction is safe: at worst, a real jump in that actor's counter is mistaken for corruption, and
  * is accepted only after a delay.
@@ -39,8 +44,10 @@ const PENDING_REPORTS_MAX = 1024
 
 interface PendingRangeReport {
   peer: string
-  /** When the peer first reported the range, in monotonic milliseconds. */
+  /** When the peer first reported the range, or `known` was last noted, in monotonic milliseconds. */
   reportedAt: number
+  /** The highest counter that was known then. */
+  known: number
   /** The greatest reported counter. */
   to: number
 }
@@ -97,9 +104,10 @@ export class DotRangeGuard {
     if (to <= known + PLAUSIBLE_JUMP_MAX) return { range, overdue: false }
     const report = this.#pendingReports.get(actor)
     if (report === undefined || to > report.to + PLAUSIBLE_JUMP_MAX) {
-      this.#pendingReports.set(actor, { peer, reportedAt: mono, to })
+      this.#pendingReports.set(actor, { peer, reportedAt: mono, known, to })
       evictOldest(this.#pendingReports, PENDING_REPORTS_MAX)
     } else if (report.peer !== peer) return { range, overdue: false }
+    else if (known > report.known + PROGRESS_MIN) Object.assign(report, { reportedAt: mono, known })
     else if (mono - report.reportedAt >= RANGE_CONFIRM_TIMEOUT_MS) return { range, overdue: true }
     else report.to = Math.max(report.to, to)
     return { range: undefined, overdue: false }

@@ -148,7 +148,8 @@ export class PeerReportGuard {
     } else if (verdict.range !== range) {
       this.#incrementCounter('rangesDoubted', 1)
       this.#logRateLimited('warn', 'RANGE_DOUBTED', { peer, actor, to: range.to }, [
-        'a peer reports far more changes of a writer than all others. They are ignored until a second peer reports them, too',
+        'a peer reports far more changes of a writer than all others. They are ignored until their values arrive, as in the',
+        'first sync of a large map, or a second peer reports them too',
       ])
     }
     return verdict.range

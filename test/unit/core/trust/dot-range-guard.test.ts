@@ -55,6 +55,15 @@ describe('the guard against implausible dot ranges (R15)', () => {
       overdue: true,
     })
   })
+
+  it('raises no alarm while the items of a long first sync keep approaching the range', () => {
+    const far = new DotRangeGuard()
+    const whole = range(1, 20_000_000)
+    for (let minute = 0; minute <= 100; minute++) {
+      const { overdue } = far.evaluateRange(whole, 200_000 * minute, 'p', 60_000 * minute)
+      assert.equal(overdue, false, `after ${minute} minutes`)
+    }
+  })
 })
 
 describe('a healthy replica', function () {
