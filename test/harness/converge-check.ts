@@ -126,11 +126,12 @@ export class ConvergeCheck {
     this.yes++
     if (this.#isExcused()) return
     const members = this.#fleet.nodes.filter((one) => named.has(one.id))
-    // It may have confirmed, and lost its disk before the others did.
+    // It may have confirmed, and lost its disk before the others did. Or it lost what only it had, and confirmed then.
     const isReplaced = (one: SimNode): boolean =>
       this.#lostDisks.has(one) && one.run !== question.seen.get(one)?.run
-    for (const one of members.filter((member) => !isReplaced(member))) {
-      for (const other of members) {
+    const intact = members.filter((member) => !isReplaced(member))
+    for (const one of intact) {
+      for (const other of intact) {
         const before = question.seen.get(other)
         if (before !== undefined) checkAgainst(one, other, before, this.#fleet.now(one).wall)
       }

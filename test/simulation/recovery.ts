@@ -2,6 +2,7 @@
  * The liveness phase of a run. All faults end. Then, in bounded time and bytes, the fleet must
  * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
  */
+import { RANGE_STEP } from '../harness/faulty-peer.ts'
 import { isExpiryRecord } from '../../src/core/data-types/hooks/item-rules.ts'
 import { isTombstone } from '../../src/core/data-types/counter/item-state.ts'
 import { estimateItemBytes } from '../../src/core/map/item.ts'
@@ -255,7 +256,7 @@ export class Recovery {
     const intervals = ms / Math.min(this.#fleet.settings.repair.interval, PURGE_INTERVAL_MS)
     this.#sim.eventually(property, SETTLE_MS, () => {
       const [before, dotsBefore] = [network.bytes, countDots()]
-      this.#fleet.pass(ms)
+      const ofDiverged = this.#passCountingRangeStepsOfDivergedReaders(ms)
       // Beside a full node, an expiry record may be deleted every ten minutes, and each peer may rewrite it (E11).
       const records = running.flatMap(({ live }) =>
         [...live.replica.fromKey('')].filter(isExpiryRecord),
@@ -264,7 +265,7 @@ export class Recovery {
       const dots = countDots() - dotsBefore
       if (dots > (isFull ? 2 * records.length : 0)) return `${dots} new dots`
       const directions = running.reduce((sum, node) => sum + network.peersOf(node).length, 0)
-      const bytes = Math.round((network.bytes - before) / intervals / directions)
+      const bytes = Math.round((network.bytes - before - ofDiverged) / intervals / directions)
       // A replica that is out of order also requests the watermarks with each comparison (O9). The
       // digest of a diverged reader always differs, so only a pull shows whether there is news.
       const pulling = running.filter(
@@ -281,6 +282,25 @@ export class Recovery {
         ? `${bytes} bytes for each direction and interval`
         : undefined
     })
+  }
+
+  /** Such a reader reconciles once a minute, and gets the keys that differ each time (L8). Returns those bytes. */
+  #passCountingRangeStepsOfDivergedReaders(ms: number): number {
+    const { running, observers } = this.#fleet
+    const diverged = running.filter(({ live }) => live.divergence !== undefined).map(({ id }) => id)
+    let bytes = 0
+    observers.push({
+      after: (node, _event, effects) => {
+        for (const effect of effects) {
+          if (effect.type !== 'send' || !RANGE_STEP.has(effect.bytes[0]!)) continue
+          if (diverged.includes(node.id) || diverged.includes(effect.peer))
+            bytes += effect.bytes.length
+        }
+      },
+    })
+    this.#fleet.pass(ms)
+    observers.pop()
+    return bytes
   }
 
   #stateOf(node: SimNode): Completeness['state'] {
