@@ -65,6 +65,13 @@ export class AlarmChecker implements Observer {
   }
 
   /** Undefined for a code that is no alarm. */
+  /** Members that are cut off together are complete, so a reader that has moved to them takes their lag for a loss (L8). */
+  #isAheadOfPartitionedUpstream({ live, member }: SimNode): boolean {
+    if (member === undefined || (live.divergence?.changesAhead ?? 0) === 0) return false
+    const members = this.#fleet.roster.lists.of(member)?.expected() ?? []
+    return members.some(({ isReachable }) => !isReachable)
+  }
+
   #hasCause(node: SimNode, { code, actor }: Record<string, unknown>): boolean | undefined {
     const { lostDisks, forgetting, hasAmnesia, hasFalseClaims } = this.#causes
     switch (code) {
@@ -93,7 +100,7 @@ export class AlarmChecker implements Observer {
       case 'STORE_ROLLED_BACK':
         return hasFalseClaims || lostDisks.has(node) || this.#causes.cloned.has(node)
       case 'DIVERGED':
-        return this.#mayBeLost
+        return this.#mayBeLost || this.#isAheadOfPartitionedUpstream(node)
       case 'EXPIRY_REVOKED':
         return this.#causes.hadWrongClock
       case 'EXTENSION_LOST':
