@@ -256,8 +256,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E11 evict',
     what: 'a full daemon evicts nothing',
     file: 'expiry/gc/eviction.js',
-    find: `if (scope === 'none')`,
-    replace: `if (true)`,
+    find: `if (scope === 'none' ||`,
+    replace: `if (true ||`,
   },
   {
     name: 'E11 own',

@@ -437,7 +437,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'repair in vain',
     what: 'a daemon whose store has failed goes on pulling',
     file: 'links/sessions.js',
-    find: `this.#engine.commits.storeFailure === undefined &&`,
-    replace: ``,
+    find: `if (this.#engine.commits.storeFailure !== undefined)`,
+    replace: `if (false)`,
   },
 ]
