@@ -22,10 +22,12 @@ import type { ProcessMemory } from './process-memory.ts'
 const MiB = 1024 * 1024
 /**
  * Shares of the heap's limit, and of all memory that is allowed. Writes may make the map larger up to the first, changes of
- * peers up to the second. Expiry records get as much again (`memory-limiter.ts`), and the map must still pass `load-guard.ts`.
+ * peers up to the second. Expiry records get as much again (`memory-limiter.ts`).
  */
 const WRITES_SHARE = 0.7
 const PEERS_SHARE = 0.74
+/** With expiry records and the buffers of a pull, the heap must stay below the four fifths at which V8 gives up. */
+const PEERS_HEAP_SHARE = 0.72
 /** The share for the map and the requests in progress together (`core/map/request-memory.ts`). Requests get at most half of all memory. */
 const REQUESTS_SHARE = 0.82
 /** Requests get at least this, however full the map is: enough to write the largest value. */
@@ -186,11 +188,10 @@ export class MemoryMonitor {
     const map = this.#host.mapBytes()
     const ofHeap = (share: number): number => share * this.#memory.heapLimit() - heap
     const ofAll = (share: number): number => (share / WRITES_SHARE) * this.#limit - all
-    const bound = (share: number): number => map + Math.min(ofHeap(share), ofAll(share))
     const onMachine = this.#machine.mapGrowth()
     const found = {
-      writes: Math.min(bound(WRITES_SHARE), map + onMachine.writes),
-      peers: Math.min(bound(PEERS_SHARE), map + onMachine.peers),
+      writes: map + Math.min(ofHeap(WRITES_SHARE), ofAll(WRITES_SHARE), onMachine.writes),
+      peers: map + Math.min(ofHeap(PEERS_HEAP_SHARE), ofAll(PEERS_SHARE), onMachine.peers),
     }
     if (collected || found.writes > this.#bounds.writes) {
       const passing = collected ? this.#takePeakRequestBytes() : 0

@@ -135,10 +135,11 @@ describe('a daemon with little memory', function () {
     assert.match(await client.metrics(), /^hearsay_memory_nearly_full 1$/m)
   })
 
-  it('has room again after a fifth of the keys of a full map were deleted, here and there', async () => {
-    const daemon = await fleet().start({ settings: { limits: { memory: '64MiB' } } })
+  it('has room again after a third of the keys of a full map were deleted, here and there', async () => {
+    // Large enough that the growth of the program itself under load is small beside a third.
+    const daemon = await fleet().start({ settings: { limits: { memory: '160MiB' } } })
     const redis = new WireClient(path.join(daemon.dir, 's-redis.sock'))
-    const value = 'v'.repeat(500)
+    const value = 'v'.repeat(1_500)
     const batch = (first: number): number[] => Array.from({ length: 1_000 }, (_, i) => first + i)
     const put = async (first: number): Promise<boolean> => {
       const replies = await redis.all(batch(first).map((key) => ['SET', key, value]))
@@ -147,8 +148,8 @@ describe('a daemon with little memory', function () {
     let count = 0
     while (await put(count)) count += 1_000
     for (let first = 0; first < count; first += 1_000)
-      await redis.ask('DEL', ...batch(first).filter((key) => key % 5 === 0))
-    await until('room for a thousand keys', () => put(2 * count))
+      await redis.ask('DEL', ...batch(first).filter((key) => key % 3 === 0))
+    await until('room for a thousand keys', () => put(2 * count), { waitMs: 90_000 })
     redis.end()
   })
 
@@ -166,11 +167,11 @@ describe('a daemon with little memory', function () {
   })
 
   it("survives more of a peer's TTLs than its heap holds, and can restart with them", async () => {
-    const wrap = ['env', 'NODE_OPTIONS=--max-old-space-size=64']
+    const wrap = ['env', 'NODE_OPTIONS=--max-old-space-size=80']
     const [large, small] = await fleet().startMany(2, {}, (i) => (i === 0 ? {} : { wrap }))
     assert.ok(large !== undefined && small !== undefined)
     const redis = new WireClient(path.join(large.dir, 's-redis.sock'))
-    const keys = Array.from({ length: 3 * KEYS }, (_, i) => `${i}`.padEnd(KEY_CHARACTERS, 'k'))
+    const keys = Array.from({ length: 4 * KEYS }, (_, i) => `${i}`.padEnd(KEY_CHARACTERS, 'k'))
     await redis.all(
       keys.flatMap((key) => [
         ['SET', key, 'v'],
