@@ -163,9 +163,10 @@ export class KeyIncarnationIndex {
   })
   /**
    * The key incarnations that have no values left, but still have expiry records (the items that
-   * EXPIRE and PERSIST write). Garbage collection deletes those records.
+   * EXPIRE and PERSIST write), each with the timestamp of its latest record. Garbage collection
+   * deletes those records.
    */
-  readonly #withoutValues = new Set<KeyIncarnation>()
+  readonly #withoutValues = new Map<KeyIncarnation, number>()
   readonly #withoutValuesSize: GarbageSize = { items: 0, bytes: 0 }
   /**
    * The key incarnations changed in this commit. Until `recomputeDirty` runs, they are in neither
@@ -285,8 +286,13 @@ export class KeyIncarnationIndex {
       if (incarnation.deadline > wall) break
       yield incarnation
     }
-    yield* this.#withoutValues
+    yield* this.#withoutValues.keys()
     return undefined
+  }
+
+  /** Since when a candidate is garbage: its deadline or, without values, the time of its expiry record. */
+  garbageSince(incarnation: KeyIncarnation): number {
+    return this.#withoutValues.get(incarnation) ?? incarnation.deadline
   }
 
   /** How much awaits garbage collection, in items and in bytes of memory. Takes O(log n). */
@@ -385,7 +391,7 @@ export class KeyIncarnationIndex {
       if (valueCount > 0) {
         if (deadline !== NEVER) this.#byDeadline.insert(incarnation)
       } else if (records > 0) {
-        this.#withoutValues.add(incarnation)
+        this.#withoutValues.set(incarnation, this.#expiryRecordsOf(incarnation)[0]!.ms)
         this.#updateLeftoverExpiryRecordTotals(incarnation, 1)
       } else if (subkeys === undefined) this.#table.delete(incarnation)
     }

@@ -333,6 +333,8 @@ export class GarbageCollector {
     const isDue =
       findGarbage(replica, wall, this.#isOtherMemberSkipping).next().done !== true ||
       this.#memberListRevision !== options.members?.revision
+    // Otherwise each commit would ask again, and scan the garbage that must stay for now.
+    if (!isDue) this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
     if (isDue && options.members !== undefined && this.#engine.completeness.hasFinishedInitialSync)
       this.#startGcRound(!isScheduled)
     else this.#evictIfMemoryIsShort()

@@ -70,8 +70,8 @@ export function* findGarbage(
   const lacksItems =
     isOtherMemberSkipping || replica.memory.isSkippingItems || replica.context.gapCount > 0
   for (const incarnation of replica.incarnations.iterateGarbage(wall)) {
-    const { name, valueCount: values, deadline } = incarnation
-    const garbageSince = values > 0 ? deadline : replica.findSiblings(name)[0]!.ms
+    const { deadline } = incarnation
+    const garbageSince = replica.incarnations.garbageSince(incarnation)
     const hasExpired = garbageSince <= deadline && deadline <= wall
     if (!lacksItems || hasExpired || garbageSince + ORPHAN_RECORD_RETENTION_MS <= wall)
       yield { incarnation, garbageSince }

@@ -347,6 +347,23 @@ describe('garbage collection', () => {
     })
   })
 
+  it('does not scan the expiry records that must stay again for each commit', () => {
+    const world = new ExpiryFixture(2)
+    const [a, b] = world.nodes
+    const keys = Array.from({ length: 50 }, (_, i) => `key${i}`)
+    world.do(a, ...keys.flatMap((key) => [`SET ${key} v`, `EXPIRE ${key} 9999`]), 'SET other v')
+    world.fleet.pass(ROUNDS_MS)
+    world.limit(b, 0)
+    world.do(a, `SET skipped ${'v'.repeat(50_000)}`, `DEL ${keys.join(' ')}`)
+    const { incarnations } = b.live.replica
+    const iterateGarbage = incarnations.iterateGarbage.bind(incarnations)
+    let scans = 0
+    incarnations.iterateGarbage = (wall) => (scans++, iterateGarbage(wall))
+    for (let i = 0; i < 40; i++) world.do(a, 'SET other w')
+    assert.equal(incarnations.garbageSize(0).items, keys.length)
+    assert.ok(scans < 20, `${scans} scans`)
+  })
+
   it('counts the bytes of a replicated counter tombstone, even on a daemon at its memory limit', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
