@@ -248,7 +248,7 @@ limits:
   # Size of all writes that wait for the disk. Further ones are refused with OVERLOADED. At least valueBytes.
   writeQueueBytes: 64MiB
   # Size of all messages from peers that wait to be processed. Further ones are dropped and counted, and anti-entropy brings
-  # what they had. At least 17MiB, the largest message.
+  # what they had. At least 17MiB, the largest message. A sixteenth of the heap or of limits.memory applies, if that is less.
   inboxBytes: 64MiB
   # How much memory the daemon may use for its heap and the values of the map. When it is nearly full, writes that make the map
   # larger are refused (MEMORY_FULL). From 64MiB. Default: three quarters of the memory of the machine or container, and less

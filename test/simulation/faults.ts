@@ -307,5 +307,7 @@ export class FaultInjector implements Observer {
 }
 
 function setLimit({ engine }: SimNode, bytes: number): void {
-  engine?.replica.memory.set({ writes: bytes, peers: 2 * bytes })
+  if (engine === undefined) return
+  engine.replica.memory.set({ writes: bytes, peers: 2 * bytes })
+  engine.replica.memory.heapShareBytes = bytes / 16
 }

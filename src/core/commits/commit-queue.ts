@@ -55,7 +55,9 @@ export class CommitQueue {
     getFinalWork: () => CommitWork | undefined = () => undefined,
   ): boolean {
     const works = this.#takeBatch()
-    for (const work of works) work.run(change)
+    let count = 0
+    while (count < works.length && !change.isFull) works[count++]!.run(change)
+    this.#waiting.unshift(...works.splice(count))
     const finalWork = getFinalWork()
     finalWork?.run(change)
     if (finalWork !== undefined) works.push(finalWork)

@@ -12,6 +12,9 @@ import { withOrigin } from './codec.ts'
 import { GossipOutbox } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'
 
+/** The inbox takes at most a sixteenth of the heap or of the daemon's memory limit. */
+const INBOX_HEAP_SHARES = 4
+
 interface Dependencies {
   /**
    * Whether gossip may be sent now. Requires `PeerLinks.mayGossip`. Also false while the upgrade to
@@ -77,7 +80,7 @@ export class GossipBroadcaster {
   }
 
   /**
-   * Queues received deltas for the next commit. If the queue would exceed `limits.inboxBytes`, the
+   * Queues received deltas for the next commit. If the queue would exceed its limit, the
    * deltas are dropped, and anti-entropy fetches them later.
    */
   receive(author: string, deltas: readonly Delta[], payloadBytes: number): void {
@@ -85,6 +88,7 @@ export class GossipBroadcaster {
     const inboxBytesMax = Math.min(
       this.#engine.settings.limits.inboxBytes,
       this.#engine.replica.memory.bufferBytesMax,
+      INBOX_HEAP_SHARES * this.#engine.replica.memory.heapShareBytes,
     )
     if (this.#inboxBytes > 0 && this.#inboxBytes + bytes > inboxBytesMax) {
       this.#engine.count('gossipDropped', deltas.length)

@@ -28,6 +28,14 @@ import type { KeyMutation } from './write-order.ts'
 import { TentativeRemovalLogUpdate } from './tentative-removal-log.ts'
 import { PendingWatermarks } from './watermarks/pending-watermarks.ts'
 
+/**
+ * The heap that a commit takes for each item that it adds or removes. The key is also in the change
+ * log's entry, in its encoding, and in the notifications.
+ */
+export function estimateCommitHeapBytes({ key }: Item): number {
+  return 512 + 4 * key.length
+}
+
 export class Change {
   readonly replica: Replica
   /** The wall-clock time of this change, in milliseconds. */
@@ -56,6 +64,7 @@ export class Change {
   readonly #dotConflictWinners = new ItemSet()
   readonly #purged = new ItemSet()
   #growthBytes = 0
+  #heapBytes = 0
   #hasFormat2 = false
   #isCommitForced = false
   #isContextReset = false
@@ -79,6 +88,15 @@ export class Change {
   /** Approximate memory of the stored items and their indexes after this change. */
   get bytes(): number {
     return this.replica.bytes + this.#growthBytes
+  }
+
+  /**
+   * Whether further work should wait for the next commit, for lack of heap. The size of a message
+   * does not tell: a delete names only a dot.
+   * @internal
+   */
+  get isFull(): boolean {
+    return this.#heapBytes > this.replica.memory.heapShareBytes
   }
 
   get isEmpty(): boolean {
@@ -290,6 +308,7 @@ export class Change {
   #insert(item: Item): void {
     this.added.add(item)
     this.#hasFormat2 ||= requiresFormat2(item)
+    this.#heapBytes += estimateCommitHeapBytes(item)
     this.#growthBytes += estimateItemBytes(item)
     this.subkeys.recordAddedItem(item)
     const byKey = this.#addedByKey.get(item.key)
@@ -306,6 +325,7 @@ export class Change {
   remove(item: Item): void {
     // A dot conflict can add an item again that this change has removed.
     if (this.removed.has(item) && !this.added.has(item)) return
+    this.#heapBytes += estimateCommitHeapBytes(item)
     this.#growthBytes -= estimateItemBytes(item)
     this.subkeys.recordRemovedItem(item)
     if (!this.added.delete(item)) {

@@ -113,6 +113,6 @@ function hasMemoryForDelta(change: Change, item: Item, supersedes: readonly Dot[
   )
 }
 
-function findItemsByDots(change: Change, dots: readonly Dot[]): Item[] {
+export function findItemsByDots(change: Change, dots: readonly Dot[]): Item[] {
   return dots.flatMap(({ actor, counter }) => change.findItemByDot(actor, counter) ?? [])
 }

@@ -135,7 +135,7 @@ export class MemoryLimiter {
    * but `default`, because untrusted daemons may write those maps.
    */
   hasHardLimits = false
-  /** The heap that the process can spare for each log or cache. The map's budget is mostly outside the heap. */
+  /** The heap that the process can spare for each log, cache or commit. The map's budget is mostly outside the heap. */
   heapShareBytes = Infinity
   /** The number of local writes rejected for lack of memory since startup. */
   writesRefused = 0

@@ -21,8 +21,9 @@ import type { EngineContext } from '../context/engine-context.ts'
 import { holdBackTimeoutMs } from '../contract/settings.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { Dot } from '../dots/dot.ts'
+import { estimateCommitHeapBytes } from '../map/change.ts'
 import type { Change } from '../map/change.ts'
-import { applyDelta, applyDeltas } from '../map/delta.ts'
+import { applyDelta, applyDeltas, findItemsByDots } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import { isActorInOrder } from '../map/watermarks/watermarks.ts'
 import type { WriteSpan } from '../map/watermarks/watermarks.ts'
@@ -108,6 +109,8 @@ export class HoldBackQueue {
   readonly #deps: Dependencies
   readonly #queues = new Map<ActorId, ActorQueue>()
   #bytes = 0
+  /** The heap for the deletes that have left the queue for the current commit. */
+  #releasedDeleteBytes = 0
 
   constructor(engine: EngineContext, reportGuard: PeerReportGuard, deps: Dependencies) {
     this.#engine = engine
@@ -123,8 +126,8 @@ export class HoldBackQueue {
   }
 
   /**
-   * Receives the deltas of a gossip payload. If a write has only one delta and is next in order,
-   * applies the write at once. Other writes wait for `applyReadyWrites`.
+   * Receives the deltas of a gossip payload, and applies the writes that are then ready, so that
+   * the commit can end when it is full. A write of one delta that is next in order skips the queue.
    */
   receiveDeltas(change: Change, author: string, deltas: readonly Delta[]): void {
     const { watermarks } = change
@@ -141,6 +144,7 @@ export class HoldBackQueue {
       else this.#holdBackDelta(change, author, delta, span)
     }
     this.recordPeerAlive(author)
+    this.#releaseWrites(change)
   }
 
   #isApplied(change: Change, { actor, counter }: Dot): boolean {
@@ -210,6 +214,12 @@ export class HoldBackQueue {
    * after its batch of queued work has been added to `change`.
    */
   applyReadyWrites(change: Change): void {
+    this.#releaseWrites(change)
+    this.#releasedDeleteBytes = 0
+    this.#enforceMemoryLimit()
+  }
+
+  #releaseWrites(change: Change): void {
     // Repeat until nothing changes, because a write can wait for a write of another actor.
     for (let hasMoved = this.#queues.size > 0; hasMoved;) {
       hasMoved = false
@@ -218,7 +228,6 @@ export class HoldBackQueue {
         if (this.#applyOutOfOrder(change, actor, queue)) hasMoved = true
       }
     }
-    this.#enforceMemoryLimit()
   }
 
   #applyInOrder(change: Change, actor: ActorId, queue: ActorQueue): boolean {
@@ -234,8 +243,9 @@ export class HoldBackQueue {
       const deltas = write !== undefined && hasAllDeltas(write) ? deltasInOrder(write) : undefined
       if (write === undefined || deltas === undefined || !isNextInOrder(change, write.span, deltas))
         break
-      this.#applyWrite(change, write.span, deltas, true)
       this.#removeWrite(queue, write)
+      if (!this.#admitDeletes(change, deltas)) break
+      this.#applyWrite(change, write.span, deltas, true)
       next = write.span.last + 1
       hasMoved = true
     }
@@ -254,8 +264,25 @@ export class HoldBackQueue {
     for (const { counter } of messages.values()) watermarks.markVisibleUpTo({ actor, counter })
     const writes = [...hidden.keys()]
     hidden.clear()
-    for (const write of writes) this.#applyWrite(change, write.span, deltasInOrder(write), false)
+    for (const write of writes) {
+      const deltas = deltasInOrder(write)
+      if (this.#admitDeletes(change, deltas)) this.#applyWrite(change, write.span, deltas, false)
+      else this.#removeWrite(queue, write)
+    }
     return writes.length > 0
+  }
+
+  /**
+   * Whether the commit has room for the deletes of a write, which take far more memory there than
+   * in this queue. If not, the write is dropped, and a pull applies it in several commits.
+   */
+  #admitDeletes(change: Change, deltas: readonly Delta[]): boolean {
+    const dots = deltas.flatMap(({ item, supersedes }) => (item === undefined ? supersedes : []))
+    for (const item of findItemsByDots(change, dots))
+      this.#releasedDeleteBytes += estimateCommitHeapBytes(item)
+    if (this.#releasedDeleteBytes <= this.#engine.staging.bytesMax) return true
+    this.#engine.count('gossipDropped', deltas.length)
+    return false
   }
 
   /**

@@ -28,6 +28,11 @@ const WRITES_SHARE = 0.7
 const PEERS_SHARE = 0.74
 /** With expiry records and the buffers of a pull, the heap must stay below the four fifths at which V8 gives up. */
 const PEERS_HEAP_SHARE = 0.72
+/**
+ * Commits and the buffers of gossip and pulls have minimum sizes, which the rest of a small heap
+ * would not hold. So these shares apply to the heap less this much, or less this share of it.
+ */
+const HEAP_RESERVE = { bytes: 16 * MiB, share: 1 / 8 }
 /** The share for the map and the requests in progress together (`core/map/request-memory.ts`). Requests get at most half of all memory. */
 const REQUESTS_SHARE = 0.82
 /** Requests get at least this, however full the map is: enough to write the largest value. */
@@ -186,7 +191,9 @@ export class MemoryMonitor {
     if (collected) this.#collectYoungGenerationIfNeeded()
     const all = heap + this.#memory.external()
     const map = this.#host.mapBytes()
-    const ofHeap = (share: number): number => share * this.#memory.heapLimit() - heap
+    const heapLimit = this.#memory.heapLimit()
+    const reserve = Math.min(HEAP_RESERVE.bytes, HEAP_RESERVE.share * heapLimit)
+    const ofHeap = (share: number): number => share * (heapLimit - reserve) - heap
     const ofAll = (share: number): number => (share / WRITES_SHARE) * this.#limit - all
     const onMachine = this.#machine.mapGrowth()
     const found = {

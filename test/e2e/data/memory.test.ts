@@ -166,9 +166,11 @@ describe('a daemon with little memory', function () {
     assert.equal((await small.client.status()).keys, 100)
   })
 
-  it("survives more of a peer's TTLs than its heap holds, and can restart with them", async () => {
+  it("survives more of a peer's TTLs than its heap holds, a restart with them, and their flush", async () => {
     const wrap = ['env', 'NODE_OPTIONS=--max-old-space-size=80']
-    const [large, small] = await fleet().startMany(2, {}, (i) => (i === 0 ? {} : { wrap }))
+    const [large, small] = await fleet().startMany(2, {}, (i) => ({
+      wrap: i === 0 ? ['env', 'HEARSAY_REDIS_ALLOW_FLUSH=true'] : wrap,
+    }))
     assert.ok(large !== undefined && small !== undefined)
     const redis = new WireClient(path.join(large.dir, 's-redis.sock'))
     const keys = Array.from({ length: 4 * KEYS }, (_, i) => `${i}`.padEnd(KEY_CHARACTERS, 'k'))
@@ -184,6 +186,8 @@ describe('a daemon with little memory', function () {
     await small.kill()
     await small.start()
     await until('items that are left out again', () => hasLeftOut(0), { waitMs: 60_000 })
+    assert.equal(await redis.say('FLUSHALL'), '+OK')
+    await until('no keys', async () => (await small.client.status()).keys === 0, { waitMs: 90_000 })
     redis.end()
   })
 

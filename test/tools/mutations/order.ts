@@ -57,8 +57,8 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O5 list',
     what: 'a pull does not remove what the missing mutations have superseded',
     file: 'anti-entropy/pull/peer-watermarks.js',
-    find: `const items = this.findSupersededItems(change, itemsMax + 1);`,
-    replace: `const items = [];`,
+    find: `const { items, hasMore } = this.findSupersededItems(change, limit);`,
+    replace: `const items = [], hasMore = false;`,
   },
   {
     name: 'O5 reach',

@@ -156,7 +156,7 @@ describe('the memory monitor', () => {
   it('lets a map that expiry records have filled pass the check at the next start', () => {
     start()
     memory.live += map.memory.capacityForExemptItems('peers') - map.bytes
-    assert.ok(memory.live > 0.73 * memory.limit)
+    assert.ok(memory.live > 0.64 * memory.limit)
     assert.doesNotThrow(() => new LoadGuard('/data', memory).check())
   })
 

@@ -10,6 +10,8 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
+import { estimateCommitHeapBytes } from '../../map/change.ts'
+import type { ATOMIC } from '../../contract/repair-sizes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { decodeContext, encodeContext } from '../../dots/codec.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
@@ -238,31 +240,34 @@ export class PeerWatermarks {
   }
 
   /**
-   * The items that the responder lists as superseded and that are still stored here. Stops at
-   * `itemsMax`, but includes all that `change` has just added.
+   * The items that the responder lists as superseded and that are still stored here. Stops at the
+   * `limit` of one commit, but includes all that `change` has just added.
    */
-  findSupersededItems(change: Change, itemsMax: number): Item[] {
+  findSupersededItems(change: Change, limit: typeof ATOMIC): { items: Item[]; hasMore: boolean } {
     const superseded = this.#superseded ?? new Map()
     const items = [...change.added].filter(({ actor, counter }) =>
       intervals.covers(intervalsOfActor(superseded, actor), counter),
     )
+    let bytes = 0
     for (const item of change.replica.heldOf(superseded)) {
-      if (items.length >= itemsMax) break
-      if (!change.removed.has(item) && !change.replica.kept.has(item)) items.push(item)
+      if (change.removed.has(item) || change.replica.kept.has(item)) continue
+      if (items.length >= limit.items || bytes >= limit.bytes) return { items, hasMore: true }
+      items.push(item)
+      bytes += estimateCommitHeapBytes(item)
     }
-    return items
+    return { items, hasMore: false }
   }
 
   /**
    * Finishes a pull whose dots have all arrived: removes the items that the pulled writes
    * superseded, and marks those writes as applied in order (O5 superseded-log). `next` says what
    * remains to do:
-   * - `commit`: call again in another commit, because more than `itemsMax` items are superseded.
+   * - `commit`: call again in another commit, because more items are superseded than `limit` allows.
    * - `reconcile`: run range reconciliation, because the superseded items are not all known.
    */
   removeSupersededAndAdvanceWatermarks(
     change: Change,
-    itemsMax: number,
+    limit: typeof ATOMIC,
   ): { removed: Item[]; next?: 'commit' | 'reconcile' } {
     const { watermarks } = change
     if (!watermarks.isWriteOrderKnown) return { removed: [], next: 'reconcile' }
@@ -275,10 +280,10 @@ export class PeerWatermarks {
       (actor) => watermarks.forActor(actor).applied < this.#pull.watermarkSentInPullRequest(actor),
     )
     if (this.#superseded === undefined || isBehindRequest) return { removed: [], next: 'reconcile' }
-    const items = this.findSupersededItems(change, itemsMax + 1)
+    const { items, hasMore } = this.findSupersededItems(change, limit)
     for (const item of items) change.remove(item)
     this.markPeerWritesVisible(change)
-    if (items.length > itemsMax) return { removed: items, next: 'commit' }
+    if (hasMore) return { removed: items, next: 'commit' }
     watermarks.recordAppliedPull(ahead, this.#superseded)
     return { removed: items }
   }

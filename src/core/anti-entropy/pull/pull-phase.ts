@@ -289,21 +289,19 @@ export class PullPhase {
     peerWatermarks: PeerWatermarks,
     chunks: readonly ReceivedChunk[],
   ): void {
-    const { items: itemsMax } = this.#channel.host.sizes.atomic ?? ATOMIC
+    const { sizes, staging } = this.#channel.host
+    const limit = { items: (sizes.atomic ?? ATOMIC).items, bytes: staging.bytesMax }
     let hasMore = false
     const run = (change: Change): void => {
       const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
       change.addItemsCheckingMemoryOnce(
         items,
-        () => peerWatermarks.findSupersededItems(change, itemsMax),
+        () => peerWatermarks.findSupersededItems(change, limit).items,
         () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
       )
       this.hasAllPeerDots = pull.isResponderContextCoveredBy(change)
       if (!this.hasAllPeerDots) return
-      const { removed, next } = peerWatermarks.removeSupersededAndAdvanceWatermarks(
-        change,
-        itemsMax,
-      )
+      const { removed, next } = peerWatermarks.removeSupersededAndAdvanceWatermarks(change, limit)
       this.#progress.recordSupersededItems(removed)
       this.needsRangeReconciliation = next === 'reconcile'
       hasMore = next === 'commit'
