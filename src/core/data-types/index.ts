@@ -49,7 +49,7 @@ export type { VisibleValue } from './read/visible-values.ts'
 export { COLLECTION_MODULES } from './types/registry.ts'
 export { keyIncarnationsWithElements, unexpiredSiblings } from './incarnations/item-expiry.ts'
 export { INCARNATION_ZERO } from './incarnations/key-incarnation.ts'
-export type { KeyIncarnation } from './incarnations/key-incarnation-index.ts'
+export type { KeyIncarnation } from './incarnations/key-incarnation-entry.ts'
 export { increment, incrementFloat } from './types/counter.ts'
 export { setField } from './types/hash.ts'
 export {

@@ -360,7 +360,10 @@ export class Replica {
 
   #hasReached({ items, entries }: CountLimit): boolean {
     // An upper bound on the keys in any one Map or Set of the indexes, during a load too.
-    const keys = this.incarnations.size + this.#siblingCounts.size + this.#expiringItemCount
+    const keys =
+      Math.max(this.incarnations.size, this.subkeyCounts.keys) +
+      this.#siblingCounts.size +
+      this.#expiringItemCount
     return this.size >= items || keys >= entries || this.orders.hasCollectionOf(entries)
   }
 

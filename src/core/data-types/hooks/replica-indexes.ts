@@ -42,7 +42,7 @@ export class ReplicaIndexes {
 
   constructor(primaryIndex: PrimaryIndex) {
     this.#primaryIndex = primaryIndex
-    this.incarnations = new KeyIncarnationIndex(primaryIndex, (one) =>
+    this.incarnations = new KeyIncarnationIndex(primaryIndex, this.subkeyCounts, (one) =>
       this.keyCounts.invalidateCachedExpiry(one),
     )
   }

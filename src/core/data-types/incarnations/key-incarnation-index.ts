@@ -4,7 +4,8 @@
  * without scanning its elements (E3 latest-deadline).
  *
  * A string or counter without a TTL has no entry until another item, such as an expiry record, is
- * added to its incarnation. If such an item stores an incarnation id, it is called lone.
+ * added to its incarnation. If such an item stores an incarnation id, it is called lone. Most
+ * collections without a TTL have no entry either (`lone-collections.ts`).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -16,127 +17,28 @@ import type { Cursor } from '../../map/range-index.ts'
 import { subkeyPrefix, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
+import type { SubkeyCountIndex } from '../keys/subkey-counts.ts'
+import { expiresWithKeyIncarnation, keyIncarnationIdOf, latestDeadline } from './key-incarnation.ts'
 import {
-  ElementItemCounts,
-  expiresWithKeyIncarnation,
-  keyIncarnationIdOf,
-  latestDeadline,
-  expiryRecordSubkey,
-} from './key-incarnation.ts'
+  bytesWithElements,
+  COLLECTION_BYTES,
+  ElementStats,
+  INCARNATION_ENTRY_BYTES,
+  KeyIncarnation,
+  SIZE_UNIT_BYTES,
+} from './key-incarnation-entry.ts'
 import { KeyIncarnationTable } from './key-incarnation-table.ts'
+import { LoneCollections } from './lone-collections.ts'
 
-/**
- * What a key incarnation adds to the size of a map, even if it is lone. Like `ITEM_OVERHEAD_BYTES`,
- * this and `COLLECTION_BYTES` are the same in all releases.
- */
-const INCARNATION_ENTRY_BYTES = 200
-/** What a collection's bookkeeping adds, in this index and in `SubkeyCountIndex`. */
-const COLLECTION_BYTES = 400
 /** The measured memory of an entry and its places in the indexes, without its key. */
 const ENTRY_MEMORY_BYTES = 240
-/** The deadline index sums memory sizes in 32 bits. To avoid overflow, it uses this unit. */
-const SIZE_UNIT_BYTES = 64
+/** The same for a collection in `SubkeyCountIndex`, which is all that a lone one takes. */
+const LONE_COLLECTION_MEMORY_BYTES = 270
 
 interface PrimaryIndex {
   findSiblings(internalKey: string): readonly Item[]
   siblingCount(internalKey: string): number
   fromKey(internalKey: string): Iterable<Item>
-}
-
-/** Running totals for the collection elements of one key incarnation (one lifetime of a key). */
-class ElementStats extends ElementItemCounts {
-  /**
-   * The number of element items that expire together with the key. This and the fields below leave
-   * out items that have an expiry time of their own.
-   */
-  itemCount = 0
-  bytes = 0
-  /**
-   * The greatest deadline among the counted items. If the last item with this deadline is removed
-   * (`atLatest` drops to 0), the value is too high until a rescan.
-   */
-  latest = 0
-  /** The number of items whose deadline is `latest`. */
-  atLatest = 0
-  /**
-   * The latest write timestamp of any item counted so far, even if since removed. In milliseconds.
-   */
-  lastWrittenAt = 0
-}
-
-/** One lifetime of a key, from its creation until it is replaced, deleted or expires. */
-export class KeyIncarnation {
-  readonly key: string
-  readonly id: string
-  /** When this lifetime of the key expires, in wall-clock milliseconds. */
-  deadline = NEVER
-  /** The number of string, counter and element items that expire at `deadline`. */
-  valueCount = 0
-  /** The number of expiry records (written by EXPIRE and PERSIST) of this key incarnation. */
-  records = 0
-  /** The number of string and counter items that store this id, as of the latest commit. */
-  stringsWithId = 0
-  /** The estimated memory of this object and of the stored items that belong to it. */
-  bytes = 0
-  /** The value of `KeyIncarnationIndex.version` at the last commit that changed this entry. */
-  changedInVersion = 0
-  /**
-   * The item counts, memory and latest deadline of the key's collection elements, such as hash
-   * fields. Undefined if there are no elements.
-   */
-  subkeys: ElementStats | undefined = undefined
-
-  constructor(key: string, id: string) {
-    this.key = key
-    this.id = id
-  }
-
-  /** The internal key under which EXPIRE and PERSIST store their items for this key incarnation. */
-  get name(): string {
-    return expiryRecordSubkey(this.key, this.id)
-  }
-
-  /**
-   * An alias of `deadline`. `KeyCounts` sorts expiring keys by `expiry`, and with this getter it
-   * can index this object itself instead of allocating an entry.
-   */
-  get expiry(): number {
-    return this.deadline
-  }
-
-  /** Whether this has only a lone item, and so needs no entry in the index. */
-  get isLone(): boolean {
-    const { valueCount, stringsWithId, records, subkeys, deadline } = this
-    const hasOneItem = valueCount === 1 && records === 0 && subkeys === undefined
-    return hasOneItem && stringsWithId === 1 && deadline === NEVER
-  }
-
-  hasItem(item: Item): boolean {
-    return expiresWithKeyIncarnation(item) && keyIncarnationIdOf(item) === this.id
-  }
-
-  // `RangeIndex` keeps range sums of the four properties `lane0` to `lane3`. `garbageSize` uses the
-  // first two to total the items and the memory of all expired key incarnations.
-
-  /** Summed by `RangeIndex`: the number of items. */
-  get lane0(): number {
-    return this.valueCount + this.records
-  }
-
-  /** Summed by `RangeIndex`: the memory, in units of `SIZE_UNIT_BYTES`. */
-  get lane1(): number {
-    return Math.ceil(this.bytes / SIZE_UNIT_BYTES)
-  }
-
-  /** Required by `RangeIndex`, but unused here. */
-  get lane2(): number {
-    return 0
-  }
-
-  /** Required by `RangeIndex`, but unused here. */
-  get lane3(): number {
-    return 0
-  }
 }
 
 export interface GarbageSize {
@@ -149,7 +51,8 @@ export class KeyIncarnationIndex {
   version = 0
   readonly #primaryIndex: PrimaryIndex
   readonly #table = new KeyIncarnationTable<KeyIncarnation>()
-  /** The number of key incarnations that have collection elements. */
+  readonly #loneCollections: LoneCollections
+  /** The number of entries that have collection elements. */
   #collectionCount = 0
   /** The number of string and counter items with an incarnation id that no entry counts. */
   #loneCount = 0
@@ -172,28 +75,41 @@ export class KeyIncarnationIndex {
    * The key incarnations changed in this commit. Until `recomputeDirty` runs, they are in neither
    * `#byDeadline` nor `#withoutValues`.
    */
-  readonly #dirty = new Set<KeyIncarnation>()
+  #dirty = new Set<KeyIncarnation>()
 
   readonly #onChange: (incarnation: KeyIncarnation) => void
 
   /** @param onChange called for each changed key incarnation, before its deadline is updated */
-  constructor(primaryIndex: PrimaryIndex, onChange: (incarnation: KeyIncarnation) => void) {
+  constructor(
+    primaryIndex: PrimaryIndex,
+    subkeyCounts: SubkeyCountIndex,
+    onChange: (incarnation: KeyIncarnation) => void,
+  ) {
+    this.#loneCollections = new LoneCollections(subkeyCounts)
     this.#onChange = onChange
     this.#primaryIndex = primaryIndex
   }
 
   get bytes(): number {
-    const count = this.#table.size + this.#loneCount
-    return count * INCARNATION_ENTRY_BYTES + this.#collectionCount * COLLECTION_BYTES
+    const { size: lone } = this.#loneCollections
+    const count = this.#table.size + this.#loneCount + lone
+    return count * INCARNATION_ENTRY_BYTES + (this.#collectionCount + lone) * COLLECTION_BYTES
   }
 
   /** The estimated real memory. Unlike `bytes`, it may differ between releases. */
   get memoryBytes(): number {
     const { size, keyBytes } = this.#table
-    return size * ENTRY_MEMORY_BYTES + keyBytes + this.#collectionCount * COLLECTION_BYTES
+    const lone = this.#loneCollections
+    return (
+      size * ENTRY_MEMORY_BYTES +
+      keyBytes +
+      this.#collectionCount * COLLECTION_BYTES +
+      lone.size * LONE_COLLECTION_MEMORY_BYTES +
+      lone.keyBytes
+    )
   }
 
-  /** The number of entries. Lone items have none. */
+  /** The number of entries. Lone items and collections have none. */
   get size(): number {
     return this.#table.size
   }
@@ -203,9 +119,10 @@ export class KeyIncarnationIndex {
     return this.#byDeadline.size > 0 || this.#withoutValues.size > 0
   }
 
-  /** All key incarnations. Those of lone items take a scan, and their entries are temporary. */
+  /** All key incarnations. The lone ones take a scan, and their entries are temporary. */
   *all(): Generator<KeyIncarnation, undefined> {
     yield* this.#table.all()
+    yield* this.#loneCollections.all()
     for (const item of this.#loneCount > 0 ? this.#primaryIndex.fromKey('') : []) {
       if (!this.#isLone(item)) continue
       const incarnation = new KeyIncarnation(item.key, keyIncarnationIdOf(item))
@@ -233,7 +150,8 @@ export class KeyIncarnationIndex {
   }
 
   get(key: string, id: string): KeyIncarnation | undefined {
-    return this.#table.get(key, id)
+    const found = this.#table.get(key, id) ?? this.#loneCollections.find(key)
+    return found?.id === id ? found : undefined
   }
 
   /**
@@ -241,12 +159,14 @@ export class KeyIncarnationIndex {
    * of its own, or if its incarnation is not indexed.
    */
   of(item: Item): KeyIncarnation | undefined {
-    if (this.#table.size === 0 || !expiresWithKeyIncarnation(item)) return undefined
+    const lone = this.#loneCollections
+    if (this.#table.size + lone.size === 0 || !expiresWithKeyIncarnation(item)) return undefined
     const key = userKeyOf(item.key)
     // Check the key first: a string without a TTL is rarely in this index, and encoding its dot as
     // an incarnation id is slow.
-    if (item.incarnation === undefined && !this.#table.hasKey(key)) return undefined
-    return this.#table.get(key, keyIncarnationIdOf(item))
+    if (item.incarnation === undefined && !this.#table.hasKey(key) && !lone.has(key))
+      return undefined
+    return this.get(key, keyIncarnationIdOf(item))
   }
 
   /**
@@ -255,7 +175,8 @@ export class KeyIncarnationIndex {
    * successor.
    */
   listWithElements(key: string): readonly KeyIncarnation[] {
-    return this.#table.listWithElements(key)
+    const lone = this.#loneCollections.find(key)
+    return lone === undefined ? this.#table.listWithElements(key) : [lone]
   }
 
   /** An alias of `listWithElements`, kept for library users. Releases up to 0.4.0 had this name. */
@@ -306,7 +227,7 @@ export class KeyIncarnationIndex {
 
   /**
    * Records an added (1) or removed (-1) item in its key incarnation. Call `recomputeDirty` before
-   * the next read of this index.
+   * the next read of this index. `SubkeyCountIndex` must not have seen the change yet.
    */
   recordItemChange(item: Item, delta: 1 | -1): void {
     const subkey = parseSubkey(item.key)
@@ -327,7 +248,7 @@ export class KeyIncarnationIndex {
   #markStringItemDirty(item: Item, delta: 1 | -1): void {
     const incarnation = this.of(item)
     if (item.incarnation !== undefined) this.#loneCount += delta
-    if (incarnation !== undefined) return this.#markDirty(incarnation)
+    if (incarnation !== undefined) return void this.#getOrCreateForUpdate(item.key, incarnation.id)
     if (item.incarnation === undefined) return
     // A new lone item needs no entry, not even until the commit ends.
     if (delta > 0 && item.deadline() === NEVER && this.#primaryIndex.siblingCount(item.key) === 1)
@@ -354,6 +275,12 @@ export class KeyIncarnationIndex {
   }
 
   #getOrCreateForUpdate(key: string, id: string): KeyIncarnation {
+    const lone = this.#loneCollections.take(key)
+    if (lone !== undefined) {
+      this.#table.add(lone)
+      this.#collectionCount++
+      this.#markDirty(lone)
+    }
     let incarnation = this.#table.get(key, id)
     if (incarnation === undefined) this.#table.add((incarnation = new KeyIncarnation(key, id)))
     this.#markDirty(incarnation)
@@ -390,12 +317,21 @@ export class KeyIncarnationIndex {
       const { valueCount, records, deadline, subkeys } = incarnation
       if (valueCount > 0) {
         if (deadline !== NEVER) this.#byDeadline.insert(incarnation)
+        else if (subkeys !== undefined) this.#dropEntryIfLoneCollection(incarnation)
       } else if (records > 0) {
         this.#withoutValues.set(incarnation, this.#expiryRecordsOf(incarnation)[0]!.ms)
         this.#updateLeftoverExpiryRecordTotals(incarnation, 1)
       } else if (subkeys === undefined) this.#table.delete(incarnation)
     }
-    this.#dirty.clear()
+    // A new Set, because V8 would promote all entries that pass through an old one.
+    this.#dirty = new Set()
+  }
+
+  #dropEntryIfLoneCollection(incarnation: KeyIncarnation): void {
+    if (this.#table.listWithElements(incarnation.key).length > 1) return
+    if (!this.#loneCollections.tryAdd(incarnation)) return
+    this.#table.delete(incarnation)
+    this.#collectionCount--
   }
 
   #dropElementStats(incarnation: KeyIncarnation): void {
@@ -421,8 +357,7 @@ export class KeyIncarnationIndex {
     incarnation.changedInVersion = this.version
     incarnation.stringsWithId = strings.filter((item) => item.incarnation !== undefined).length
     incarnation.valueCount = strings.length + (subkeys?.itemCount ?? 0)
-    incarnation.bytes =
-      INCARNATION_ENTRY_BYTES + (subkeys === undefined ? 0 : COLLECTION_BYTES + subkeys.bytes)
+    incarnation.bytes = bytesWithElements(subkeys)
     for (const item of [...strings, ...records]) incarnation.bytes += estimateItemBytes(item)
     if (records.length > 0) incarnation.deadline = latestDeadline(records)
     else if (incarnation.valueCount === 0) incarnation.deadline = NEVER

@@ -19,7 +19,7 @@ class KeyIncarnationsById<T> extends Map<string, T> {
 }
 
 export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
-  readonly #byKey = new Map<string, T | KeyIncarnationsById<T>>()
+  #byKey = new Map<string, T | KeyIncarnationsById<T>>()
   #size = 0
   #keyBytes = 0
 
@@ -57,18 +57,18 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
     return found?.subkeys === undefined ? NONE : [found]
   }
 
-  /** Adds a new key incarnation. Precondition: `entry.subkeys` is still undefined. */
   add(entry: T): void {
     this.#size++
     this.#keyBytes += entry.key.length
     const found = this.#byKey.get(entry.key)
-    if (found === undefined) this.#byKey.set(entry.key, entry)
-    else if (found instanceof KeyIncarnationsById) found.set(entry.id, entry)
+    if (found === undefined) return void this.#byKey.set(entry.key, entry)
+    if (found instanceof KeyIncarnationsById) found.set(entry.id, entry)
     else {
       const several = new KeyIncarnationsById<T>().set(found.id, found).set(entry.id, entry)
       several.withElements = this.listWithElements(entry.key)
       this.#byKey.set(entry.key, several)
     }
+    if (entry.subkeys !== undefined) this.updateHasElementsIndex(entry)
   }
 
   /**
@@ -82,13 +82,16 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
     found.withElements = entry.subkeys === undefined ? others : [...others, entry]
   }
 
-  /** Removes a key incarnation. All its collection elements must already be gone. */
-  delete({ key, id }: T): void {
+  delete({ key, id, subkeys }: T): void {
     this.#size--
     this.#keyBytes -= key.length
+    // Each lone collection passes through here, and V8 would promote what an old Map once held.
+    if (this.#size === 0) return void (this.#byKey = new Map())
     const found = this.#byKey.get(key)
     if (!(found instanceof KeyIncarnationsById)) return void this.#byKey.delete(key)
     found.delete(id)
+    if (subkeys !== undefined)
+      found.withElements = found.withElements.filter((one) => one.id !== id)
     if (found.size === 1) for (const last of found.values()) this.#byKey.set(key, last)
   }
 }

@@ -47,6 +47,10 @@ class CollectionMetadata implements ActorWrite {
    * the end, the delete rescans from the start, for elements that were added in the meantime.
    */
   declare cleared?: string | undefined
+  /** The id of a lone collection's key incarnation, and the rest of its entry (`lone-collections.ts`). */
+  loneIncarnationId: string | undefined = undefined
+  loneElementBytes = 0
+  loneWrittenAt = 0
 
   constructor({ actor, counter, ms }: Item) {
     this.actor = actor
@@ -168,6 +172,13 @@ export class SubkeyCountIndex {
     if (counts === undefined) return
     if (mayBeHidden) (counts.doubtful ??= new Set()).add(subkey)
     else counts.doubtful?.delete(subkey)
+  }
+
+  setLoneIncarnation(key: string, id: string | undefined, elementBytes = 0, writtenAt = 0): void {
+    const counts = this.#countsByKey.get(key)!
+    counts.loneIncarnationId = id
+    counts.loneElementBytes = elementBytes
+    counts.loneWrittenAt = writtenAt
   }
 
   saveDeleteProgress(key: string, subkey: string | undefined): void {

@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 
 /**
  * The result of syncing with one member of the map in a GC round. This daemon received the member's

@@ -9,7 +9,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { EngineContext } from '../../context/engine-context.ts'
-import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
 import type { Command } from '../../data-types/write/transaction.ts'
 import { toBinaryString } from '../../dots/bytes.ts'

@@ -10,7 +10,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { EngineContext } from '../../context/engine-context.ts'
-import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 import type { GcHistory } from '../../map/records/record-layout.ts'
 import type { Peer } from '../../peers/peer.ts'
 

@@ -13,7 +13,7 @@ import {
   keyIncarnationIdOf,
   latestDeadline,
 } from '../../data-types/incarnations/key-incarnation.ts'
-import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-index.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import { includesItem } from '../../map/item-identity.ts'

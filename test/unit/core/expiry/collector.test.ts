@@ -1,6 +1,6 @@
 /** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/concepts/expiry.md). */
 import assert from 'node:assert/strict'
-import type { KeyIncarnation } from '../../../../src/core/data-types/incarnations/key-incarnation-index.ts'
+import type { KeyIncarnation } from '../../../../src/core/data-types/incarnations/key-incarnation-entry.ts'
 import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { HOUR_MS, ROUNDS_MS, ExpiryFixture } from './world.ts'
