@@ -53,7 +53,10 @@ function computeKeyExpiry(
     const isCounter =
       only.kind === KIND_COUNTER && only.incarnation !== undefined && only.expiry === 0
     // The tombstone of a TTL in data format 1 is no counted subkey, but can hide an expiring string.
-    const mayBeHidden = only.expiry !== 0 && replica.hasOnlyTombstones(encodeSubkey(key, 't'))
+    const mayBeHidden =
+      only.expiry !== 0 &&
+      replica.tombstones.items > 0 &&
+      replica.hasOnlyTombstones(encodeSubkey(key, 't'))
     if (other === undefined && (isString || isCounter) && !mayBeHidden) {
       return only.expiry || (replica.incarnations.of(only)?.deadline ?? NEVER)
     }
