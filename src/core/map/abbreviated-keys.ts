@@ -9,6 +9,7 @@ import { copyBinaryString } from '../dots/bytes.ts'
 import { insertEntry, removeEntry } from './slot-arrays.ts'
 
 const WORD_BYTES = 4
+const TIES_SHARE_MAX = 1 / 8
 
 export interface SlotRange {
   from: number
@@ -20,14 +21,28 @@ export class AbbreviatedKeys {
   #words: number[]
   #length: number
 
+  private constructor(prefix: string, words: number[]) {
+    this.#prefix = prefix
+    this.#words = words
+    this.#length = words.length
+  }
+
   /** `keys` is sorted, and not empty. */
-  constructor(keys: readonly string[]) {
+  static of(keys: readonly string[]): AbbreviatedKeys {
     const [first, last] = [keys[0]!, keys.at(-1)!]
     let length = 0
     while (length < first.length && first[length] === last[length]) length++
-    this.#prefix = copyBinaryString(first.slice(0, length))
-    this.#words = keys.map((key) => wordAt(key, length))
-    this.#length = keys.length
+    const words = keys.map((key) => wordAt(key, length))
+    return new AbbreviatedKeys(copyBinaryString(first.slice(0, length)), words)
+  }
+
+  /** The keys in [from, to), without reading them. Undefined if so many tie that a longer prefix pays. */
+  slice(from: number, to: number): AbbreviatedKeys | undefined {
+    const words = this.#words.slice(from, to)
+    const ties = words.filter((word, at) => at > 0 && word === words[at - 1]).length
+    return ties > TIES_SHARE_MAX * words.length
+      ? undefined
+      : new AbbreviatedKeys(this.#prefix, words)
   }
 
   /** The keys before `from` are less than `key`, and those from `to` on are greater. */

@@ -85,7 +85,7 @@ export class ItemTable {
     const records = this.#records
     const cached = usesCache ? this.#lookupCache.get(key) : undefined
     if (cached !== undefined) return [records.unpack(cached, key)]
-    const cursor = this.#seekKey(key)
+    const cursor = this.#byKey.from(this.#atKey(key), { key, wantsOnlyKey: true })
     const first = cursor.nextItem()
     if (!this.#hasKey(first, key)) return []
     // Start with an exact-size array: this runs for every key of a pull, most keys have one item,
@@ -176,9 +176,13 @@ export class ItemTable {
   insert(item: Item): boolean {
     const address = this.#records.pack(item)
     let hasSiblings = false
-    this.#byKey.insert(address, (neighbour) => {
-      hasSiblings ||= this.#records.compareKeys(neighbour, address) === 0
-    })
+    this.#byKey.insert(
+      address,
+      (neighbour) => {
+        hasSiblings ||= this.#records.compareKeys(neighbour, address) === 0
+      },
+      item.key,
+    )
     this.#byDot.insert(address)
     this.#byTime.insert(address)
     if (hasSiblings) this.#lookupCache.update(item.key, undefined)
@@ -188,7 +192,7 @@ export class ItemTable {
 
   remove(item: Item): void {
     const address = this.#addressOf(item)!
-    this.#byKey.delete(address)
+    this.#byKey.delete(address, item.key)
     this.#byDot.delete(address)
     this.#byTime.delete(address)
     this.#lookupCache.update(item.key, undefined)
@@ -200,7 +204,7 @@ export class ItemTable {
   replace(old: Item, item: Item): void {
     const from = this.#lookupCache.get(old.key) ?? this.#seekKey(old.key).nextItem()!
     const to = this.#records.pack(item)
-    this.#byKey.replace(from, to)
+    this.#byKey.replace(from, to, item.key)
     this.#byDot.delete(from)
     this.#byDot.insert(to)
     this.#byTime.delete(from)
@@ -216,10 +220,11 @@ export class ItemTable {
   }
 
   #onMove(from: Address, to: Address): void {
-    this.#byKey.replace(from, to)
+    const key = this.#records.keyOf(to)
+    this.#byKey.replace(from, to, key)
     this.#byDot.replace(from, to)
     this.#byTime.replace(from, to)
-    this.#lookupCache.update(this.#records.keyOf(to), to)
+    this.#lookupCache.update(key, to)
   }
 
   #seekKey(key: string): Cursor<Address> {

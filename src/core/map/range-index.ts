@@ -95,7 +95,7 @@ export class Cursor<T> implements IterableIterator<T> {
   #leaf: Node<T> | undefined
   #at: number
 
-  constructor(leaf: Node<T>, at: number) {
+  constructor(leaf: Node<T> | undefined, at: number) {
     this.#leaf = leaf
     this.#at = at
   }
@@ -179,10 +179,11 @@ export class RangeIndex<T> implements Iterable<T> {
 
   /**
    * Inserts an item. Returns false, and changes nothing, if an equal item exists. `onNeighbour` is
-   * called with the new item's predecessor and successor.
+   * called with the new item's predecessor and successor, unless their abbreviations show that neither
+   * has the item's `key`. Here and below, naming that key saves reading it.
    */
-  insert(item: T, onNeighbour?: (neighbour: T) => void): boolean {
-    if (!this.#insert(this.root, item, this.#keyOf?.(item), onNeighbour)) return false
+  insert(item: T, onNeighbour?: (neighbour: T) => void, key = this.#keyOf?.(item)): boolean {
+    if (!this.#insert(this.root, item, key, onNeighbour)) return false
     if (this.root.length === NODE_SLOTS) {
       const root = new Node([leastItem(this.root)], [this.root], 1)
       this.#recomputeAggregate(root)
@@ -193,8 +194,8 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /** Removes the item that equals `probe`; false if there is none. */
-  delete(probe: T): boolean {
-    if (this.#delete(this.root, probe, this.#keyOf?.(probe)) === undefined) return false
+  delete(probe: T, key = this.#keyOf?.(probe)): boolean {
+    if (this.#delete(this.root, probe, key) === undefined) return false
     if (this.root.length === 1 && this.root.children !== undefined) {
       this.root = this.root.children[0]!
     }
@@ -205,15 +206,15 @@ export class RangeIndex<T> implements Iterable<T> {
    * Puts `item` in the slot of `old`. No other item may sort between the two, and `keyOf` must be
    * the same for both. Returns false if `old` is absent.
    */
-  replace(old: T, item: T): boolean {
-    return this.#replace(this.root, old, item, this.#keyOf?.(old))
+  replace(old: T, item: T, key = this.#keyOf?.(old)): boolean {
+    return this.#replace(this.root, old, item, key)
   }
 
   /** The item that equals `probe`. */
   get(probe: T): T | undefined {
     let node = this.root
     for (;;) {
-      const at = this.#binarySearch(node, probe)
+      const at = binarySearch(node, probe, this.#compare)
       if (node.children === undefined) return at < 0 ? undefined : node.slots[at]
       node = node.children[at < 0 ? Math.max(~at - 1, 0) : at]!
     }
@@ -226,17 +227,23 @@ export class RangeIndex<T> implements Iterable<T> {
   /**
    * Iterates in ascending order from the first item at or above the bound. If `inclusive` is false,
    * items at the bound are skipped. If the bound is at a `key` (see `keyOf`), naming it saves time.
+   * With `wantsOnlyKey`, the cursor is empty if the abbreviations show that no item has that key.
    */
-  from(bound?: ItemBound<T>, options?: { inclusive?: boolean; key?: string }): Cursor<T> {
+  from(
+    bound?: ItemBound<T>,
+    options?: { inclusive?: boolean; key?: string; wantsOnlyKey?: boolean },
+  ): Cursor<T> {
     const skipEqual = options?.inclusive === false ? 1 : 0
     let node = this.root
     for (;;) {
-      const below =
-        bound === undefined
-          ? 0
-          : countSlotsBelow(node, bound, skipEqual, this.#slotsToSearch(node, options?.key))
-      if (node.children === undefined) return new Cursor(node, below)
-      node = node.children[Math.max(below - 1, 0)]!
+      const ties = this.#slotsToSearch(node, options?.key)
+      const below = bound === undefined ? 0 : countSlotsBelow(node, bound, skipEqual, ties)
+      if (node.children !== undefined) node = node.children[Math.max(below - 1, 0)]!
+      else
+        return new Cursor(
+          options?.wantsOnlyKey === true && lacksKey(node, ties) ? undefined : node,
+          below,
+        )
     }
   }
 
@@ -338,11 +345,13 @@ export class RangeIndex<T> implements Iterable<T> {
     const { slots, length } = node
     const isLast =
       this.#isMostlyAppended && length > 0 && this.#compare(slots[length - 1]!, item) < 0
-    const found = isLast ? ~length : this.#binarySearch(node, item, key)
+    const ties = this.#slotsToSearch(node, key)
+    const found = isLast ? ~length : binarySearch(node, item, this.#compare, ties)
     if (node.children === undefined) {
       if (found >= 0) return false
-      if (onNeighbour !== undefined) visitNeighbours(node, ~found, onNeighbour)
-      this.#insertSlot(node, ~found, item)
+      if (onNeighbour !== undefined && !lacksKey(node, ties))
+        visitNeighbours(node, ~found, onNeighbour)
+      this.#insertSlot(node, ~found, item, key)
     } else {
       const at = found < 0 ? Math.max(~found - 1, 0) : found
       const child = node.children[at]!
@@ -397,30 +406,13 @@ export class RangeIndex<T> implements Iterable<T> {
    */
   #findSlot(leaf: Node<T>, probe: T): number {
     const same = leaf.slots.indexOf(probe)
-    return same < 0 ? this.#binarySearch(leaf, probe) : same
+    return same < 0 ? binarySearch(leaf, probe, this.#compare) : same
   }
 
   /** The index of the child whose subtree covers `item`. */
   #childFor(node: Node<T>, item: T, key: string | undefined): number {
-    const found = this.#binarySearch(node, item, key)
+    const found = binarySearch(node, item, this.#compare, this.#slotsToSearch(node, key))
     return found < 0 ? Math.max(~found - 1, 0) : found
-  }
-
-  /**
-   * Binary search: the index of the slot that equals `item`, or the complement of its insertion
-   * point.
-   */
-  #binarySearch(node: Node<T>, item: T, key?: string): number {
-    const { slots } = node
-    let { from: low, to: high } = this.#slotsToSearch(node, key)
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      const order = this.#compare(slots[middle]!, item)
-      if (order === 0) return middle
-      if (order < 0) low = middle + 1
-      else high = middle
-    }
-    return ~low
   }
 
   /** The slots that a search must read. Earlier ones are below `key`, and later ones above it. */
@@ -430,12 +422,12 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   #keysOf(node: Node<T>): AbbreviatedKeys {
-    return (node.keys ??= new AbbreviatedKeys(node.slots.slice(0, node.length).map(this.#keyOf!)))
+    return (node.keys ??= AbbreviatedKeys.of(node.slots.slice(0, node.length).map(this.#keyOf!)))
   }
 
-  #insertSlot(node: Node<T>, at: number, item: T): void {
+  #insertSlot(node: Node<T>, at: number, item: T, key = this.#keyOf?.(item)): void {
     node.slots = insertEntry(node.slots, node.length++, at, item)
-    node.keys = node.keys?.withKey(at, this.#keyOf!(item))
+    node.keys = node.keys?.withKey(at, key!)
   }
 
   #updateSlotOfChild(parent: Node<T>, at: number): void {
@@ -457,8 +449,9 @@ export class RangeIndex<T> implements Iterable<T> {
     )
     left.slots = left.slots.slice(0, splitAt)
     left.children = left.children?.slice(0, splitAt)
+    right.keys = left.keys?.slice(splitAt, left.length)
+    left.keys = left.keys?.slice(0, splitAt)
     left.length = splitAt
-    left.keys = undefined
     if (left.children === undefined) {
       right.next = left.next
       left.next = right
@@ -510,6 +503,28 @@ export class RangeIndex<T> implements Iterable<T> {
 
 function leastItem<T>(node: Node<T>): T {
   return node.slots[0]!
+}
+
+/** The index of the slot that equals `item`, or the complement of its insertion point. */
+function binarySearch<T>(
+  { slots, length }: Node<T>,
+  item: T,
+  compare: (a: T, b: T) => number,
+  { from: low, to: high }: SlotRange = { from: 0, to: length },
+): number {
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    const order = compare(slots[middle]!, item)
+    if (order === 0) return middle
+    if (order < 0) low = middle + 1
+    else high = middle
+  }
+  return ~low
+}
+
+/** Whether a key that ties with these slots of a leaf is in no item. Behind the last slot, the next leaf may have it. */
+function lacksKey<T>(leaf: Node<T>, ties: SlotRange): boolean {
+  return ties.from === ties.to && ties.to < leaf.length
 }
 
 /** Counts a node's slots below the bound. If `includeEqual` is 1, slots at the bound count too. */

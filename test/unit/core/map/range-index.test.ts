@@ -409,11 +409,32 @@ describe('a range index with abbreviated keys', () => {
               found,
               sorted.find((one) => one >= key),
             )
+            const only = index.from((one) => compareBinaryStrings(one, key), {
+              key,
+              wantsOnlyKey: true,
+            })
+            assert.equal(only.nextItem() === key, model.has(key))
           }
         }
       }),
       { numRuns: 40 },
     )
+  })
+
+  it('reports a neighbour with the same key, also in the next leaf', () => {
+    const keyOf = (entry: string): string => entry.slice(0, -1)
+    const keys = Array.from({ length: 2_000 }, (_, i) => `${10_000 + i}`)
+    for (const suffix of ['a', 'c']) {
+      const index = RangeIndex.fromSorted(
+        keys.map((key) => `${key}b`),
+        { compare: compareBinaryStrings, keyOf },
+      )
+      for (const key of keys) {
+        const met: string[] = []
+        index.insert(key + suffix, (neighbour) => met.push(neighbour))
+        assert.ok(met.includes(`${key}b`), key)
+      }
+    }
   })
 
   it('reads only the items whose abbreviations tie', () => {
