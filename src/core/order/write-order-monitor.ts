@@ -111,6 +111,18 @@ export class WriteOrderMonitor {
     this.#engine.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
   }
 
+  /** Without a link, no other event may come when the wait for a missing write ends. */
+  nextWakeupAt(): number {
+    if (this.#engine.peers.size > 0) return Infinity
+    const { mono } = this.#engine.now()
+    let at = Infinity
+    for (const since of this.#noProgressSince.values()) {
+      const end = since + PERSISTENT_DIFFERENCE_MS
+      if (end > mono) at = Math.min(at, end)
+    }
+    return at
+  }
+
   /** Tracks whether write order is guaranteed, and commits any watermark change that is due. */
   afterEvents(): void {
     const { watermarks } = this.#engine.replica
@@ -174,7 +186,7 @@ export class WriteOrderMonitor {
     if (this.#engine.policy.followsUpstream) return
     const { mono } = this.#engine.now()
     for (const [actor, since] of this.#noProgressSince) {
-      if (mono - since < PERSISTENT_DIFFERENCE_MS) continue
+      if (mono < since + PERSISTENT_DIFFERENCE_MS) continue
       const peers = [...this.#engine.peers.values()]
       if (peers.length === 0 && !this.#engine.isAlone()) return
       if (peers.some(({ watermarks }) => (watermarks?.askedAt ?? -Infinity) <= since)) continue

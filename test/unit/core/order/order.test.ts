@@ -269,6 +269,20 @@ describe('causal write order:', () => {
     })
   }
 
+  it('the last member gives up on a missing write after two minutes, although nothing else wakes it', () => {
+    const world = new OrderCluster({}, ({ settings }) => (settings.order = { wait: 0 }))
+    const { a, b } = world
+    world.lose(a, put('data'))
+    world.do(a, put('pointer'))
+    world.crash(a, a.disk.batches)
+    world.pass(MINUTE_MS)
+    world.roster.remove(a)
+    world.pass(MINUTE_MS / 2)
+    assert.equal(world.order(b).state, 'catching-up')
+    world.pass(MINUTE_MS / 2 + 1_000)
+    assert.equal(world.order(b).state, 'kept')
+  })
+
   it('a replica at its memory limit applies an atomic put and delete that needs no extra memory', () => {
     const world = new OrderCluster()
     const { a, b } = world
