@@ -128,7 +128,8 @@ export class ConvergeCheck {
     const members = this.#fleet.nodes.filter((one) => named.has(one.id))
     // It may have confirmed, and lost its disk before the others did. Or it lost what only it had, and confirmed then.
     const isReplaced = (one: SimNode): boolean =>
-      this.#lostDisks.has(one) && one.run !== question.seen.get(one)?.run
+      this.#lostDisks.has(one) &&
+      (one.engine === undefined || one.run !== question.seen.get(one)?.run)
     const intact = members.filter((member) => !isReplaced(member))
     for (const one of intact) {
       for (const other of intact) {
