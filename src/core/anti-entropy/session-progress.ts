@@ -14,10 +14,11 @@ import type { PeerView } from './peer-view.ts'
 import type { RepairCandidates } from './ranges/range-reconciliation.ts'
 
 /**
- * A session remembers so many of its changed keys, to count each once. A first sync can bring
- * millions; of the further keys, one that changes twice counts twice.
+ * A session remembers its changed keys in this much memory, or in the daemon's share for a cache, to
+ * count each once. A first sync can bring millions; of the further keys, one that changes twice counts twice.
  */
-const REMEMBERED_KEYS_MAX = 65_536
+const REMEMBERED_BYTES_MAX = 4 * 1024 * 1024
+const REMEMBERED_KEY_OVERHEAD_BYTES = 48
 
 export class SessionProgress {
   readonly #channel: SessionChannel
@@ -26,6 +27,7 @@ export class SessionProgress {
   readonly #inlineBytes: number
   readonly #heldBackCountAtStart: number
   readonly #changedKeys = new Set<string>()
+  #changedKeyBytes = 0
   /**
    * The keys and dots that may differ between the replicas. The session will query the peer about
    * each.
@@ -131,8 +133,11 @@ export class SessionProgress {
 
   #countChangedKey(key: string): void {
     if (this.#changedKeys.has(key)) return
-    if (this.#changedKeys.size < REMEMBERED_KEYS_MAX) this.#changedKeys.add(key)
-    this.#channel.result.keysChanged++
+    const { host, result } = this.#channel
+    result.keysChanged++
+    this.#changedKeyBytes += REMEMBERED_KEY_OVERHEAD_BYTES + key.length
+    if (this.#changedKeyBytes <= Math.min(REMEMBERED_BYTES_MAX, host.replica.memory.heapShareBytes))
+      this.#changedKeys.add(key)
   }
 
   /**

@@ -74,8 +74,8 @@ export class Replica {
    */
   readonly hearsay = new SecondHandRemovals()
   /** Recently removed items, cached to detect a different item with the same dot. */
-  readonly dropped = new RecentlyRemovedCache(
-    () => this.memory.bufferBytesMax * REMOVED_CACHE_SHARE,
+  readonly dropped = new RecentlyRemovedCache(() =>
+    Math.min(this.memory.bufferBytesMax * REMOVED_CACHE_SHARE, this.memory.heapShareBytes),
   )
   /**
    * Items that a peer has removed, but that this read-only replica still needs

@@ -191,6 +191,24 @@ describe('a daemon with little memory', function () {
     redis.end()
   })
 
+  it('catches up on the deletes of more keys than its heap holds', async () => {
+    const wrap = ['env', 'NODE_OPTIONS=--max-old-space-size=64']
+    const [large, small] = await fleet().startMany(2, {}, (i) => ({
+      wrap: i === 0 ? ['env', 'HEARSAY_REDIS_ALLOW_FLUSH=true'] : wrap,
+    }))
+    assert.ok(large !== undefined && small !== undefined)
+    const redis = new WireClient(path.join(large.dir, 's-redis.sock'))
+    const keys = Array.from({ length: 4 * KEYS }, (_, i) => `${i}`.padEnd(KEY_CHARACTERS, 'k'))
+    await redis.all(keys.map((key) => ['SET', key, 'v']))
+    await converged([large, small], { waitMs: 90_000 })
+    await small.stop()
+    assert.equal(await redis.say('FLUSHALL'), '+OK')
+    await small.start()
+    await converged([large, small], { waitMs: 90_000 })
+    assert.equal((await small.client.status()).keys, 0)
+    redis.end()
+  })
+
   it('releases memory when it is idle', async () => {
     const daemon = await fleet().start()
     const young = async (): Promise<number> => {

@@ -6,14 +6,30 @@ import { emptyRepairResult } from '../../../../src/core/contract/repair-result.t
 import type { Item } from '../../../../src/core/map/item.ts'
 
 describe('the count of the keys that a session has changed', () => {
-  it('has each key once, but remembers only the first keys of a large sync', () => {
+  /** Returns a function that changes keys in a new session, and returns its count. */
+  function session(heapShareBytes = Infinity): (keys: string[]) => number {
     const result = emptyRepairResult()
-    const channel = { result, host: { quarantinedItemCount: () => 0 } } as SessionChannel
-    const progress = new SessionProgress(channel, {} as PeerView, 0)
-    const change = (keys: string[]): number => {
+    const host = { quarantinedItemCount: () => 0, replica: { memory: { heapShareBytes } } }
+    const progress = new SessionProgress({ result, host } as SessionChannel, {} as PeerView, 0)
+    return (keys) => {
       progress.recordSupersededItems(keys.map((key) => ({ key }) as Item))
       return result.keysChanged
     }
+  }
+
+  it('remembers fewer keys if they are long, or the heap is small', () => {
+    const keys = Array.from({ length: 5_000 }, (_, i) => `${i}`.padEnd(1_000, 'k'))
+    for (const [heapShareBytes, forgotten] of [
+      [Infinity, 4_500],
+      [100_000, 100],
+    ] as const) {
+      const change = session(heapShareBytes)
+      assert.equal(change([...keys, keys[0]!, keys[forgotten]!]), keys.length + 1)
+    }
+  })
+
+  it('has each key once, but remembers only the first keys of a large sync', () => {
+    const change = session()
     assert.equal(change(['a', 'b', 'a']), 2)
     assert.equal(change(Array.from({ length: 200_000 }, (_, i) => `${i}`)), 200_002)
     assert.equal(change(['a', '10000']), 200_002)
