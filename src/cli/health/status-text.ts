@@ -147,7 +147,7 @@ function buildDaemonStatusRows(status: Status, now: number): string[][] {
   const expired =
     status.itemsExpired === 0
       ? ''
-      : `, including ${formatCount(status.itemsExpired, 'value')} that expired, to be deleted later${waits === undefined ? '' : `: ${waits}`}`
+      : `; to be freed later: ${formatCount(status.itemsExpired, 'item')} of expired or deleted keys${waits === undefined ? '' : `; ${waits}`}`
   const gaps = context.gaps === 0 ? 'no gaps' : formatCount(context.gaps, 'gap')
   const more = context.catchingUp ? '; more are arriving' : ''
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses

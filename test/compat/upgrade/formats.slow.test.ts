@@ -91,7 +91,7 @@ describe('storage format upgrades:', function () {
     await b.kill()
     await hearsay(a, 'expire', 'online', '1ms')
     await until('a to name b', async () =>
-      /expired, to be deleted later: .* wait for b\n/.test((await hearsay(a, 'status')).out),
+      /to be freed later: .* wait for b\n/.test((await hearsay(a, 'status')).out),
     )
     assert.match(await a.client.metrics(), /^hearsay_garbage_absent_members 1$/m)
     assert.equal((await hearsay(a, 'forget', '--fleet', 'b')).code, 0)

@@ -36,7 +36,7 @@ All is well: complete, and the connected peer agrees.
 
   answers  complete
   order    kept
-  keys     2,503, including 12 values that expired, to be deleted later
+  keys     2,503; to be freed later: 12 items of expired or deleted keys
   changes  2,600 seen, of 5 writers, no gaps
   digest   context ${'a'.repeat(32)}  fingerprint ${'b'.repeat(32)}
   clock    fine
