@@ -13,8 +13,19 @@ import { ExpiryFixture, ROUNDS_MS } from '../expiry/world.ts'
 const KEY = 'k'
 /** `#` is the number of the step: the elements of a list must differ. */
 const COMMANDS = [
-  ...['HSET k a 1', 'HSET k a 2 b 2', 'HDEL k a', 'HINCRBY k c 1', 'HDEL k c', 'SADD k a'],
-  ...['RPUSH k e#', 'LPOP k', 'SET k v', 'INCR k', 'DEL k', 'EXPIRE k 5', 'PERSIST k'],
+  'HSET k a 1',
+  'HSET k a 2 b 2',
+  'HDEL k a',
+  'HINCRBY k c 1',
+  'HDEL k c',
+  'SADD k a',
+  'RPUSH k e#',
+  'LPOP k',
+  'SET k v',
+  'INCR k',
+  'DEL k',
+  'EXPIRE k 5',
+  'PERSIST k',
 ]
 
 /** Compares the index with a scan of the items. */
