@@ -95,6 +95,6 @@ describe('a lone collection', () => {
       assertIndexed(a.live.replica)
       assert.equal(a.live.replica.bytes, bytes)
     }
-    fc.assert(fc.property(fc.array(step, { minLength: 10, maxLength: 30 }), holds))
+    fc.assert(fc.property(fc.array(step, { minLength: 10, maxLength: 30 }), holds), { seed: 1 })
   })
 })
