@@ -132,7 +132,12 @@ export function makeRestoreTombstonesCommand(change: Change): Command<void> | un
 export function* findTombstonesRemovedTooEarly(change: Change): Generator<Item> {
   for (const item of change.removed) {
     if (!isStandaloneCounterTombstone(item) || item.expiry <= change.wall) continue
-    const { plus, minus } = mergeCounterStates(change.siblings(item.key).map(counterStateOfItem))
+    const siblings = change.siblings(item.key)
+    const { minus } = mergeCounterStates(siblings.map(counterStateOfItem))
+    // Not the merged `plus`, which repeats the resets. An eviction leaves those as they are, so
+    // counting them would undo it, without end.
+    const live = siblings.filter((one) => !isTombstone(one))
+    const plus = mergeShards(...live.map((one) => counterStateOfItem(one).plus))
     if (shardsMissingFromKnown(minus, counterStateOfItem(item).minus).some(([id]) => plus.has(id)))
       yield item
   }

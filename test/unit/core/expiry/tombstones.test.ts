@@ -44,6 +44,22 @@ describe('tombstones of deleted counters', () => {
     assert.deepEqual([world.shows(a, 'n'), world.shows(b, 'n')], ['10', '10'])
   })
 
+  it('are not restored for the sake of the increments in another tombstone', () => {
+    const world = new ExpiryFixture(2)
+    const [a, b] = world.nodes
+    world.do(a, 'INCR n')
+    world.fleet.split([a])
+    world.do(b, 'DEL n')
+    world.do(a, 'INCRBY n 10', 'DEL n')
+    const own = a.live.replica.siblings('n')
+    world.fleet.heal()
+    world.fleet.agree()
+    assert.deepEqual(world.held(), [2, 2])
+    world.fleet.command(a, (txn) => txn.replaceItems('n', own))
+    world.fleet.pass(1_000)
+    assert.deepEqual([world.held(), world.shows(a, 'n')], [[1, 1], ''])
+  })
+
   it('do not exhaust the memory of a daemon that replicates them from a peer with more memory', () => {
     const world = new ExpiryFixture(2)
     const [hub, peer] = world.nodes
