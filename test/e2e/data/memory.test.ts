@@ -102,9 +102,10 @@ describe('a daemon with little memory', function () {
   })
 
   it('rejects new keys when its heap is full, accepts overwrites and deletes, and can restart', async () => {
-    const daemon = await fleet().start(SMALL)
+    // Large enough that half of the keys outweigh the logs of their deletes, and the growth of the program.
+    const daemon = await fleet().start({ wrap: ['env', 'NODE_OPTIONS=--max-old-space-size=72'] })
     const { client } = daemon
-    const outcomes = await write(daemon, 'put', 0, KEYS)
+    const outcomes = await write(daemon, 'put', 0, 2 * KEYS)
     assert.deepEqual([...outcomes.keys()].sort(), ['MEMORY_FULL', 'done'])
     const { keys, counters, memory } = await client.status()
     assert.equal(keys, outcomes.get('done'))
@@ -116,10 +117,12 @@ describe('a daemon with little memory', function () {
     await daemon.restart()
     assert.equal((await client.status()).keys, keys)
     assert.deepEqual([...(await write(daemon, 'delete', 0, keys / 2)).keys()], ['done'])
-    await until('room for a write', async () => {
-      await client.put(keyOf(KEYS), bytes('v'))
+    const canWrite = async (): Promise<boolean> => {
+      await client.put(keyOf(2 * KEYS), bytes('v'))
       return true
-    })
+    }
+    // A refused write requests a garbage collection at most once a minute.
+    await until('room for a write', canWrite, { waitMs: 150_000 })
   })
 
   it('rejects writes at limits.memory', async () => {
