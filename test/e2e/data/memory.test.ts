@@ -50,6 +50,20 @@ describe('a daemon with little memory', function () {
     return outcomes
   }
 
+  /** Two members, and a Redis client that may flush the large one. */
+  async function startLargeAndSmall(
+    heapMiB: number,
+  ): Promise<{ large: TestDaemon; small: TestDaemon; redis: WireClient }> {
+    const [large, small] = await fleet().startMany(2, {}, (i) => ({
+      wrap: [
+        'env',
+        i === 0 ? 'HEARSAY_REDIS_ALLOW_FLUSH=true' : `NODE_OPTIONS=--max-old-space-size=${heapMiB}`,
+      ],
+    }))
+    assert.ok(large !== undefined && small !== undefined)
+    return { large, small, redis: new WireClient(path.join(large.dir, 's-redis.sock')) }
+  }
+
   it('rejects requests that do not fit into memory, on each interface, and keeps serving', async () => {
     const daemon = await fleet().start(SMALL)
     const redis = new WireClient(path.join(daemon.dir, 's-redis.sock'))
@@ -170,12 +184,7 @@ describe('a daemon with little memory', function () {
   })
 
   it("survives more of a peer's TTLs than its heap holds, a restart with them, and their flush", async () => {
-    const wrap = ['env', 'NODE_OPTIONS=--max-old-space-size=80']
-    const [large, small] = await fleet().startMany(2, {}, (i) => ({
-      wrap: i === 0 ? ['env', 'HEARSAY_REDIS_ALLOW_FLUSH=true'] : wrap,
-    }))
-    assert.ok(large !== undefined && small !== undefined)
-    const redis = new WireClient(path.join(large.dir, 's-redis.sock'))
+    const { small, redis } = await startLargeAndSmall(80)
     const keys = Array.from({ length: 4 * KEYS }, (_, i) => `${i}`.padEnd(KEY_CHARACTERS, 'k'))
     await redis.all(
       keys.flatMap((key) => [
@@ -197,12 +206,7 @@ describe('a daemon with little memory', function () {
   })
 
   it('catches up on the deletes of more keys than its heap holds', async () => {
-    const wrap = ['env', 'NODE_OPTIONS=--max-old-space-size=64']
-    const [large, small] = await fleet().startMany(2, {}, (i) => ({
-      wrap: i === 0 ? ['env', 'HEARSAY_REDIS_ALLOW_FLUSH=true'] : wrap,
-    }))
-    assert.ok(large !== undefined && small !== undefined)
-    const redis = new WireClient(path.join(large.dir, 's-redis.sock'))
+    const { large, small, redis } = await startLargeAndSmall(64)
     const keys = Array.from({ length: 3 * KEYS }, (_, i) => `${i}`.padEnd(KEY_CHARACTERS, 'k'))
     await redis.all(keys.map((key) => ['SET', key, 'v']))
     await converged([large, small], { waitMs: 240_000 })
