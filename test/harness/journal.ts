@@ -14,8 +14,10 @@ import { until } from './waits.ts'
 
 /** A journald of a namespace leaves the kernel's log and auditing alone. */
 export const NAMESPACE = '--namespace=test'
+// libfaketime leaves a semaphore in /dev/shm, named by its pid: a later process with that pid fails.
 const MOUNTS = `mount --bind "$0/run" /run && mount --bind "$0/log" /var/log &&
-  mount --bind "$0/boot" /proc/sys/kernel/random/boot_id && exec "$@"`
+  mount --bind "$0/boot" /proc/sys/kernel/random/boot_id && mount -t tmpfs shm /dev/shm &&
+  exec "$@"`
 
 export class Journal {
   readonly #dir: string
@@ -41,7 +43,9 @@ export class Journal {
     mkdirSync(path.join(run, 'systemd/journal.test'))
     writeFileSync(path.join(settings, 'test.conf'), '[Journal]\nRateLimitBurst=0\n')
     writeFileSync(path.join(this.#dir, 'boot'), `${randomUUID()}\n`)
-    const library = execFileSync('faketime', ['now', 'printenv', 'LD_PRELOAD']).toString().trim()
+    const library = execFileSync(...this.wrap('faketime', 'now', 'printenv', 'LD_PRELOAD'))
+      .toString()
+      .trim()
     const clock = [`LD_PRELOAD=${library}`, `FAKETIME=${offset}`, 'DONT_FAKE_MONOTONIC=1']
     const command = ['env', ...clock, '/usr/lib/systemd/systemd-journald', 'test']
     this.#journald = spawn(...this.wrap(...command), { stdio: 'ignore' })
