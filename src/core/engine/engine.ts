@@ -359,7 +359,7 @@ export class Engine extends EngineView {
   #updateMembers(now: Now): void {
     const { census, peers } = this.#engine
     if (census === undefined) return
-    census.update(now)
+    census.update(now, () => this.#components.members?.isComparing === true)
     const isLast = census.isLastMember(peers.size > 0)
     // Otherwise the event `last` decides, for a shell that keeps no member list.
     if (isLast || this.#wasLastMember) this.#setIsLastMember(isLast)

@@ -150,6 +150,11 @@ export class MemberGossip {
     )
   }
 
+  /** Whether a peer's answer to the digest may still make a member reachable. */
+  get isComparing(): boolean {
+    return this.#exchanges.size > 0 && !this.isMemberListSynced
+  }
+
   /** Sends changes without delay from now on, because this daemon is about to stop. */
   disableSendDelay(): void {
     this.#delayMs = 0

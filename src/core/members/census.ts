@@ -67,19 +67,25 @@ export class MemberCensus {
     return this.#timeout.at
   }
 
-  /** Called after every batch of events, so it costs nothing unless something is due or changed. */
-  update(now: Now): void {
+  /**
+   * Called after every batch of events, so it costs nothing unless something is due or changed.
+   *
+   * No member is dropped while the list `isComparing` with a peer's. The peer takes the records in
+   * this daemon's digest for known, and would not send them again.
+   */
+  update(now: Now, isComparing: () => boolean = () => false): void {
     if (this.#hadOthers === undefined) return
     const isDue = this.#isUpkeepDue || now.mono >= this.nextWakeupAt()
     if (!isDue && this.list.revision === this.#countedRevision) return
     if (isDue) this.#retireRemoved(now)
     this.#isSurvivor = !this.#hasOthers() && (this.#isSurvivor || this.#hadOthers)
     if (isDue) this.#expire(now)
+    this.#isUpkeepDue = isDue && isComparing()
+    if (isDue && !this.#isUpkeepDue) this.list.dropOverdue()
     // After the expiry: a member that was forgotten only here makes no survivor when it times out.
     this.#hadOthers = this.#hasOthers()
     this.#isLast = this.#facts === undefined ? !this.expectsMembers() : this.#isWholeFleet()
     this.#countedRevision = this.list.revision
-    this.#isUpkeepDue = false
   }
 
   /**

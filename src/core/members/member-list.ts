@@ -65,8 +65,8 @@ export interface MemberEntry {
   /** Whether an operator has told this daemon to stop waiting for the member (see `forget`). */
   isForgotten: boolean
   /**
-   * Whether the member has been unreachable for longer than `forgetAfterMs`, and stays in the list
-   * only because the `keeps` callback retains it.
+   * Whether the member has been unreachable for longer than `forgetAfterMs`. It stays in the list
+   * only if the `keeps` callback retains it, or until `dropOverdue`.
    */
   isOverdue: boolean
   /** Wall-clock times. `lastSeen` is not updated while the member is reachable. */
@@ -454,8 +454,7 @@ export class MemberList {
 
   /**
    * Marks the members that have been unreachable for over `forgetAfterMs` as overdue, and returns
-   * their ids. Drops overdue members, unless the `keeps` callback retains them or this is a fixed
-   * list of a map's writers.
+   * their ids.
    */
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) this.#unforgetIfRunning(entry, mono)
@@ -464,6 +463,14 @@ export class MemberList {
     )
     for (const entry of old) entry.isOverdue = true
     this.revision += old.length
+    return old.map(({ record }) => record.peer)
+  }
+
+  /**
+   * Drops the overdue members, unless the `keeps` callback retains them or this is a fixed list of
+   * a map's writers.
+   */
+  dropOverdue(): void {
     for (const entry of this.#entries.values()) {
       if (
         entry.isOverdue &&
@@ -471,7 +478,6 @@ export class MemberList {
       )
         this.#remove(entry)
     }
-    return old.map(({ record }) => record.peer)
   }
 
   /**

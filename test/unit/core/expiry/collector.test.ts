@@ -101,6 +101,7 @@ describe('garbage collection', () => {
     world.fleet.pass(ROUNDS_MS)
     const [list, now] = [world.fleet.roster.lists.of(a), world.fleet.now(a)]
     list.expire({ ...now, mono: now.mono + 400 * HOUR_MS })
+    list.dropOverdue()
     assert.equal(list.get(b.id), undefined)
     world.fleet.pass(4 * HOUR_MS)
     assert.equal(a.live.replica.size, 0)
@@ -113,11 +114,9 @@ describe('garbage collection', () => {
     world.fleet.split([laptop])
     world.do(a, 'PERSIST session')
     world.fleet.pass(ROUNDS_MS)
-    const now = world.fleet.now(laptop)
-    assert.equal(
-      world.fleet.roster.lists.of(laptop).expire({ ...now, mono: now.mono + 400 * HOUR_MS }).length,
-      2,
-    )
+    const [list, now] = [world.fleet.roster.lists.of(laptop), world.fleet.now(laptop)]
+    assert.equal(list.expire({ ...now, mono: now.mono + 400 * HOUR_MS }).length, 2)
+    list.dropOverdue()
     world.fleet.crash(laptop)
     world.fleet.restart(laptop)
     world.fleet.pass(2 * HOUR_MS)
@@ -135,6 +134,7 @@ describe('garbage collection', () => {
     world.fleet.pass(ROUNDS_MS)
     const [list, now] = [world.fleet.roster.lists.of(laptop), world.fleet.now(laptop)]
     list.expire({ ...now, mono: now.mono + 400 * HOUR_MS })
+    list.dropOverdue()
     list.retire(b.id, now)
     world.fleet.pass(2 * HOUR_MS)
     world.fleet.heal()

@@ -224,6 +224,20 @@ describe('the member list', () => {
     isExact()
   })
 
+  it('lists a member that times out while the lists are being compared', () => {
+    const { fleet, lists, nodes, isExact } = begin({ nodes: 4, topology: chain })
+    const [, b, c, d] = nodes
+    fleet.partition(c, d)
+    fleet.pass(10_000)
+    // `d` sends its digest before `b` times out there, and gets the answer after that.
+    fleet.faults.linkDelay = [2_000, 2_000]
+    fleet.pass(lists.of(d).get(b.id)!.seenAt + HOUR_MS - 4_000 - fleet.now(d).mono)
+    fleet.network.heal()
+    fleet.connect(c, d)
+    fleet.pass(60_000)
+    isExact()
+  })
+
   it('does not re-add an expired member from the stale list of a restarted daemon', () => {
     const { fleet, lists, nodes } = begin({ nodes: 3 })
     const [a, b, c] = nodes
@@ -245,6 +259,7 @@ describe('the member list', () => {
     const [a, fresh] = [open('a', 0), open('fresh', 2)]
     a.merge(open('b', 0).self.record, { knownMs: 0, silentMs: 0 }, at(0))
     assert.deepEqual([a.expire(at(2)), a.expire(at(2)), expected(a)], [['b'], [], []])
+    a.dropOverdue()
     fresh.merge(a.get('b')!.record, a.computeMemberAges(a.get('b')!, at(2)), at(2))
     assert.deepEqual([fresh.get('b')?.lastSeen, expected(fresh)], [0, []])
     a.merge(open('b', 3).self.record, { knownMs: 0, silentMs: HOUR_MS / 2 }, at(4))
