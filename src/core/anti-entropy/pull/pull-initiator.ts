@@ -162,6 +162,8 @@ export class PullInitiator {
     return {
       session: this.#session,
       ...this.#options,
+      // One part may show the effect of a recent write of another part's actor (O4 atomic-pull).
+      fresh: this.#options.fresh || !coversAllActors,
       summary: NO_BYTES,
       buckets: packNumbers([...chosen]),
       context: encodeContext(context),

@@ -362,6 +362,21 @@ describe('causal write order:', () => {
     world.returnsToOrder(b)
   })
 
+  it('a pull in several parts includes recent writes, because any part may show their effect', () => {
+    const sizes = { ...SIZES, actorsInline: 0, actorsPerPull: 1 }
+    const world = new OrderCluster({ nodes: 3, sizes }, ({ settings }) => {
+      settings.repair.pullDelay = 2 * MINUTE_MS
+    })
+    const { a, b, c } = world
+    world.partition(a, b)
+    world.lose(a, put('old'))
+    world.shows(c, ['old'], 5 * MINUTE_MS)
+    world.lose(c, put('recent'))
+    assert.ok(world.until(() => world.keys(b).length > 0, 5 * MINUTE_MS))
+    assert.ok(world.until(() => b.live.links.peers.get(c.id)!.session === undefined, MINUTE_MS))
+    assert.deepEqual(world.keys(b), ['old', 'recent'])
+  })
+
   it('the guarantee holds on a new member even if the fleet has had more writer ids than a replica can track', () => {
     const world = new OrderCluster()
     const { a, b } = world
