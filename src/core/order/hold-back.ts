@@ -278,11 +278,12 @@ export class HoldBackQueue {
    */
   #admitDeletes(change: Change, deltas: readonly Delta[]): boolean {
     const dots = deltas.flatMap(({ item, supersedes }) => (item === undefined ? supersedes : []))
-    for (const item of findItemsByDots(change, dots))
-      this.#releasedDeleteBytes += estimateCommitHeapBytes(item)
-    if (this.#releasedDeleteBytes <= this.#engine.staging.bytesMax) return true
-    this.#engine.count('gossipDropped', deltas.length)
-    return false
+    let bytes = this.#releasedDeleteBytes
+    for (const item of findItemsByDots(change, dots)) bytes += estimateCommitHeapBytes(item)
+    const fits = bytes <= this.#engine.staging.bytesMax
+    if (fits) this.#releasedDeleteBytes = bytes
+    else this.#engine.count('gossipDropped', deltas.length)
+    return fits
   }
 
   /**

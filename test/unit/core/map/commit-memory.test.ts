@@ -1,4 +1,5 @@
 /** A peer's deletes are tiny on the wire, but a commit holds their keys. So a small daemon takes several commits. */
+import { ACTOR_BYTES } from '../../../../src/core/dots/dot.ts'
 import assert from 'node:assert/strict'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
@@ -66,6 +67,28 @@ describe("a peer's deletes on a daemon with a small heap", () => {
     const pair = new Pair(200_000)
     pair.write(pair.large, DELETES)
     pair.assertDeletedInSmallCommits()
+  })
+
+  it("do not take another writer's small write with them when they are dropped", () => {
+    const pair = new Pair(200_000)
+    const { large, small } = pair
+    const gossip = (writer: string, keys: string[]): void => {
+      const deltas = keys.map((key, at) => ({
+        dot: { actor: writer.repeat(ACTOR_BYTES), counter: at + 1 },
+        write: { first: 1, last: keys.length },
+        supersedes: small.live.replica.siblings(key),
+        announcedBytes: 0,
+      }))
+      pair.dispatch(small, { type: 'gossip', author: large.id, deltas, bytes: 200 })
+    }
+    const droppedBefore = pair.gossipDropped
+    // The others share the commit after this one.
+    gossip('a', KEYS.slice(0, 2))
+    gossip('b', KEYS.slice(4, 204))
+    gossip('c', KEYS.slice(2, 4))
+    pair.pass(50)
+    assert.equal(small.live.replica.size, KEYS.length - 4)
+    assert.equal(pair.gossipDropped - droppedBefore, 200)
   })
 
   it('take several commits of a pull', () => {
