@@ -13,7 +13,7 @@ export interface RepairSizes {
   /**
    * The maximum item count and bytes of a pull that is applied in one commit. Default: `ATOMIC`.
    */
-  atomic?: typeof ATOMIC
+  atomic?: CommitLimit
   /**
    * If the context has more actors than this, a pull first compares hashes of buckets of actors.
    */
@@ -49,13 +49,18 @@ export interface RepairSizes {
   resolvedBytes: number
 }
 
+export interface CommitLimit {
+  items: number
+  bytes: number
+}
+
 /**
  * The largest pull that is applied atomically, in one commit.
  * - `items` counts additions and removals. The limit fits the largest write (10,000 of them), yet
  *   keeps the commit from blocking the event loop for long.
  * - `bytes` is twice the maximum size of a value.
  */
-export const ATOMIC = { items: 16_384, bytes: 32 * 1024 * 1024 }
+export const ATOMIC: CommitLimit = { items: 16_384, bytes: 32 * 1024 * 1024 }
 
 export const SIZES: RepairSizes = {
   chunkBytes: 32 * 1024,

@@ -11,7 +11,7 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import { estimateCommitHeapBytes } from '../../map/change.ts'
-import type { ATOMIC } from '../../contract/repair-sizes.ts'
+import type { CommitLimit } from '../../contract/repair-sizes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { decodeContext, encodeContext } from '../../dots/codec.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
@@ -243,7 +243,7 @@ export class PeerWatermarks {
    * The items that the responder lists as superseded and that are still stored here. Stops at the
    * `limit` of one commit, but includes all that `change` has just added.
    */
-  findSupersededItems(change: Change, limit: typeof ATOMIC): { items: Item[]; hasMore: boolean } {
+  findSupersededItems(change: Change, limit: CommitLimit): { items: Item[]; hasMore: boolean } {
     const superseded = this.#superseded ?? new Map()
     const items = [...change.added].filter(({ actor, counter }) =>
       intervals.covers(intervalsOfActor(superseded, actor), counter),
@@ -267,7 +267,7 @@ export class PeerWatermarks {
    */
   removeSupersededAndAdvanceWatermarks(
     change: Change,
-    limit: typeof ATOMIC,
+    limit: CommitLimit,
   ): { removed: Item[]; next?: 'commit' | 'reconcile' } {
     const { watermarks } = change
     if (!watermarks.isWriteOrderKnown) return { removed: [], next: 'reconcile' }
