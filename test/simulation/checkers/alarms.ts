@@ -64,14 +64,18 @@ export class AlarmChecker implements Observer {
     return lostDisks.size + forgetting.size > 0 || this.#hasRevoked
   }
 
-  /** Undefined for a code that is no alarm. */
   /** Members that are cut off together are complete, so a reader that has moved to them takes their lag for a loss (L8). */
   #isAheadOfPartitionedUpstream({ live, member }: SimNode): boolean {
     if (member === undefined || (live.divergence?.changesAhead ?? 0) === 0) return false
-    const members = this.#fleet.roster.lists.of(member)?.expected() ?? []
-    return members.some(({ isReachable }) => !isReachable)
+    const list = this.#fleet.roster.lists.of(member)
+    // A founder can be cut off before it has listed anybody.
+    const hasUnlisted = this.#fleet.peers.some(
+      ({ id, isOn }) => isOn && list?.get(id) === undefined,
+    )
+    return hasUnlisted || list?.expected().some(({ isReachable }) => !isReachable) === true
   }
 
+  /** Undefined for a code that is no alarm. */
   #hasCause(node: SimNode, { code, actor }: Record<string, unknown>): boolean | undefined {
     const { lostDisks, forgetting, hasAmnesia, hasFalseClaims } = this.#causes
     switch (code) {

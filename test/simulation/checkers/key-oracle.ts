@@ -377,7 +377,8 @@ function mayWin(winner: Write, verdicts: readonly Verdict[]): boolean {
 
 /**
  * With several incarnations, a key whose field is removed can be left with those that expire earlier. With several types, the
- * removal of the last part shows the next type; the next read judges that. A concurrent string with a fixed TTL outlasts an EXPIRE.
+ * removal of the last part shows the next type; the next read judges that. A concurrent string with a fixed TTL outlasts an EXPIRE,
+ * until KEEPTTL replaces it and keeps the TTL of that EXPIRE.
  */
 function checkAsRedis(
   label: string,
@@ -391,7 +392,8 @@ function checkAsRedis(
   const { words, wall, format, before, answer, after } = exchange
   const [effect, expected] = modelDoes(words, before, wall, format)
   const view = viewAfter(before, effect, typeFor(words) ?? 'string')
-  const mayShorten = hasSeveral && effect.does === 'remove'
+  const mayShorten =
+    (hasSeveral && effect.does === 'remove') || (mayOutlast && words.includes('KEEPTTL'))
   const isUncovered =
     mayUncover &&
     subkeysOf(effect) !== undefined &&
