@@ -370,7 +370,12 @@ export class Engine extends EngineView {
     if (this.#engine.policy.followsUpstream) return
     this.#engine.completeness.isLastMember = isLast
     this.#engine.clock.isLastMember = isLast
-    if (isLast) this.#components.collector.onLastMember()
+    if (!isLast) return
+    this.#components.collector.onLastMember()
+    // No pull will bring the skipped items, or show that they are gone (R19 skip-when-full).
+    const { memory } = this.replica
+    if (memory.isSkippingItems && this.#engine.peers.size === 0)
+      memory.skipped.allowRefetch(Infinity)
   }
 
   /**

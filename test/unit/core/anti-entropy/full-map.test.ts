@@ -168,3 +168,17 @@ describe('a map at its memory limit', () => {
     assert.equal(world.shows(world.nodes[1], 'k0'), '')
   })
 })
+
+describe('a full replica whose last peer is removed', () => {
+  it('no longer waits for the values that it has skipped', () => {
+    const { fleet, nodes } = overfill(new ExpiryFixture(2))
+    const [large, small] = nodes
+    const state = (): string => small.live.completeness(fleet.now(small)).state
+    fleet.crash(large)
+    fleet.pass(MINUTE_MS)
+    assert.equal(state(), 'complete-as-of')
+    fleet.roster.remove(large)
+    fleet.pass(MINUTE_MS)
+    assert.equal(state(), 'complete')
+  })
+})
