@@ -322,7 +322,7 @@ export class RemovalGuard {
    */
   #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
-    const isCatchingUp = this.#replica.watermarks.outOfOrderActors.length > 0
+    const isCatchingUp = this.#replica.watermarks.verdict === 'catching-up'
     const passed = isCatchingUp ? 0 : Math.min(minute - this.#minute, WINDOW_MINUTES)
     for (let i = 0; i < passed; i++) {
       this.#currentSlot = (this.#currentSlot + 1) % WINDOW_MINUTES

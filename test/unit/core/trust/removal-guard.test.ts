@@ -14,8 +14,13 @@ function claim(peer: string, items: readonly Item[], vouches = true): ReportedRe
 }
 
 describe('the guard against mass removals (R13)', () => {
-  function guardOf(keys: number, removalsMax: number): { guard: RemovalGuard; items: Item[] } {
+  function guardOf(
+    keys: number,
+    removalsMax: number,
+    isVerified = true,
+  ): { guard: RemovalGuard; items: Item[] } {
     const replica = new Replica(hash)
+    if (isVerified) replica.watermarks.initializeAtStartup(true)
     const items = Array.from({ length: keys }, (_, i) => item(i + 1))
     for (const one of items) replica.insert(one)
     return { guard: new RemovalGuard(replica, { removalsMax, removalHold: 6 * HOUR_MS }, 0), items }
@@ -33,6 +38,15 @@ describe('the guard against mass removals (R13)', () => {
     assert.equal(guard.listQuarantinedKeys().length, 10)
     // For the first ten, the hour has passed.
     assert.equal(guard.evaluateReportedRemoval(claim('p', [items[15]!]), HOUR_MS + 1), 'fits')
+  })
+
+  it('keeps the limit raised for missed changes while the replica does not know its watermarks', () => {
+    const verdicts = [true, false].map((isVerified) => {
+      const { guard, items } = guardOf(1, 0, isVerified)
+      guard.adjustMassDeletionLimit(1, 0)
+      return guard.evaluateReportedRemoval(claim('p', items), 2 * HOUR_MS)
+    })
+    assert.deepEqual(verdicts, ['hold', 'fits'])
   })
 
   it('quarantines fewer items if memory is small, and still holds back the others', () => {
