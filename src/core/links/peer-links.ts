@@ -336,8 +336,8 @@ export class PeerLinks implements Component {
 
   /**
    * Whether to hide second-hand removals (known only from a peer's report) from other peers. True
-   * while catching up, skipping items, or just after a restart: the removed item may have been
-   * overwritten by a value that has not arrived yet. Passing on the removal alone would leave the
+   * while catching up or skipping items, and just after that or a restart: the removed item may have
+   * been overwritten by a value that has not arrived yet. Passing on the removal alone would leave the
    * key empty (R5 atomic-replacement).
    */
   mustHideSecondHandRemovals(): boolean {
@@ -346,6 +346,11 @@ export class PeerLinks implements Component {
       memory.isSkippingItems ||
       this.#catchUp.mightHaveHalfReceivedOverwrites(context, this.#engine.now().mono)
     )
+  }
+
+  afterEvents(): void {
+    const { isSkippingItems } = this.#engine.replica.memory
+    this.#catchUp.recordSkipping(isSkippingItems, this.#engine.now().mono)
   }
 
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {

@@ -6,8 +6,8 @@
  * overwrote it. It hides such removals, or peers would lose the key (R5 atomic-replacement).
  *
  * A peer's missing dots count even after it disconnects, until the wait for them times out
- * (R16 fault-containment). A restart forgets which dots were missing, so the removals also stay
- * hidden for that long after startup.
+ * (R16 fault-containment). A restart forgets which dots were missing, and so does a full replica
+ * that gets room for its skipped items. The removals also stay hidden for that long afterwards.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -22,15 +22,21 @@ const DISCONNECTED_MAX = 64
 export class CatchUpTracker {
   readonly #peers: ReadonlyMap<string, Peer>
   /**
-   * Monotonic time of startup, or undefined if the store had no second-hand removals. Only such a
-   * removal can have arrived without the value that replaced the item.
+   * Monotonic time when this replica last forgot which dots were missing. A start counts only if
+   * the store had second-hand removals: only those can have arrived without their replacement.
    */
-  readonly #restartedAt: number | undefined
+  #forgotAt: number
+  #wasSkippingItems = false
   readonly #disconnected = new Set<Peer>()
 
   constructor(peers: ReadonlyMap<string, Peer>, restartedAt: number | undefined) {
     this.#peers = peers
-    this.#restartedAt = restartedAt
+    this.#forgotAt = restartedAt ?? -Infinity
+  }
+
+  recordSkipping(isSkippingItems: boolean, mono: number): void {
+    if (this.#wasSkippingItems && !isSkippingItems) this.#forgotAt = mono
+    this.#wasSkippingItems = isSkippingItems
   }
 
   onPeerDisconnected(peer: Peer, context: CausalContext): void {
@@ -46,13 +52,12 @@ export class CatchUpTracker {
 
   /**
    * Whether this replica might have removed a key's old value without having received the new value
-   * yet. That can happen while changes from peers are outstanding. It is also assumed just after a
-   * restart, which forgets what was outstanding.
+   * yet. That can happen while changes from peers are outstanding or skipped. It is also assumed
+   * just after it has forgotten what was outstanding.
    */
   mightHaveHalfReceivedOverwrites(context: CausalContext, mono: number): boolean {
-    const hasJustRestarted =
-      this.#restartedAt !== undefined && mono - this.#restartedAt <= PERSISTENT_DIFFERENCE_MS
-    return hasJustRestarted || this.isCatchingUp(context, mono)
+    const hasJustForgotten = mono - this.#forgotAt <= PERSISTENT_DIFFERENCE_MS
+    return this.#wasSkippingItems || hasJustForgotten || this.isCatchingUp(context, mono)
   }
 
   /** @param mono monotonic milliseconds */

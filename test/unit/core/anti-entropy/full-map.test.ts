@@ -182,3 +182,19 @@ describe('a full replica whose last peer is removed', () => {
     assert.equal(state(), 'complete')
   })
 })
+
+describe('a replica that has just got room for the values that it skipped', () => {
+  it('passes on no second-hand removal for a while, because they have not arrived yet (R5)', () => {
+    const { fleet, nodes } = overfill(new ExpiryFixture(2))
+    const [, small] = nodes
+    fleet.split([small])
+    fleet.pass(5 * MINUTE_MS)
+    small.live.replica.memory.skipped.allowRefetch(Infinity)
+    assert.equal(small.live.links.mustHideSecondHandRemovals(), true)
+    fleet.dispatch(small, { type: 'tick' })
+    fleet.pass(MINUTE_MS)
+    assert.equal(small.live.links.mustHideSecondHandRemovals(), true)
+    fleet.pass(2 * MINUTE_MS)
+    assert.equal(small.live.links.mustHideSecondHandRemovals(), false)
+  })
+})
