@@ -138,8 +138,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R5 anew',
     what: 'who has just begun calls removed what it has only heard of',
     file: 'peers/catch-up.js',
-    find: `return hasJustRestarted || `,
-    replace: `return `,
+    find: `hasJustForgotten || `,
+    replace: ``,
   },
   {
     name: 'R5 announced',

@@ -8,6 +8,8 @@
  *
  * With hundreds of actors, a pull is narrowed first: the initiator sends one hash per bucket of
  * actors, learns which buckets differ, and requests some of those.
+ *
+ * Rules: docs/internals/order.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { BUCKETS, bucketOf } from '../../dots/context.ts'
