@@ -22,6 +22,29 @@ runEverySecond(() => {
   clearInterval(alive)
 })`
 
+/** Makes objects that outlive the young generation, as a large commit does. Prints the old generation's peak over its live size. */
+const CHURN = `
+import { getHeapSpaceStatistics } from 'node:v8'
+import { setV8FlagsAfterStartup } from ${moduleUrl('cli/hearsayd/engine-flags.js')}
+const oldBytes = () => getHeapSpaceStatistics().find((one) => one.space_name === 'old_space').space_used_size
+setV8FlagsAfterStartup()
+const batches = []
+let peak = 0
+for (let i = 0; i < 10_000; i++) {
+  batches[i % 1_000] = new Array(13_000).fill(i)
+  peak = Math.max(peak, oldBytes())
+}
+gc()
+console.log(peak / oldBytes(), batches.length)`
+
+describe('the V8 old generation of a daemon', () => {
+  it('stays below three times its live objects', async () => {
+    const args = ['--expose-gc', '--single-threaded-gc', '--input-type=module', '--eval', CHURN]
+    const { stdout } = await promisify(execFile)(process.execPath, args)
+    assert.ok(parseFloat(stdout) > 1 && parseFloat(stdout) < 3, stdout)
+  })
+})
+
 describe('the V8 young generation of a daemon', () => {
   it('stays at 32 MiB through a load, and while the heap grows steadily', async () => {
     const args = ['--input-type=module', '--eval', PROGRAM]
