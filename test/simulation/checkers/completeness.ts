@@ -62,10 +62,13 @@ export class CompletenessChecker implements Observer {
   after(node: SimNode, event: CoreEvent): void {
     const { time } = this.#fleet
     if (event.type === 'committed') this.#record(node)
-    if (node.live.meta.completeAsOf > 0) this.#versions.get(node)!.at(-1)!.isSynced = true
+    const isSynced = node.live.meta.completeAsOf > 0
+    if (isSynced) this.#versions.get(node)!.at(-1)!.isSynced = true
     else this.hasSeenSyncing = true
     if (node.index === 0 && this.#isFounderAlone(node)) this.#aloneUntil = time
-    const isDue = this.#syncingSince.has(node) || time >= (this.#checkAt.get(node) ?? 0)
+    // A founder can return to `syncing`. A later check would take that sync to begin too late.
+    const isDue =
+      !isSynced || this.#syncingSince.has(node) || time >= (this.#checkAt.get(node) ?? 0)
     if (!isDue || this.#causes.hasFalseClaims) return
     this.#checkAt.set(node, time + CHECK_EVERY_MS)
     this.check(node)
