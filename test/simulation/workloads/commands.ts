@@ -13,7 +13,7 @@ import type { Exchange } from '../../harness/redis-fleet.ts'
 import { elementsText, typeFor } from '../../harness/redis-model.ts'
 import type { Words } from '../../harness/redis-model.ts'
 import type { Causes } from '../causes.ts'
-import { checkCounts, keysIn } from '../checkers/counts.ts'
+import { checkCounts, hasRevivedTombstone, keysIn } from '../checkers/counts.ts'
 import { KeyOracle, viewText } from '../checkers/key-oracle.ts'
 import type { Member, Reader } from '../checkers/key-oracle.ts'
 import { Knowledge, surelyKnows, mayKnow } from '../checkers/knowledge.ts'
@@ -64,6 +64,7 @@ export class CommandClients implements Observer {
   /** A command may be durable although its client got no response. */
   #hasUnknownOutcome = false
   #hasSwitched = false
+  readonly #wallMax = new Map<SimNode, number>()
   #commands = 0
 
   constructor(fleet: RedisFleet, causes: Causes) {
@@ -176,9 +177,12 @@ export class CommandClients implements Observer {
     const isCommit = event.type === 'committed'
     const hasChanged = effects.some(({ type }) => type === 'changed')
     if (isCommit) this.judge([node])
-    if (hasChanged && !this.#busy.has(node)) {
-      checkCounts(node.live.replica, keysIn(node.live.replica), this.#fleet.now(node).wall)
-    }
+    const { replica } = node.live
+    const { wall } = this.#fleet.now(node)
+    const wallMax = Math.max(wall, this.#wallMax.get(node) ?? 0)
+    this.#wallMax.set(node, wallMax)
+    if (hasChanged && !this.#busy.has(node) && !hasRevivedTombstone(replica, wall, wallMax))
+      checkCounts(replica, keysIn(replica), wall)
     if (!isCommit && !hasChanged) return
     const keys = [...this.#keys].flatMap(([name, { isOld }]) => (isOld ? [] : [name]))
     this.watchers.check(node, keys, effects, isCommit)
