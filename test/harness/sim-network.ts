@@ -244,7 +244,7 @@ export class SimNetwork<Node extends Station> {
       })
       return true
     }
-    if (this.backlogMs(from, to) > 0) {
+    if (this.backlogMs(from, to) > 0 || way.freeAt > time + PROGRESS_MS) {
       const isReporting = way.busyUntil > time + PROGRESS_MS
       way.busyUntil = Math.max(way.busyUntil, at)
       if (!isReporting) this.#reportProgress(wire, from, to, way)

@@ -198,12 +198,13 @@ describe('link monitoring:', () => {
     const arrives = (reportsProgress: boolean): boolean => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { bandwidth: 8_000 } })
       const [a, b] = fleet.nodes as [SimNode, SimNode]
+      const dispatch = fleet.dispatch.bind(fleet)
+      fleet.dispatch = (node, event) => {
+        if (reportsProgress || event.type !== 'linkProgress') dispatch(node, event)
+      }
       fleet.startAll()
       fleet.write(a, [{ op: 'put', key: 'large', value: new Uint8Array(400_000) }])
-      for (let second = 0; second < 55; second++) {
-        fleet.pass(1_000)
-        if (reportsProgress) fleet.dispatch(b, { type: 'linkProgress', peer: a.id })
-      }
+      fleet.pass(55_000)
       return b.live.replica.size === 1
     }
     assert.deepEqual([arrives(true), arrives(false)], [true, false])
