@@ -373,8 +373,8 @@ export class Engine extends EngineView {
     if (!isLast) return
     this.#components.collector.onLastMember()
     // No pull will bring the skipped items, or show that they are gone (R19 skip-when-full).
-    const { memory } = this.replica
-    if (memory.isSkippingItems && this.#engine.peers.size === 0)
+    const { memory, bytes } = this.replica
+    if (this.#engine.peers.size === 0 && memory.hasRoomForSkippedItem(bytes))
       memory.skipped.allowRefetch(Infinity)
   }
 

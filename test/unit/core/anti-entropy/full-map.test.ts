@@ -170,15 +170,17 @@ describe('a map at its memory limit', () => {
 })
 
 describe('a full replica whose last peer is removed', () => {
-  it('no longer waits for the values that it has skipped', () => {
-    const { fleet, nodes } = overfill(new ExpiryFixture(2))
-    const [large, small] = nodes
+  it('is not complete while it is full, and waits for no skipped value once it has room', () => {
+    const world = overfill(new ExpiryFixture(2))
+    const { fleet } = world
+    const [large, small] = world.nodes
     const state = (): string => small.live.completeness(fleet.now(small)).state
     fleet.crash(large)
     fleet.pass(MINUTE_MS)
-    assert.equal(state(), 'complete-as-of')
     fleet.roster.remove(large)
     fleet.pass(MINUTE_MS)
+    assert.equal(state(), 'complete-as-of')
+    world.do(small, 'DEL k0 k1 k2')
     assert.equal(state(), 'complete')
   })
 })
