@@ -99,9 +99,14 @@ async function runRemovePeer(peer: string | undefined, options: RemoveOptions): 
     throw new HearsayError('BAD_ARGUMENT', '--keep-tickets: works only with --revoke')
   }
   await runForgetCommand(peer, { ...options, fleet: true })
-  if (peer === undefined || options.json === true) return
-  const { roster } = await withClient(options, (client) => client.status())
-  if (roster !== undefined)
+  if (options.json === true) return
+  const { roster, counters } = await withClient(options, (client) => client.status())
+  if ((counters['itemsLeftOut'] ?? 0) > 0) {
+    printToStderr(
+      'this daemon has skipped values for lack of memory. If it still lacks them, and no other member has them, make room here, and start the removed daemon once more: it comes back with them',
+    )
+  }
+  if (peer !== undefined && roster !== undefined)
     printToStderr('the roster is unchanged; to keep the machine out, add --revoke')
 }
 

@@ -69,7 +69,7 @@ export const heap: Check = {
     if (detectInStatus('full', status, now)) {
       const skipped =
         (status.counters['itemsLeftOut'] ?? 0) > 0
-          ? ' Values of peers were skipped: a large one needs eight times its size while it is written.'
+          ? ' Values of peers were skipped. If they are large, each needs eight times its size while it is written.'
           : ''
       return (
         `The ${memory.boundBy === 'size' ? 'map' : 'memory'} is nearly full: the map has ${formatByteSize(mapBytes)} of at most ${formatByteSize(mapBytesMax)}. ` +

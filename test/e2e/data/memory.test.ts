@@ -170,13 +170,27 @@ describe('a daemon with little memory', function () {
     redis.end()
   })
 
-  it('skips replicated keys while its memory is full, and converges after the peer deletes them', async () => {
+  /** A large member with all keys, and a small one that has skipped some. */
+  async function overfill(): Promise<[TestDaemon, TestDaemon]> {
     const [large, small] = await fleet().startMany(2, {}, (i) => (i === 0 ? {} : SMALL))
     assert.ok(large !== undefined && small !== undefined)
     assert.deepEqual([...(await write(large, 'put', 0, KEYS)).keys()], ['done'])
     await until('items that are left out', async () => {
       return ((await small.client.status()).counters['itemsLeftOut'] ?? 0) > 0
     })
+    return [large, small]
+  }
+
+  it('warns when the member that has its skipped values is removed', async () => {
+    const [large, small] = await overfill()
+    await large.kill()
+    const { code, err } = await hearsay(small, 'remove', large.name)
+    assert.equal(code, 0, err)
+    assert.match(err, /has skipped values/)
+  })
+
+  it('skips replicated keys while its memory is full, and converges after the peer deletes them', async () => {
+    const [large, small] = await overfill()
     assert.ok((await small.client.status()).keys < KEYS)
     await write(large, 'delete', 100, KEYS)
     await converged([large, small], { waitMs: 60_000 })
