@@ -97,7 +97,9 @@ export function applyDelta(change: Change, delta: Delta): number {
     } else if (!change.covers(superseded.actor, superseded.counter)) missed++
     change.markSeen(superseded.actor, superseded.counter)
   }
-  return wasSeen && removed + missed > 0 ? missed - 1 : missed
+  // A mutation whose item came by pull was not counted as missed.
+  const wasMissed = wasSeen && change.findItemByDot(dot.actor, dot.counter) === undefined
+  return wasMissed && removed + missed > 0 ? missed - 1 : missed
 }
 
 /**
