@@ -63,6 +63,11 @@ export class OutOfMemorySyncPause {
     this.#reconcileCount = 0
   }
 
+  /** Whether the last reconciliation left differences that the next would not resolve either. */
+  get isBackingOff(): boolean {
+    return this.phase === 'reached' && this.#nextReconcileAt < Infinity
+  }
+
   /** Records that the range reconciliation after the last digest exchange had nothing to repair. */
   recordReconciliationWithoutRepairs(hasCheckedAllDifferences: boolean, mono: number): void {
     const retryMs = backoffMs(RETRY_MS_MIN, this.#reconcileCount++, RETRY_MS_MAX)

@@ -323,8 +323,9 @@ export class Peer {
     return this.isDiverging || this.fullReplicaPause.phase !== 'none'
   }
 
-  /** Whether the minimum interval since the last range reconciliation has passed. */
+  /** Whether the minimum interval since the last range reconciliation has passed, and any backoff. */
   mayReconcileRanges(mono: number): boolean {
+    if (this.fullReplicaPause.isBackingOff) return false
     const intervalMs =
       this.foundOnlyDeferredRemovals || this.#isUnrepairable
         ? UNREPAIRABLE_INTERVAL_MS
