@@ -349,8 +349,7 @@ export class PeerLinks implements Component {
   }
 
   afterEvents(): void {
-    const { isSkippingItems } = this.#engine.replica.memory
-    this.#catchUp.recordSkipping(isSkippingItems, this.#engine.now().mono)
+    this.#catchUp.update(this.#engine.replica, this.#engine.now().mono)
   }
 
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {

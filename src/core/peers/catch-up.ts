@@ -7,10 +7,12 @@
  *
  * A peer's missing dots count even after it disconnects, until the wait for them times out
  * (R16 fault-containment). A restart forgets which dots were missing, and so does a full replica
- * that gets room for its skipped items. The removals also stay hidden for that long afterwards.
+ * that gets room for its skipped items. The removals also stay hidden for that long afterwards,
+ * or until its writes are in order again.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { Replica } from '../map/replica.ts'
 import { evictOldest } from '../base/evict-oldest.ts'
 import type { CausalContext } from '../dots/context.ts'
 import { PERSISTENT_DIFFERENCE_MS } from './peer.ts'
@@ -34,9 +36,11 @@ export class CatchUpTracker {
     this.#forgotAt = restartedAt ?? -Infinity
   }
 
-  recordSkipping(isSkippingItems: boolean, mono: number): void {
-    if (this.#wasSkippingItems && !isSkippingItems) this.#forgotAt = mono
-    this.#wasSkippingItems = isSkippingItems
+  /** Called after every batch of events. A replica that is in order has only whole writes. */
+  update({ memory, watermarks }: Replica, mono: number): void {
+    if (this.#wasSkippingItems && !memory.isSkippingItems) this.#forgotAt = mono
+    if (watermarks.isOrderGuaranteed) this.#forgotAt = -Infinity
+    this.#wasSkippingItems = memory.isSkippingItems
   }
 
   onPeerDisconnected(peer: Peer, context: CausalContext): void {

@@ -199,4 +199,12 @@ describe('a replica that has just got room for the values that it skipped', () =
     fleet.pass(2 * MINUTE_MS)
     assert.equal(small.live.links.mustHideSecondHandRemovals(), false)
   })
+
+  it('passes them on as soon as it has caught up', () => {
+    const world = overfill(new ExpiryFixture(2))
+    const [, small] = world.nodes
+    world.limit(small, 100 * VALUE_BYTES)
+    assert.ok(world.fleet.until(() => small.live.replica.watermarks.isOrderGuaranteed, MINUTE_MS))
+    assert.equal(small.live.links.mustHideSecondHandRemovals(), false)
+  })
 })
