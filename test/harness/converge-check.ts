@@ -134,7 +134,8 @@ export class ConvergeCheck {
     for (const one of intact) {
       for (const other of intact) {
         const before = question.seen.get(other)
-        if (before !== undefined) checkAgainst(one, other, before, this.#fleet.now(one).wall)
+        const wall = Math.max(this.#fleet.now(one).wall, this.#fleet.now(other).wall)
+        if (before !== undefined) checkAgainst(one, other, before, wall)
       }
     }
     // A daemon that the answer does not cover may send one of them something new meanwhile.
@@ -183,7 +184,7 @@ function checkAgainst(node: SimNode, other: SimNode, before: Seen, wall: number)
   for (const item of replica.fromDot('', 0)) {
     const seen = before.context.get(item.actor)
     if (seen === undefined || !intervals.covers(seen, item.counter)) continue
-    // An item that has expired is hidden, and left to the node's own purge (R12).
+    // An item that has expired by either clock is left to the node's own purge (R12).
     if (item.expiry > 0 && item.expiry <= wall) continue
     check(
       before.held.has(dotToLookupKey(item)),
