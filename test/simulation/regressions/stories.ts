@@ -81,6 +81,14 @@ export const STORIES: readonly Story[] = [
       '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000 | 0: PEXPIRE k 500000 | 1: PEXPIRE k 400000 | pass 500 | expect k 1',
   },
   {
+    name: 'DBSIZE ends a hash of format 1 with its last visible field, not with a hidden one',
+    nodes: 2,
+    isOld: true,
+    world: { format: 'format 1' },
+    steps:
+      'split 0 | 0: HSET k c 1; PEXPIRE k 1000 | pass 3 | 1: HINCRBY k c 4 | pass 100 | heal | pass 1400 | 0: HINCRBY k b 16 | pass 12 | 0: PEXPIRE k 2000 NX | pass 500 | clock 1 -20000 | pass 60000',
+  },
+  {
     name: 'the upgrade to data format 2 survives a power loss',
     seed: 14,
     nodes: 2,

@@ -8,7 +8,7 @@ import { findSubkeys, createCommittedView } from '../keys/map-view.ts'
 import type { MapView } from '../keys/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { updateRankIndexes } from './rank-access.ts'
-import { keyExpiryTime, isTombstone, visibleKeyType } from './reading.ts'
+import { keyExpiryTime, isTombstone, readMergedValue, visibleKeyType } from './reading.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { concurrentTtlDeadlines } from '../keys/ttl-subkey.ts'
 
@@ -77,7 +77,7 @@ function computeKeyExpiry(
 function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): number {
   let moment = notBeforeMs
   while (visibleKeyType(view, key, moment) !== undefined) {
-    const ttl = keyExpiryTime(view, key, moment) || maxItemExpiry(view, key)
+    const ttl = keyExpiryTime(view, key, moment) || lastValueEnd(view, key, moment)
     const expiry = Math.min(ttl, nextSiblingExpiryInFormat1(view, key, moment))
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
@@ -107,7 +107,7 @@ function nextSiblingExpiryInFormat1(view: MapView, key: string, afterMs: number)
  * Returns `NEVER` in data format 2, where `keyExpiryTime` already reads the deadlines of the
  * values.
  */
-function maxItemExpiry(view: MapView, key: string): number {
+function lastValueEnd(view: MapView, key: string, notBeforeMs: number): number {
   if (view.format > 1) return NEVER
   if (
     view.committed.incarnations
@@ -118,11 +118,16 @@ function maxItemExpiry(view: MapView, key: string): number {
   const subkeys = PART_TAGS.flatMap((tag) => [
     ...findSubkeys(view, { key, tag, after: undefined }, () => true),
   ])
-  let maxExpiry = 0
+  let lastEnd = notBeforeMs
   for (const name of [key, ...subkeys]) {
-    for (const item of view.siblings(name)) {
-      if (!isTombstone(item)) maxExpiry = Math.max(maxExpiry, item.expiry || NEVER)
-    }
+    // Not the latest expiry of its items: a reset or a TTL may hide the item that has it.
+    const expiries = view.siblings(name).map(({ expiry }) => expiry)
+    const moments = [
+      notBeforeMs,
+      ...expiries.filter((at) => at > notBeforeMs).sort((a, b) => a - b),
+    ]
+    const end = moments.find((at) => readMergedValue(view, key, name, at) === undefined)
+    lastEnd = Math.max(lastEnd, end ?? NEVER)
   }
-  return maxExpiry
+  return lastEnd
 }
