@@ -68,11 +68,10 @@ export class AlarmChecker implements Observer {
   #isAheadOfPartitionedUpstream({ live, member }: SimNode): boolean {
     if (member === undefined || (live.divergence?.changesAhead ?? 0) === 0) return false
     const list = this.#fleet.roster.lists.of(member)
+    if (list === undefined) return false
     // A founder can be cut off before it has listed anybody.
-    const hasUnlisted = this.#fleet.peers.some(
-      ({ id, isOn }) => isOn && list?.get(id) === undefined,
-    )
-    return hasUnlisted || list?.expected().some(({ isReachable }) => !isReachable) === true
+    const hasUnlisted = this.#fleet.peers.some(({ id, isOn }) => isOn && list.get(id) === undefined)
+    return hasUnlisted || list.expected().some(({ isReachable }) => !isReachable)
   }
 
   /** Undefined for a code that is no alarm. */
