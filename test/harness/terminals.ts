@@ -112,7 +112,8 @@ export class Terminals {
   readonly #env: NodeJS.ProcessEnv
   #ticket = 'TICKET'
   #newest = '1'
-  readonly #starting: Promise<void>[] = []
+  /** Waits for the daemons that were started since the last other command. */
+  readonly #starting: (() => Promise<void>)[] = []
 
   private constructor(ports: Record<string, number>, env: NodeJS.ProcessEnv) {
     this.#ports = ports
@@ -134,7 +135,7 @@ export class Terminals {
     for (const command of commands.slice(0, -1)) {
       await this.#type({ machine: '1', command, shown: [] })
     }
-    await Promise.all(this.#starting.splice(0))
+    await this.#untilDaemonsAreReady()
     return (await this.#on('1').run(last)).out
   }
 
@@ -164,17 +165,20 @@ export class Terminals {
     const shell = this.#on(machine)
     const text = await this.#here(command, machine)
     if (/^(bin\/)?hearsayd /.test(text)) {
-      this.#starting.push(shell.daemon(text))
+      this.#starting.push(await shell.startDaemon(text))
       this.#newest = machine
       return
     }
-    // Several daemons that are started one after the other start at the same time.
-    await Promise.all(this.#starting.splice(0))
+    await this.#untilDaemonsAreReady()
     const { code, out } = await shell.run(text)
     this.#ticket = /(?<=--join )hearsay\d-\S+/.exec(out)?.[0] ?? this.#ticket
     const what = `machine${machine}$ ${command}\n${out}(exit code ${code})`
     if (shown.length === 0) assert.equal(code, 0, what)
     else assert.match(withoutVariables(out), patternOf(shown), what)
+  }
+
+  async #untilDaemonsAreReady(): Promise<void> {
+    for (const untilReady of this.#starting.splice(0)) await untilReady()
   }
 
   #on(machine: string): Shell {
@@ -245,6 +249,7 @@ scp() { to=\${2#127.0.0.}; mkdir -p "${parent}/\${to%:}"; cp -p "$1" "${parent}/
     }
   }
 
+  /** One call at a time: the end marker does not say which command it belongs to. */
   async run(command: string): Promise<{ code: number; out: string }> {
     const from = this.#out.length
     this.#child.stdin.write(`{ ${command}\n} < /dev/null; printf '\\n<%d>' $?\n`)
@@ -254,16 +259,19 @@ scp() { to=\${2#127.0.0.}; mkdir -p "${parent}/\${to%:}"; cp -p "$1" "${parent}/
     return { code: Number(end[1]), out: this.#out.slice(from, from + end.index) }
   }
 
-  async daemon(command: string): Promise<void> {
+  /** Returns a wait for its readiness, so that several daemons can start at the same time. */
+  async startDaemon(command: string): Promise<() => Promise<void>> {
     const log = path.join(this.#dir, `log${this.#daemons++}`)
     await this.run(`: > ${log}; { ${command}\n} > ${log} 2>&1 &`)
-    await until(`a daemon: ${command}`, () => {
-      const said = readFileSync(log, 'utf8')
-      assert.doesNotMatch(said, /^hearsayd: /m)
-      // It may have dialled before its peer listened. A person types the next command after the second try.
-      const hasJoined = !command.includes('--bootstrap') || said.includes('peer connected')
-      return Promise.resolve((said.includes('hearsayd is ready') && hasJoined) || undefined)
-    })
+    return async () => {
+      await until(`a daemon: ${command}`, () => {
+        const said = readFileSync(log, 'utf8')
+        assert.doesNotMatch(said, /^hearsayd: /m)
+        // It may have dialled before its peer listened. A person types the next command after the second try.
+        const hasJoined = !command.includes('--bootstrap') || said.includes('peer connected')
+        return said.includes('hearsayd is ready') && hasJoined
+      })
+    }
   }
 
   close(): void {
