@@ -26,18 +26,13 @@ export class StagingMemory {
   }
 
   /**
-   * The memory limit for changes that cannot be applied yet. The map `default` gets a fraction of
-   * its capacity. Any other map gets its full capacity, because one write may be as large as a
-   * small map and must be buffered whole. `SHARE_MIN` bounds the first case, `SHARE_MAX` both.
+   * The memory limit for changes that cannot be applied yet. It follows the daemon's memory. A
+   * named map also gets no more than its capacity, which is enough to buffer any one write whole.
    */
   get bytesMax(): number {
-    const {
-      hasHardLimits: isConfined,
-      bufferBytesMax: bufferBytes,
-      bufferShareBytes: shareBytes,
-    } = this.#memory
-    const wanted = isConfined ? bufferBytes : Math.max(shareBytes, SHARE_MIN * this.#pullBytesMax)
-    return Math.min(wanted, SHARE_MAX * this.#pullBytesMax)
+    const { queueHeapBytes, bufferBytesMax } = this.#memory
+    const wanted = Math.max(queueHeapBytes, SHARE_MIN * this.#pullBytesMax)
+    return Math.min(wanted, SHARE_MAX * this.#pullBytesMax, bufferBytesMax)
   }
 
   get isFull(): boolean {

@@ -12,9 +12,6 @@ import { withOrigin } from './codec.ts'
 import { GossipOutbox } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'
 
-/** The inbox takes at most a sixteenth of the heap or of the daemon's memory limit. */
-const INBOX_HEAP_SHARES = 4
-
 interface Dependencies {
   /**
    * Whether gossip may be sent now. Requires `PeerLinks.mayGossip`. Also false while the upgrade to
@@ -88,7 +85,7 @@ export class GossipBroadcaster {
     const inboxBytesMax = Math.min(
       this.#engine.settings.limits.inboxBytes,
       this.#engine.replica.memory.bufferBytesMax,
-      INBOX_HEAP_SHARES * this.#engine.replica.memory.heapShareBytes,
+      this.#engine.replica.memory.queueHeapBytes,
     )
     if (this.#inboxBytes > 0 && this.#inboxBytes + bytes > inboxBytesMax) {
       this.#engine.count('gossipDropped', deltas.length)

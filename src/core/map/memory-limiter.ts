@@ -91,6 +91,8 @@ interface PendingChangeSize {
  */
 const PULL_RETRY_MS = 5 * 60_000
 const BUFFER_SHARE = 1 / 16
+/** With a heap share of 1/64, a queue gets a sixteenth of the heap or of the daemon's memory limit. */
+const QUEUE_HEAP_SHARES = 4
 const TIGHT_SHARE = 0.8
 const LISTED_MEMBERS_MAX = 5
 /**
@@ -215,6 +217,11 @@ export class MemoryLimiter {
    */
   get logBytesMax(): number {
     return Math.min(this.bufferShareBytes, this.heapShareBytes)
+  }
+
+  /** The heap that the process can spare for the inbox, and again for staged changes. */
+  get queueHeapBytes(): number {
+    return QUEUE_HEAP_SHARES * this.heapShareBytes
   }
 
   /**

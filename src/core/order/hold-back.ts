@@ -266,8 +266,10 @@ export class HoldBackQueue {
     hidden.clear()
     for (const write of writes) {
       const deltas = deltasInOrder(write)
-      if (this.#admitDeletes(change, deltas)) this.#applyWrite(change, write.span, deltas, false)
-      else this.#removeWrite(queue, write)
+      const isApplied =
+        this.#admitDeletes(change, deltas) && this.#applyWrite(change, write.span, deltas, false)
+      // The items that a full map has skipped would take the memory that it lacks.
+      if (!isApplied) this.#removeWrite(queue, write)
     }
     return writes.length > 0
   }
@@ -287,15 +289,15 @@ export class HoldBackQueue {
   }
 
   /**
-   * Merges a write into the pending commit. If the map is full, some deltas may be skipped. Clients
-   * can then see a part of the write, so the actor is marked as out of order.
+   * Merges a write into the pending commit, and returns whether all of it was merged. If the map is
+   * full, clients can see a part of the write, so the actor is marked as out of order.
    */
   #applyWrite(
     change: Change,
     span: WriteSpan,
     deltas: readonly Delta[],
     isInOrderWrite: boolean,
-  ): void {
+  ): boolean {
     const { watermarks } = change
     const { dot, follows } = deltas[0]!
     if (follows !== undefined) watermarks.markVisibleUpTo(follows)
@@ -303,6 +305,7 @@ export class HoldBackQueue {
     this.#adjustMassDeletionLimit(unexplained)
     if (isComplete && isInOrderWrite) watermarks.recordAppliedWrite(span, deltas)
     else watermarks.markVisibleUpTo({ actor: dot.actor, counter: span.last })
+    return isComplete
   }
 
   #adjustMassDeletionLimit(missedMutationCount: number): void {

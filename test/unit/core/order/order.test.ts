@@ -310,6 +310,32 @@ describe('causal write order:', () => {
     assert.ok(world.until(() => world.keys(b).length === 16, MINUTE_MS))
   })
 
+  it("a named map stages by the daemon's memory if that is less than its size allows", () => {
+    const world = new OrderCluster({
+      sizes: { ...SIZES, atomic: { items: 1_000, bytes: 200_000 } },
+    })
+    const { a, b } = world
+    Object.assign(b.live.replica.memory, { hasHardLimits: true, heapShareBytes: 25_000 })
+    world.settings.repair.gapDelay = 5_000
+    world.lose(a, put('first'))
+    for (let at = 0; at < 15; at++) {
+      world.do(a, put(`k${at}`, 10_000))
+      assert.ok(world.order(b).waitingBytes <= 25_000)
+    }
+    assert.ok(world.until(() => world.keys(b).length === 16, MINUTE_MS))
+  })
+
+  it('a full replica does not keep the writes that it has skipped in the hold-back queue', () => {
+    const world = new OrderCluster()
+    const { a, b } = world
+    b.live.replica.memory.set({ writes: 0, peers: 0 })
+    for (let at = 0; at < 15; at++) world.do(a, put(`k${at}`, 1_000))
+    assert.deepEqual([world.keys(b), world.order(b).waitingBytes], [[], 0])
+    b.live.replica.memory.set({ writes: Infinity, peers: Infinity })
+    const isWhole = (): boolean => world.keys(b).length === 15 && world.order(b).state === 'kept'
+    assert.ok(world.until(isWhole, MINUTE_MS))
+  })
+
   it("a Pub/Sub message waits for its author's preceding write, and is dropped if that write is lost", () => {
     const world = new OrderCluster()
     const { a, b } = world
