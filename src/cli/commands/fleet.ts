@@ -18,6 +18,7 @@ import { shellQuote, shellCommandFor } from '../output/shell-words.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 import { describeMapCapacity } from '../output/map-capacity.ts'
+import { warnIfSkippingValues } from '../output/skipped-values.ts'
 import { grantCommand } from './grant.ts'
 import { withKeptTickets, withMaps, withRoster } from './with-roster.ts'
 
@@ -261,6 +262,8 @@ export async function revoke(
     const confirmed = unconfirmed.length === 0 ? '; every member has confirmed' : ''
     if (removed !== undefined) await printLine(`removed ${removed.name}${confirmed}`)
   }
+  if (removed !== undefined)
+    await warnIfSkippingValues(options, 'let the removed daemon join with a new ticket')
   if (unconfirmed.length === 0) return
   const names = unconfirmed.map(({ name, joined }) => ({
     name: joined ? name : `${name} (has not joined)`,

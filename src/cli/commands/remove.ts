@@ -9,6 +9,7 @@ import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { createMemberNameLookup } from '../output/member-lines.ts'
 import { printJson, printLine, printToStderr } from '../output/output.ts'
+import { warnIfSkippingValues } from '../output/skipped-values.ts'
 import { findPeer, isPeerIdText } from '../options/peer-argument.ts'
 import { revoke } from './fleet.ts'
 
@@ -26,6 +27,7 @@ interface RemoveOptions extends Options {
 
 const PEER_ABOUT = 'its name, or its peer id, as "hearsay members" shows it'
 const AWAY_ABOUT = 'instead of a peer: all daemons that have been away for at least this long'
+const BRING_BACK = 'start the removed daemon once more'
 
 export function removeCommand(): Command {
   const command = new Command('remove')
@@ -99,14 +101,9 @@ async function runRemovePeer(peer: string | undefined, options: RemoveOptions): 
     throw new HearsayError('BAD_ARGUMENT', '--keep-tickets: works only with --revoke')
   }
   await runForgetCommand(peer, { ...options, fleet: true })
-  if (options.json === true) return
-  const { roster, counters } = await withClient(options, (client) => client.status())
-  if ((counters['itemsLeftOut'] ?? 0) > 0) {
-    printToStderr(
-      'this daemon has skipped values for lack of memory. If it still lacks them, and no other member has them, make room here, and start the removed daemon once more: it comes back with them',
-    )
-  }
-  if (peer !== undefined && roster !== undefined)
+  if (options.json === true || peer === undefined) return
+  const { roster } = await withClient(options, (client) => client.status())
+  if (roster !== undefined)
     printToStderr('the roster is unchanged; to keep the machine out, add --revoke')
 }
 
@@ -150,6 +147,7 @@ async function forgetPeerByNameOrId(text: string, options: Options): Promise<voi
   })
   if (options.json === true) await printJson({ peer })
   else await printLine(`forgot ${text}`)
+  await warnIfSkippingValues(options, BRING_BACK)
 }
 
 async function rejectLeaf(client: ControlClient, text: string): Promise<void> {
@@ -171,6 +169,7 @@ async function forgetAbsentMembers(options: Options): Promise<void> {
     if (unknown && awayMs === 0) await client.forgetUnknown()
     return [all, dead, unknown && awayMs === 0]
   })
+  if (gone.length > 0) await warnIfSkippingValues(options, BRING_BACK)
   if (options.json === true) return printJson(gone.map(({ peer, name }) => ({ peer, name })))
   if (hadUnknown) await printLine('forgot the other members of the restored backup')
   else if (gone.length === 0) printToStderr(`no daemon has been away for ${options.away}`)
