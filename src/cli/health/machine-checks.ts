@@ -71,9 +71,13 @@ export const heap: Check = {
         (status.counters['itemsLeftOut'] ?? 0) > 0
           ? ' Values of peers were skipped. If they are large, each needs eight times its size while it is written.'
           : ''
+      const shared =
+        memory.boundBy !== 'size' && (status.maps?.held ?? 0) > 1
+          ? ' All maps share the memory: see "hearsay map list".'
+          : ''
       return (
         `The ${memory.boundBy === 'size' ? 'map' : 'memory'} is nearly full: the map has ${formatByteSize(mapBytes)} of at most ${formatByteSize(mapBytesMax)}. ` +
-        `${refused}${skipped} ${suggestLowMemoryFix(status, memory.boundBy)}`
+        `${refused}${skipped}${shared} ${suggestLowMemoryFix(status, memory.boundBy)}`
       )
     }
     if (heapUsedBytes < HEAP_SHARE_MAX * heapLimitBytes) return undefined
@@ -136,6 +140,7 @@ function suggestLowMemoryFix(
   }
   const { items = 0, bytes = 0 } = tombstones ?? {}
   if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes) {
+    if (map?.role === 'reader') return `${ways[limitingFactor]}, or delete keys on a member.`
     // A named map may be an outbox, whose keys are the only copy of what is not delivered yet.
     return map === undefined || map.name === DEFAULT_MAP
       ? `${ways[limitingFactor]}, or delete keys.`

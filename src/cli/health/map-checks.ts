@@ -63,8 +63,11 @@ export const link: Check = {
   fine: describeUpstreamMember,
 }
 
-export function resyncAdvice(map: string): string {
-  return `If the members were restored from a backup, "hearsay map resync ${map}" saves what differs, and copies them.`
+/** For a reader that differs from its member. A resync makes no room in a full map. */
+export function adviseDifferingReader(map: string, { memory }: Status): string {
+  return memory.nearlyFull === true
+    ? 'The map is full here, and may have skipped values.'
+    : `If the members were restored from a backup, "hearsay map resync ${map}" saves what differs, and copies them.`
 }
 
 /** Only for a leaf, in place of the check of a member. */
@@ -85,7 +88,7 @@ export const leafCompleteness: Check = {
     const until =
       leaf?.member === undefined
         ? 'It has no member.'
-        : `If this lasts, run "hearsay doctor" on its member ${sanitizeForTerminal(leaf.member.name)}.${map?.role === 'reader' ? ` ${resyncAdvice(map.name)}` : ''}`
+        : `If this lasts, run "hearsay doctor" on its member ${sanitizeForTerminal(leaf.member.name)}.${map?.role === 'reader' ? ` ${adviseDifferingReader(map.name, status)}` : ''}`
     return completeness.state === 'syncing'
       ? `Syncing: data is still being copied, so missing keys may arrive soon. ${until}`
       : `Complete as of ${formatInstant(completeness.asOf, now)}. Later writes may be missing here. ${until}`

@@ -11,7 +11,7 @@ import { membersWithOtherNetworkKey } from './member-checks.ts'
 import { displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
 import { isUnresponsive } from '../output/peer-lines.ts'
 import { formatCount, formatInstant, formatTimeSpan } from '../../text/quantities.ts'
-import { resyncAdvice } from './map-checks.ts'
+import { adviseDifferingReader } from './map-checks.ts'
 
 const NOBODY = 'no peer is connected'
 
@@ -135,7 +135,7 @@ export const difference: Check = {
       (peer) => `${nameOf(peer)} for ${formatTimeSpan(peer.differsMs ?? 0)}`,
     )
     if (status.map?.role === 'reader')
-      return `The data differs from that of ${joinFirstFew(each)}. ${resyncAdvice(status.map.name)}`
+      return `The data differs from that of ${joinFirstFew(each)}. ${adviseDifferingReader(status.map.name, status)}`
     return (
       `The data differs, although no change is known to be missing here: ${joinFirstFew(each)}. The other daemon may be behind: run ` +
       '"hearsay status" there. Then run "hearsay repair" on both. If the data still differs, keep the logs of both for a bug report.'

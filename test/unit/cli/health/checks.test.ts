@@ -254,6 +254,26 @@ describe('the health checks report', () => {
       /^! The map is nearly full(?!.*delete).*runs forward for --map pump-1/,
     ],
     [
+      'a full map of a reader, without advice about outboxes or a resync',
+      {
+        map: { name: 'prices', role: 'reader' },
+        leaf: {
+          member: { peer: 'id', name: 'hub', address: 'there', connectedAt: 0, isCutOff: false },
+        },
+        memory: { ...status.memory, nearlyFull: true, boundBy: 'limits.memory' },
+        completeness: { state: 'complete-as-of', asOf: NOW - 60 * MINUTE_MS },
+      },
+      /^(?![^]*(outbox|resync))[^]*Raise limits\.memory and restart the daemon, or delete keys on a member/,
+    ],
+    [
+      'an empty map that other maps have left no memory',
+      {
+        maps: { held: 2, problems: [] },
+        memory: { ...status.memory, mapBytes: 0, mapBytesMax: 0, nearlyFull: true },
+      },
+      /^! The memory is nearly full.* All maps share the memory: see "hearsay map list"/,
+    ],
+    [
       'a sole bootstrap address that does not answer',
       { ...missing(nobody), peers: [] },
       /^! No other member is connected\. No daemon has answered yet at \/dns\/db1\. Check .* remove it from the setting bootstrap\.$/,
