@@ -35,7 +35,7 @@ class CollectionMetadata implements ActorWrite {
   t = 0
   /**
    * The subkeys of elements that may be invisible, because a counter reset may have cancelled all
-   * their increments. Counting the elements checks each, and drops those that no reset can hide.
+   * their increments. `elementsWithCancelledItems` drops those in which no reset cancels an item.
    */
   declare doubtful?: Set<string>
   /** No element of this collection has an earlier expiry time. In wall-clock milliseconds. */

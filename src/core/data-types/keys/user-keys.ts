@@ -15,6 +15,7 @@ import { keyIncarnationsWithElements } from '../incarnations/item-expiry.ts'
 import {
   visibleElementsSorted,
   visibleElements,
+  elementsWithCancelledItems,
   hasVisibleElements,
   hasVisibleValue,
   areAllElementsUnexpired,
@@ -245,10 +246,7 @@ export function countVisibleElements(
   )
     return 0
   if (areAllElementsUnexpired(view, key, wallMs)) {
-    return (
-      counts[tag] -
-      countElementsHiddenByReset(replica, counts.doubtful, subkeyPrefix(key, tag), wallMs)
-    )
+    return counts[tag] - countElementsHiddenByReset(replica, key, tag, wallMs)
   }
   let size = 0
   for (const _ of visibleElements(view, key, tag, wallMs)) size++
@@ -304,21 +302,19 @@ function* decodeVisibleMembers(
 
 /**
  * Counts the elements that are stored but invisible, because a counter reset has cancelled all
- * their increments. Checks only the subkeys in `candidates`. `prefix` selects the collection.
+ * their increments.
  */
 function countElementsHiddenByReset(
   replica: Replica,
-  candidates: Set<string> | undefined,
-  prefix: string,
+  key: string,
+  tag: PartTag,
   wallMs: number,
 ): number {
+  const prefix = subkeyPrefix(key, tag)
   let count = 0
-  for (const name of candidates ?? []) {
-    const items = replica.findSiblings(name)
-    // A reset applies until its tombstone expires, so at time 0 every reset applies. If the element
-    // is visible even then, none of its resets can hide it, and it need not be checked again.
-    if (mergeSiblings(items, 0) !== undefined) candidates!.delete(name)
-    else if (name.startsWith(prefix) && mergeSiblings(items, wallMs) === undefined) count++
+  for (const name of elementsWithCancelledItems(replica, key)) {
+    if (name.startsWith(prefix) && mergeSiblings(replica.findSiblings(name), wallMs) === undefined)
+      count++
   }
   return count
 }

@@ -7,6 +7,7 @@
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
 import {
   keyIncarnationsWithElements,
@@ -194,13 +195,7 @@ export function expiryTimesByIncarnation(
   const strings = unexpiredSiblings(view, key, key, wallMs)
   const string = mergeSiblings(strings, wallMs)
   for (const item of strings) {
-    if (string === undefined || !isVisible(item, wallMs)) continue
-    // Skip a counter item if all its increments were cancelled by a counter reset.
-    const { minus } = string.counts
-    if (
-      item.kind === KIND_COUNTER &&
-      !hasLiveIncrements({ plus: counterStateOfItem(item).plus, minus })
-    )
+    if (string === undefined || !isVisible(item, wallMs) || isCancelled(item, string.counts))
       continue
     add(keyIncarnationIdOf(item), deadlineOfItem(view, key, item))
   }
@@ -212,14 +207,51 @@ export function expiryTimesByIncarnation(
   const isTypeVisible = ({ tag }: { tag: PartTag }): boolean =>
     hasVisibleElements(view, { key, tag, incarnations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isTypeVisible)) return deadlines
-  for (const { id, deadline, counts } of incarnations) {
-    if (deadline > wallMs && counts.format2Count > 0) add(id, deadline)
+  const isLive = ({ deadline, counts }: KeyIncarnationSummary): boolean =>
+    deadline > wallMs && counts.format2Count > 0
+  // An incarnation whose items are all cancelled matters only if its deadline differs.
+  const liveDeadlines = new Set(incarnations.filter(isLive).map(({ deadline }) => deadline))
+  const cancelled = liveDeadlines.size > 1 ? cancelledItems(view, key, wallMs) : []
+  for (const incarnation of incarnations) {
+    const { id, deadline, counts } = incarnation
+    const cancelledCount = cancelled.filter((item) => item.incarnation === id).length
+    if (isLive(incarnation) && counts.format2Count > cancelledCount) add(id, deadline)
     const mayShowFormat1 =
       counts.format1Count > 0 && (counts.format1WithTtlCount > 0 || deadline > wallMs)
     const format1Item = mayShowFormat1 ? findVisibleFormat1Element(view, key, wallMs) : undefined
     if (format1Item !== undefined) add(INCARNATION_ZERO, deadlineOfItem(view, key, format1Item))
   }
   return deadlines
+}
+
+/** Whether the resets in `merged` have cancelled all increments of a counter item. */
+function isCancelled(item: Item, { minus }: CounterState): boolean {
+  return (
+    item.kind === KIND_COUNTER && !hasLiveIncrements({ plus: counterStateOfItem(item).plus, minus })
+  )
+}
+
+function cancelledAmong(siblings: readonly Item[], wallMs: number): Item[] {
+  const visible = siblings.filter((item) => isVisible(item, wallMs))
+  const merged = mergeCounterStates(visible.map(counterStateOfItem))
+  return visible.filter((item) => !isTombstone(item) && isCancelled(item, merged))
+}
+
+/** The subkeys of a key's elements that store an item which a counter reset cancels. */
+export function elementsWithCancelledItems(replica: Replica, key: string): Iterable<string> {
+  const candidates = replica.subkeyCounts.of(key)?.doubtful
+  for (const name of candidates ?? []) {
+    // A reset applies until its tombstone expires, so at time 0 every reset applies. An element
+    // that none affects even then need not be checked again.
+    if (cancelledAmong(replica.findSiblings(name), 0).length === 0) candidates!.delete(name)
+  }
+  return candidates ?? []
+}
+
+function cancelledItems(view: MapView, key: string, wallMs: number): Item[] {
+  return [...elementsWithCancelledItems(view.committed, key)].flatMap((name) =>
+    cancelledAmong(view.siblings(name), wallMs),
+  )
 }
 
 /** Finds a visible item of one of the key's elements that was written in data format 1. */
