@@ -125,11 +125,12 @@ export class DataFormatSwitch {
   }
 
   /** Builds the part of a hello message that says which data formats this daemon can use. */
-  buildOffer(): FormatOffer {
+  buildOffer(recipient?: string): FormatOffer {
+    // The recipient's record may be outdated. It cannot renew it while it refuses the link.
     const isNew =
       this.#maxOfferedFormat === 2 &&
-      !this.#engine.completeness.hasFinishedInitialSync &&
-      this.#membersBlockingUpgrade().length === 0
+      this.#membersBlockingUpgrade().every(({ record }) => record.peer === recipient) &&
+      (!this.#engine.completeness.hasFinishedInitialSync || this.#mayStartUpgrade(recipient))
     return {
       versionMin: this.#isShared ? this.#activeFormat : 1,
       versionMax: this.#maxOfferedFormat,
@@ -172,16 +173,19 @@ export class DataFormatSwitch {
       return
     const { members } = this.#engine.options
     if (members === undefined || this.#membersBlockingUpgrade().length > 0) return
-    const peers = [...this.#engine.peers.values()]
-    if (peers.length === 0) {
+    if (this.#engine.peers.size === 0) {
       if (!members.hasOthers && !this.#hasMetOldFormatPeer) this.#upgradeReversibly()
-    } else if (
+    } else if (this.#mayStartUpgrade()) this.#upgradeAndAnnounce('all members can read it')
+  }
+
+  /** Whether old members have had time to appear, and all linked peers but one offer format 2. */
+  #mayStartUpgrade(except?: string): boolean {
+    return (
+      this.#activeFormat === 1 &&
       this.#engine.now().mono >= this.#earliestUpgradeAt &&
-      this.#deps.hasPeerMemberLists()
-    ) {
-      if (peers.every(({ formatMax }) => formatMax >= 2))
-        this.#upgradeAndAnnounce('all members can read it')
-    }
+      this.#deps.hasPeerMemberLists() &&
+      [...this.#engine.peers.values()].every(({ id, formatMax }) => id === except || formatMax >= 2)
+    )
   }
 
   /**

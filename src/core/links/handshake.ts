@@ -65,14 +65,14 @@ export class HelloHandshake {
 
   sendHello(peer: Peer): void {
     peer.sentMapIdentity = this.#identity?.persistedIdentity
-    this.#engine.send(peer, 'hello', this.buildHello())
+    this.#engine.send(peer, 'hello', this.buildHello(peer.id))
   }
 
-  buildHello(): Hello {
+  buildHello(recipient?: string): Hello {
     const { map, name, release, members, metered, settings } = this.#engine.options
     const identity = this.#identity?.persistedIdentity
     return {
-      ...this.#format.buildOffer(),
+      ...this.#format.buildOffer(recipient),
       map: map as Uint8Array<ArrayBuffer>,
       nonce: this.#nonce as Uint8Array<ArrayBuffer>,
       name,

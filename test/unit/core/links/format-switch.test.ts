@@ -179,6 +179,24 @@ describe('data format 2:', () => {
     })
   }
 
+  it('a node that cannot go back to format 1 joins an upgraded fleet that still lists it as old', () => {
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
+    const [seed, old] = fleet.nodes as [SimNode, SimNode]
+    for (const node of fleet.nodes) fleet.start(node)
+    const { lists } = fleet.roster
+    lists.of(old).merge(lists.of(seed).self.record, { knownMs: 0, silentMs: 0 }, fleet.now(old))
+    fleet.split([seed])
+    upgrade(fleet, seed)
+    fleet.command(seed, NEW_TYPES['sorted sets']!)
+    run(fleet, old, 'SET theirs v')
+    fleet.heal()
+    fleet.pass(SETTLE_MS)
+    assert.deepEqual(formats(fleet), [2, 1])
+    upgrade(fleet, old)
+    fleet.agree()
+    assert.deepEqual([formats(fleet), old.live.replica.keys], [[2, 2], 2])
+  })
+
   it('a setting cannot revert the upgrade once a peer has switched too', () => {
     const fleet = oldFleet(2)
     const [a] = fleet.nodes as [SimNode]
