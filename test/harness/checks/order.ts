@@ -225,8 +225,15 @@ export class OrderOracle implements Observer {
   /** One of some superseded items that still shows. A reader may keep an expiry record or a tombstone (L7). */
   #leftOf(node: SimNode, superseded: readonly Dot[]): Dot | undefined {
     const mayStay = ({ actor, counter }: Dot): boolean => {
-      const item = node.role === 'reader' ? node.live.replica.held(actor, counter) : undefined
-      return item !== undefined && (isExpiryRecordSubkey(item.key) || isTombstone(item))
+      const item = node.live.replica.held(actor, counter)
+      if (item === undefined) return false
+      if (node.role === 'reader' && (isExpiryRecordSubkey(item.key) || isTombstone(item)))
+        return true
+      // A peer leaves what has expired there to its purge, and so reports it as present (R12).
+      const isExpiredAt = (peer: SimNode): boolean =>
+        item.expiry <= this.#fleet.now(peer).wall &&
+        peer.live.replica.held(actor, counter) !== undefined
+      return item.expiry !== 0 && this.#fleet.running.some(isExpiredAt)
     }
     return this.#shownAmong(
       node,
