@@ -152,6 +152,7 @@ export class PeerLinks implements Component {
     this.peers.delete(peerId)
     this.handshake.resolveHelloWaiters(peer, false)
     this.#catchUp.onPeerDisconnected(peer, this.#engine.replica.context)
+    if (peer.hello !== undefined) this.#engine.completeness.onPeerLost(this.#engine.now().wall)
     peer.session?.fail('the link was lost', this.#engine.now())
     this.#deps.lifeCycle.onLinkDown(peer, silentMs)
     this.#updateRequestedInterval()

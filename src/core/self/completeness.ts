@@ -71,6 +71,8 @@ export class CompletenessTracker {
    * recent writes, because it knows of other members or was found to be behind a peer.
    */
   #assumedAsOf: SyncTime | undefined
+  readonly #members: EngineOptions['members']
+  readonly #storedAsOf: number
 
   constructor(
     options: Pick<
@@ -90,20 +92,30 @@ export class CompletenessTracker {
     const knowsMembers =
       options.members?.hasOthers === true || (hasPeers && options.restoredAt !== undefined)
     this.#isAlone = startsFleet && !knowsMembers
-    if (assumesSynced && knowsMembers && !expectsFleet) {
-      // This daemon is about to declare itself fully synced without asking a peer. Other members
-      // may have newer writes, so reads must report an earlier time than now. Use the last recorded
-      // sync. If there is none, use the time when the first member was seen: before that, this
-      // daemon knew of no other writer.
-      const firstSeen = Array.from(options.members?.entries() ?? [], (entry) => entry.firstSeen)
-      this.#assumedAsOf = {
-        wall: completeAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
-      }
-    }
+    this.#members = options.members
+    this.#storedAsOf = completeAsOf
+    if (assumesSynced && knowsMembers && !expectsFleet) this.#assumeOnlyEarlierSync(wall)
     this.#assumption = assumesSynced ? 'waits' : 'none'
     this.#isDiscoveryDone = !hasPeers || searches !== true
     if (startsFleet && !isNew) this.markFullySyncedAsOf({ wall, mono })
     if (this.mayAssumeFullySynced(() => false)) this.assumeFullySynced(wall, mono)
+  }
+
+  /**
+   * This daemon will declare itself fully synced without asking a peer. Other members may have newer
+   * writes, so reads must report an earlier time than now. Use the last recorded sync. If there is
+   * none, use the time when the first member was seen: before that, it knew of no other writer.
+   */
+  #assumeOnlyEarlierSync(wall: number): void {
+    const firstSeen = Array.from(this.#members?.entries() ?? [], (entry) => entry.firstSeen)
+    this.#assumedAsOf ??= {
+      wall: this.#storedAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
+    }
+  }
+
+  /** A peer that is lost before the assumption may have changes that were never compared. */
+  onPeerLost(wall: number): void {
+    if (this.#assumption === 'waits') this.#assumeOnlyEarlierSync(wall)
   }
 
   markDiscoveryDone(): void {

@@ -208,4 +208,40 @@ export const ALARMS: Regression[] = [
       [38, 6_649, { do: 'throttle', node: 0, bandwidth: 1_291 }],
     ]),
   ],
+  [
+    'a first daemon is not complete as of the moment when it loses a peer that it has not compared with',
+    formedScenario(204301682, { isFormed: false, faults: { linkDelay: [1, 60] }, endMs: 60_000 }, [
+      [32, 14, { do: 'deafen', from: 1, to: 0 }],
+      [33, 2_972, { do: 'crash', node: 0, downMs: 10_137 }],
+      [2, 9_224, command(1, 'SET quota *')],
+      [24, 13_818, { do: 'partition', side: [1], ms: 41_422 }],
+    ]),
+  ],
+  [
+    'a peer with a fast clock may pass on a deleted item that has expired there (R12)',
+    formedScenario(
+      204300853,
+      {
+        nodes: 3,
+        writers: 0,
+        joiners: 1,
+        faults: { gossipLoss: 1 },
+        repair: { removalsMax: 10 },
+        expiry: { grace: 2_000, purgeInterval: 5_000 },
+        kinds: ['small new member'],
+        endMs: 79_654,
+      },
+      [
+        [25, 0, { do: 'limitMemory', node: 2, bytes: 20_000 }],
+        [2, 205, command(1, 'ZINCRBY leaderboard * b; PEXPIRE leaderboard 292556000 NX')],
+        [7, 854, command(1, 'DEL leaderboard')],
+        [26, 23_111, { do: 'churn', node: 0, counters: 60 }],
+        [27, 37_609, { do: 'copyDisk', node: 0 }],
+        [24, 50_756, { do: 'clockJump', node: 0, ms: 36 * DAY_MS }],
+        [48, 51_778, { do: 'join', node: 2 }],
+        [28, 51_932, { do: 'restoreDisk', node: 0, copy: 27, downMs: 4_976 }],
+        [41, 52_904, write(2, ...puts(10_055, 5, 8_000))],
+      ],
+    ),
+  ],
 ]
