@@ -80,7 +80,9 @@ export class CompletenessChecker implements Observer {
     const since = this.#syncingSince.get(node)
     if (verdict.state === 'syncing') return void this.#syncingSince.set(node, since ?? time)
     this.#syncingSince.delete(node)
-    if (since !== undefined) this.#checkFirstSync(node, since)
+    // A founder returns to `syncing` when a pull opens, on a slow link long after its snapshot.
+    const asOf = node.index === 0 && 'asOf' in verdict ? verdict.asOf - START_WALL_MS : Infinity
+    if (since !== undefined) this.#checkFirstSync(node, Math.min(since, asOf))
     // A founder with an empty disk takes itself for the whole fleet until it meets a peer.
     if (this.#causes.lostDisks.has(this.#fleet.nodes[0]!) || this.#causes.forgetting.size > 0)
       return
