@@ -7,7 +7,7 @@
  *
  * The answer to the range step sends the items of a key even if the initiator has seen them removed, or has another content of
  * their dots. This may happen once in each direction of each link, as much as one answer may have. While removals are held
- * back (R13), the peers differ, and each range step asks the same again.
+ * back (R13) or withheld (R5), the peers differ, and each range step asks the same again.
  *
  * A replica that begins again meanwhile (its store failed, and unsynced data is gone) lacks changes once more.
  */
@@ -16,6 +16,7 @@ import type { CausalContext } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
+import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { RANGE_STEP } from '../faulty-peer.ts'
 import type { FleetChecks } from '../fleet-checks.ts'
 import { SETTINGS } from '../fleet-options.ts'
@@ -46,6 +47,8 @@ export class RepairCostWatch implements Observer {
   readonly #pullsBefore: number
   /** The part of the sent bytes that belongs to range steps. */
   #rangeStepBytes = 0
+  /** The answers that withheld a removal. Each makes its peer ask again. */
+  #withheldCount = 0
   /** The part of readers, and that to peers that had left: a link is up until somebody notices that its peer is gone. */
   #bytesToGone = 0
   /** What each replica had seen when it began to catch up. */
@@ -75,7 +78,10 @@ export class RepairCostWatch implements Observer {
         !this.#checks.agreement.members.some(({ id }) => id === effect.peer)
       )
         this.#bytesToGone += length
-      else if (RANGE_STEP.has(effect.bytes[0]!)) this.#rangeStepBytes += length
+      else if (RANGE_STEP.has(effect.bytes[0]!)) {
+        this.#rangeStepBytes += length
+        if (withholdsRemoval(effect.bytes)) this.#withheldCount++
+      }
     }
   }
 
@@ -123,7 +129,9 @@ export class RepairCostWatch implements Observer {
     const holds = agreement.members.some(
       ({ live }) => (live.counters()['removalsHeldBack'] ?? 0) > 0,
     )
-    const steps = holds ? 1 + (this.#fleet.time - this.#since) / RANGES_EVERY_MS : 1
+    const steps = holds
+      ? 1 + (this.#fleet.time - this.#since) / RANGES_EVERY_MS
+      : 1 + this.#withheldCount
     return steps * (SEARCH_BYTES + 2 * Math.min(itemBytes, SIZES.resolvedBytes))
   }
 
@@ -140,6 +148,12 @@ export class RepairCostWatch implements Observer {
       ...this.#checks.agreement.members.map(({ live }) => countIntervals(live.replica.context)),
     )
   }
+}
+
+function withholdsRemoval(bytes: Uint8Array): boolean {
+  const message = decodeLinkMessage(bytes)
+  if (typeof message === 'string' || message.type !== 'resolved') return false
+  return message.body.keys.some(({ hearsay = [], removed = [] }) => hearsay.length > removed.length)
 }
 
 function countIntervals(context: CausalContext): number {
