@@ -144,6 +144,10 @@ export class Recovery {
         ])
         this.#fleet.pass(random.int(1, 200))
       }
+      // Only a complete copy can verify another, and a named map may have none until `#refound`.
+      const isUnfounded =
+        this.#fleet.roster.isNamed && peers.every((node) => this.#stateOf(node) === 'syncing')
+      if (isUnfounded) return undefined
       return peers.find(({ live }) => !live.replica.watermarks.isOrderGuaranteed)?.id
     })
   }
