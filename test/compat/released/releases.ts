@@ -5,6 +5,7 @@ export const RELEASES = [
   { version: '0.3.0', commit: '5f23849' },
   { version: '0.4.0', commit: '578bb72f' },
   { version: '0.5.0', commit: '0c35e695' },
+  { version: '0.6.0', commit: '3fd2143b' },
 ]
 
 export const VERSIONS = RELEASES.map(({ version }) => version)
