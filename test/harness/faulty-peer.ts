@@ -29,7 +29,7 @@ const RESOLVED = 15
 /** Those of the range step, and of the questions after it. */
 export const RANGE_STEP: ReadonlySet<number> = new Set([12, 13, 14, RESOLVED])
 /** Those that say what is held of a key, and bring items. */
-export const HAVE_ITEMS: ReadonlySet<number> = new Set([CHUNK, RESOLVED])
+const HAVE_ITEMS: ReadonlySet<number> = new Set([CHUNK, RESOLVED])
 /** A field of number 100 with two bytes in it: later versions may add such. */
 const UNKNOWN_FIELD = [0xa2, 0x06, 0x02, 0x07, 0x07]
 /** Field 2 of a greeting, the greatest version spoken; of two the last counts. */
@@ -153,7 +153,7 @@ export function gossipOfLaterVersion(payload: Uint8Array): Uint8Array {
 export function withoutOrder(bytes: Uint8Array): Uint8Array {
   const message = bytes[0] === HELLO ? decodeLinkMessage(bytes) : 'unknown'
   if (typeof message === 'string' || message.type !== 'hello') return bytes
-  return encodeLinkMessage('hello', { ...message.body, isOrdered: false })
+  return encodeLinkMessage('hello', { ...message.body, isOrdered: false, takesRemovalsLast: false })
 }
 
 export function gossipWithoutOrder(payload: Uint8Array): Uint8Array {

@@ -3,7 +3,6 @@
  * lie. `SEEDS` and `SEED` choose the number of fleets, and the first one.
  */
 import assert from 'node:assert/strict'
-import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { ConvergeCheck } from '../harness/converge-check.ts'
 import { binary, SimCluster, SETTINGS } from '../harness/fleet.ts'
@@ -74,10 +73,6 @@ class Run {
   settle(): void {
     const { fleet, check } = this
     fleet.heal()
-    // What a replica has only heard of empties no key for a while after its start (R5).
-    const speaks = (): boolean =>
-      fleet.nodes.every(({ live }) => !live.links.mustHideSecondHandRemovals())
-    fleet.until(speaks, PERSISTENT_DIFFERENCE_MS)
     fleet.pass(40_000)
     for (const node of fleet.nodes) {
       const answer = check.ask(node, 5_000)

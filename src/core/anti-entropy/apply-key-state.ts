@@ -44,7 +44,7 @@ export interface RemovalChecks {
     items: readonly Item[],
     isFirstHand: (item: Item) => boolean,
   ): MassDeletionVerdict
-  /** Whether the responder is still receiving changes from its other peers. */
+  /** Whether the responder may still lack the replacements of dots that it takes for dead. */
   isPeerCatchingUp: boolean
   /** Whether an item has expired by the responder's clock. */
   hasExpired(item: Item): boolean
@@ -177,7 +177,7 @@ function removeMissingSiblings(
 /** Removes an item, and records that its removal is known only from a peer's report. */
 function dropItemOnPeerReport(change: Change, item: Item): void {
   change.removeAndCacheItem(item)
-  change.markRemovalsSecondHand(item.actor, [item.counter, item.counter])
+  change.secondHandRemovals.addRange(item.actor, item.counter, item.counter)
 }
 
 function applyItem(change: Change, item: Item, { held }: KeyState, result: KeyMergeResult): void {

@@ -98,8 +98,13 @@ export class PeerView {
       : this.#host.judgeUnprovenRemovals(items, isFirstHand)
   }
 
+  /** The peer's wall-clock time. */
+  get clock(): number {
+    return Math.floor(this.#host.mono() + this.clockOffsetMs)
+  }
+
   /** Whether an item has expired by the peer's clock. */
   hasExpired({ expiry }: Item): boolean {
-    return expiry !== 0 && expiry <= this.#host.mono() + this.clockOffsetMs
+    return expiry !== 0 && expiry <= this.clock
   }
 }

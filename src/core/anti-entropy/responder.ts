@@ -69,14 +69,8 @@ export interface ResponderHost {
    */
   isBeingSentToNeighbour(transfer: OutgoingTransfer): boolean
   isFullySynced(): boolean
-  /** Whether this replica is, or may be, still receiving changes from a peer. */
-  isCatchingUp(): boolean
-  /**
-   * Whether to hide removals known only from a peer's report. True while such a removal may be part
-   * of an overwrite whose new value has not arrived here. The initiator would otherwise delete the
-   * old value and be left with none (R5 atomic-replacement).
-   */
-  mustHideSecondHandRemovals(): boolean
+  /** Whether a dot may be dead here although its replacement is still to come (R5 atomic-replacement). */
+  mayLackReplacements(): boolean
   /** Lets the `PullScheduler` send a chunk to the peer whose turn it is. */
   sendNextChunk(): void
   /** Closes the link because the peer has sent a malformed `what`. */
@@ -360,6 +354,7 @@ export class Responder {
       if (differs) differing.push(bucket)
     }
     this.#bucketComparison = { context: context.snapshot(), differing }
+    this.#removalTracker!.contextOfParts ??= this.#bucketComparison.context
     this.#host.send('pullBuckets', {
       session: wire.session,
       buckets: packNumbers(differing),
@@ -393,8 +388,7 @@ export class Responder {
       wasRemovedAfterPull: (dot) => asOfPull && removalTracker.wasRemoved(dot),
       skippedDots: this.#skipped?.session === wire.session ? this.#skipped.dots : NO_DOTS,
       isReader: this.#host.isReader === true,
-      isCatchingUp: this.#host.isCatchingUp(),
-      mustHideSecondHandRemovals: this.#host.mustHideSecondHandRemovals(),
+      mayLackReplacements: this.#host.mayLackReplacements(),
       bytesMax: sizes.resolvedBytes,
     })
     if (response === undefined) return this.#host.violation('resolve')

@@ -11,6 +11,7 @@ import type { RepairResult } from '../contract/repair-result.ts'
 import type { RepairSizes } from '../contract/repair-sizes.ts'
 import type { StagingMemory } from './staging.ts'
 import type { DotsByActor } from '../dots/context.ts'
+import type { MutableDotSet } from '../dots/mutable-sets.ts'
 import type { Dot } from '../dots/dot.ts'
 
 /** The checks that an anti-entropy session applies to its peer's reports. */
@@ -31,6 +32,11 @@ export interface PeerReportChecks {
    * item: each may be a real delete, whose removal the peer will report later.
    */
   adjustMassDeletionLimit(mutationCount: number): void
+  /**
+   * Raises the mass-deletion limit for the dead dots of a pull, and returns by how much. Dots that
+   * are not taken (`areTaken`) are reported again by later pulls, and count only once.
+   */
+  countPossibleDeletes(dead: DotsByActor, areTaken: boolean): number
   /**
    * The keys to query this peer about, to confirm quarantined removals that other peers reported. A
    * peer is queried about each removal only once (R13 removal-guard).
@@ -104,7 +110,8 @@ export interface SessionHost extends PeerReportChecks {
    * lacks. Unless `coversAllActors`, the peer has sent only a part of its context.
    */
   onMissingDotsKnown(missingDots: Map<ActorId, Intervals>, coversAllActors: boolean): void
-  onPullCommitted(isPeerFullySynced: boolean): void
+  /** `reported`: the dots that the pull has delivered, or reported as dead. */
+  onPullCommitted(isPeerFullySynced: boolean, reported: MutableDotSet): void
   /**
    * Called when the peer has reported its write-order watermarks. `actorsAhead`: the actors for
    * which the peer is ahead of this replica.

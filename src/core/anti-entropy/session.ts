@@ -7,9 +7,8 @@
  * - Key reconciliation: fetches the peer's version of those keys, and merges it.
  *
  * Invariants:
- * - A dot interval enters the context only when each of its dots has been delivered or reported as
- *   removed, and in the same commit as its items (R3 whole-ranges). Adding an interval to the
- *   context does not by itself remove any item.
+ * - An item's dot enters the context with the item. The responder's dead dots enter it last, when
+ *   all its items are here (R3 removals-last). Adding a dot to the context removes no item.
  * - If the responder stores an item that did not arrive, the item's dot stays out of the context.
  * - A sibling is removed only if the responder has seen its dot: the responder's context at the
  *   start of the pull covers the dot, or the responder lists it as removed
@@ -147,6 +146,10 @@ export class RepairSession {
 
   get activePull(): PullPhase | undefined {
     return this.#pullPhase?.isInProgress === true ? this.#pullPhase : undefined
+  }
+
+  get hasReconciledRanges(): boolean {
+    return this.#rangePhase !== undefined
   }
 
   // This getter and the next three are documented in `SessionProgress`.
@@ -314,9 +317,9 @@ export class RepairSession {
     const hasCheckFailed =
       this.#options.isCatchUpCheck && this.#pullPhase?.isAnyDotStillMissing === true
     if (this.#plan.ranges === 'none' || hasCheckFailed) return this.#startKeyReconciliation()
-    // The comparison leaves out items that have expired by `clock`. `#comparisonClock` may come
-    // from a peer whose clock is fast, so cap it at the local time.
-    const clock = Math.min(this.#comparisonClock, this.#channel.now.wall)
+    // The comparison leaves out items that have expired by `clock`, so take the slower clock. By the
+    // faster one a deleted item would stay, and pulls would pass it on (O9 order-recovery).
+    const clock = Math.min(this.#comparisonClock, this.#channel.now.wall, this.#peerView.clock)
     const scope = { clock, isAll: this.#plan.ranges === 'all' }
     const done = (): void => this.#startKeyReconciliation()
     this.#rangePhase = new RangeReconciliationPhase(

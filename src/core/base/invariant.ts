@@ -5,11 +5,18 @@
  */
 
 type Rule =
-  | 'R3 whole-ranges'
+  | 'R3 removals-last'
+  | 'R4 seen-before-removed'
+  | 'R5 atomic-replacement'
   | 'R6 durable-before-visible'
   | 'R7 actor-per-run'
+  | 'R8 loss-detection'
+  | 'R9 dot-per-change'
   | 'R14 dot-conflict'
   | 'R18 sync-before-send'
+  | 'O2 hold-back'
+  | 'O4 atomic-pull'
+  | 'O6 exact-watermarks'
   | 'L6 no-reader-dots'
   | 'L7 defer-early-removals'
 

@@ -15,6 +15,7 @@
  * not on their arrival order. It is updated incrementally: subtract the actor's old hash, add the
  * new one. Actors are partitioned into buckets by id, and each bucket has its own sum too.
  */
+import { invariant } from '../base/invariant.ts'
 import { fromBinaryString } from './bytes.ts'
 import type { ActorId } from './bytes.ts'
 import * as intervals from './intervals.ts'
@@ -209,6 +210,7 @@ export class CausalContext extends CausalContextView {
   grow(actor: ActorId, superset: Intervals): void {
     const before = this.get(actor)
     const gained = intervals.count(superset) - intervals.count(before)
+    invariant(gained >= 0, 'R4 seen-before-removed', 'a dot that was seen is forgotten')
     if (gained === 0) return
     this.#updateCounts(actor, before, superset, gained)
     this.#storeSeenCounters(actor, superset)

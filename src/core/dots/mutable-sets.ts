@@ -23,6 +23,11 @@ export class MutableIntervalSet {
     if (this.#insertBuffer.length > INSERT_BUFFER_MAX) this.#mergeInsertBuffer()
   }
 
+  add(set: Intervals): void {
+    this.#insertBuffer = intervals.union(this.#insertBuffer, set)
+    if (this.#insertBuffer.length > INSERT_BUFFER_MAX) this.#mergeInsertBuffer()
+  }
+
   covers(n: number): boolean {
     return intervals.covers(this.#insertBuffer, n) || intervals.covers(this.#merged, n)
   }
@@ -61,9 +66,17 @@ export class MutableDotSet implements Iterable<[ActorId, Intervals]> {
   }
 
   addRange(actor: ActorId, from: number, to: number): void {
+    this.#setOf(actor).addRange(from, to)
+  }
+
+  add(actor: ActorId, counters: Intervals): void {
+    if (counters.length > 0) this.#setOf(actor).add(counters)
+  }
+
+  #setOf(actor: ActorId): MutableIntervalSet {
     let set = this.#sets.get(actor)
     if (set === undefined) this.#sets.set(actor, (set = new MutableIntervalSet()))
-    set.addRange(from, to)
+    return set
   }
 
   covers(actor: ActorId, counter: number): boolean {

@@ -79,6 +79,7 @@ export class HelloHandshake {
       isOrdered: true,
       omitsSkipped: true,
       sharesTours: true,
+      takesRemovalsLast: true,
       ...(release === undefined ? {} : { release }),
       ...(identity === undefined ? {} : { identity: fromBinaryString(identity) }),
       ...(members === undefined ? {} : { memberList: true }),
@@ -142,6 +143,7 @@ export class HelloHandshake {
     peer.preservesWriteOrder = hello.isOrdered === true
     peer.canOmitSkippedItems = hello.omitsSkipped === true
     peer.sharesFleetChecks = hello.sharesTours === true
+    peer.takesDeadDotsEarly = hello.takesRemovalsLast !== true
     peer.requestedIntervalMs = Math.min(hello.idleMs ?? 0, REQUESTED_INTERVAL_MS_MAX)
     this.announceMapIdentity(peer)
     if (isFirst) this.resolveHelloWaiters(peer, true)

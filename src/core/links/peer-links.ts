@@ -75,14 +75,13 @@ export class PeerLinks implements Component {
   readonly #catchUp: CatchUpTracker
 
   constructor(engine: EngineContext, deps: Dependencies) {
-    const { options, replica } = engine
-    const { repair } = options.settings
+    const { repair } = engine.options.settings
     const { mono } = engine.now()
     this.#engine = engine
     this.#deps = deps
     this.peers = engine.peers
     this.leafGuard = new LeafMessageGuard(engine)
-    this.#catchUp = new CatchUpTracker(this.peers, replica.hearsay.hasEntries ? mono : undefined)
+    this.#catchUp = new CatchUpTracker(this.peers)
     this.handshake = new HelloHandshake(engine, deps.format, deps.identity, {
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
       closeForViolation: (peer, what) => this.#closeForViolation(peer, what),
@@ -335,24 +334,6 @@ export class PeerLinks implements Component {
     return this.#catchUp.isCatchingUp(this.#engine.replica.context, this.#engine.now().mono)
   }
 
-  /**
-   * Whether to hide second-hand removals (known only from a peer's report) from other peers. True
-   * while catching up or skipping items, and just after that or a restart: the removed item may have
-   * been overwritten by a value that has not arrived yet. Passing on the removal alone would leave the
-   * key empty (R5 atomic-replacement).
-   */
-  mustHideSecondHandRemovals(): boolean {
-    const { memory, context } = this.#engine.replica
-    return (
-      memory.isSkippingItems ||
-      this.#catchUp.mightHaveHalfReceivedOverwrites(context, this.#engine.now().mono)
-    )
-  }
-
-  afterEvents(): void {
-    this.#catchUp.update(this.#engine.replica, this.#engine.now().mono)
-  }
-
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
     if (!this.handshake.onHello(peer, hello)) return
     this.#engine.completeness.onPeerSeen()
@@ -422,8 +403,8 @@ export class PeerLinks implements Component {
       recentDots: () => this.#deps.recentDots.getRecentByActor(this.#engine.now().mono),
       isMetered: this.#engine.options.metered === true,
       isFullySynced: () => this.#engine.completeness.hasFinishedInitialSync,
-      isCatchingUp: () => this.isCatchingUp(),
-      mustHideSecondHandRemovals: () => this.mustHideSecondHandRemovals(),
+      mayLackReplacements: () =>
+        this.#catchUp.mayLackReplacements(this.#engine.replica, this.#engine.now().mono),
       sendNextChunk: () => this.pulls.sendNextChunk(this.#engine.now().mono),
     }
   }

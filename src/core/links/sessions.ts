@@ -277,9 +277,9 @@ export class AntiEntropySessions {
         const asOf = this.#syncedAsOfAfterPull(peer, startedAt)
         if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
       },
-      onPullCommitted: (complete) => {
+      onPullCommitted: (complete, reported) => {
         peer.includeRecent = false
-        replica.memory.skipped.prune(replica.context)
+        replica.memory.skipped.prune(replica.context, reported)
         this.#abortedStagingMs.delete(peer.id)
         if (complete && this.#syncedAsOfAfterPull(peer, startedAt) !== undefined)
           completeness.onPullFinished(peer.id)
@@ -414,7 +414,9 @@ export class AntiEntropySessions {
     const { schedule, catchUpChecks } = this.#deps
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.promptPeersToPullLargeItems(peer)
-    peer.foundOnlyDeferredRemovals = session?.foundOnlyDeferredRemovals === true
+    // Only range reconciliation finds such removals, so other sessions must not end its backoff.
+    if (session?.hasReconciledRanges === true)
+      peer.foundOnlyDeferredRemovals = session.foundOnlyDeferredRemovals
     peer.isDiverging = this.#deps.reader?.divergence.isSuspected === true
     if (session?.fruitlessReconciliation !== undefined)
       peer.fullReplicaPause.recordReconciliationWithoutRepairs(

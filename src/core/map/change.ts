@@ -194,7 +194,7 @@ export class Change {
     this.#isBatchAdmitted = false
   }
 
-  /** Marks dots as seen. This alone removes nothing (R3 whole-ranges). */
+  /** Marks dots as seen. This alone removes nothing (R3 removals-last). */
   markSeen(actor: ActorId, from: number, to = from): void {
     this.#seen.addRange(actor, from, to)
   }
@@ -277,18 +277,21 @@ export class Change {
     return new Map(dots)
   }
 
-  /** The dots `from`..`to` that neither the replica nor this change has seen. */
-  findUnseenDots(actor: ActorId, from: number, to: number): Intervals {
-    const rest = intervals.subtract([from, to], this.replica.context.get(actor))
+  /** Those of `dots` that neither the replica nor this change has seen. */
+  findUnseenDots(actor: ActorId, dots: Intervals): Intervals {
+    const rest = intervals.subtract(dots, this.replica.context.get(actor))
     return this.#seen.countersNotInSet(actor, rest)
   }
 
   /**
-   * Records that the removal of these dots is known only from a peer's report (R13 removal-guard).
+   * Marks dots as seen, and records that their removal is known only from a peer's report
+   * (R13 removal-guard).
    */
-  markRemovalsSecondHand(actor: ActorId, dots: Intervals): void {
-    for (const { from, to } of intervals.rangesOf(dots))
-      this.secondHandRemovals.addRange(actor, from, to)
+  markDeadSecondHand(actor: ActorId, dots: Intervals): void {
+    const isNew = intervals.intersect(dots, this.replica.context.get(actor)).length === 0
+    invariant(isNew, 'R3 removals-last', 'a dot that was seen is called second-hand')
+    this.#seen.add(actor, dots)
+    this.secondHandRemovals.add(actor, dots)
   }
 
   /**
@@ -298,7 +301,7 @@ export class Change {
   add(item: Item): void {
     invariant(
       !this.covers(item.actor, item.counter),
-      'R3 whole-ranges',
+      'R3 removals-last',
       'a dot that was seen is added',
     )
     this.#insert(item)
@@ -435,6 +438,7 @@ export class Change {
       this.replica.context.remove(contextUpdates)
     for (const [actor, after] of contextUpdates) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.secondHandRemovals) this.replica.hearsay.add(actor, dots)
+    if (this.replica.watermarks.isOrderGuaranteed) this.replica.hearsay.hasUnproven = false
     for (const item of this.#removedItemsToCache) this.replica.dropped.add(item)
     for (const item of this.#dotConflictWinners) this.replica.dropped.delete(item)
     for (const removal of this.#removals) this.replica.removals.add(removal)

@@ -11,7 +11,7 @@
 import type { DotsByActor, CausalContextView } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import { MutableDotSet } from '../dots/mutable-sets.ts'
-import { countWithin, rangesOf } from '../dots/intervals.ts'
+import { subtract } from '../dots/intervals.ts'
 
 /**
  * Skipped items are fetched again in groups. A group's items add up to this fraction of the map's
@@ -56,9 +56,10 @@ class SkippedItemGroup implements SkipDetails {
     this.dotSetBytes += dotSetBytes
   }
 
-  isCoveredBy(context: CausalContextView): boolean {
-    return [...this.dots].every(([actor, set]) =>
-      rangesOf(set).every(({ from, to }) => countWithin(context.get(actor), from, to) > to - from),
+  isCoveredBy(context: CausalContextView, dead: MutableDotSet): boolean {
+    return [...this.dots].every(
+      ([actor, set]) =>
+        dead.countersNotInSet(actor, subtract(set, context.get(actor))).length === 0,
     )
   }
 }
@@ -131,9 +132,9 @@ export class SkippedItems {
     })
   }
 
-  /** Forgets each group of skipped items once the causal context covers all of its dots. */
-  prune(context: CausalContextView): void {
-    if (!this.hasOverflowed) this.#retainGroups((group) => !group.isCoveredBy(context))
+  /** Forgets each group whose dots are all in the causal context, or reported as `dead` by a pull. */
+  prune(context: CausalContextView, dead = new MutableDotSet()): void {
+    if (!this.hasOverflowed) this.#retainGroups((group) => !group.isCoveredBy(context, dead))
   }
 
   #retainGroups(shouldKeep: (group: SkippedItemGroup) => boolean): void {
@@ -144,8 +145,7 @@ export class SkippedItems {
     this.hasOverflowed = false
     for (const group of groups) {
       this.#union.addToTotals(group, group.dotSetBytes)
-      for (const [actor, set] of group.dots)
-        for (const { from, to } of rangesOf(set)) this.#union.dots.addRange(actor, from, to)
+      for (const [actor, set] of group.dots) this.#union.dots.add(actor, set)
     }
   }
 }

@@ -16,6 +16,7 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
+import { invariant } from '../base/invariant.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import { holdBackTimeoutMs } from '../contract/settings.ts'
@@ -300,6 +301,8 @@ export class HoldBackQueue {
   ): boolean {
     const { watermarks } = change
     const { dot, follows } = deltas[0]!
+    const isNext = watermarks.forActor(dot.actor).applied === span.first - 1
+    invariant(isNext || !isInOrderWrite, 'O2 hold-back', 'a write overtakes an earlier one')
     if (follows !== undefined) watermarks.markVisibleUpTo(follows)
     const { unexplained, isComplete } = applyDeltas(change, deltas)
     this.#adjustMassDeletionLimit(unexplained)
@@ -335,6 +338,11 @@ export class HoldBackQueue {
     write.bytes += bytes
     queue.bytes += bytes
     this.#bytes += bytes
+    invariant(
+      write.bytes >= 0 && queue.bytes >= 0,
+      'O2 hold-back',
+      'a write leaves its queue twice',
+    )
     this.#engine.staging.bytes += bytes
   }
 

@@ -1,21 +1,13 @@
 /**
  * Tracks whether this replica is catching up: some peer has dots that are missing here, or has not
- * yet said which dots it has.
- *
- * While catching up, a replica can learn that a value is gone before it receives the value that
- * overwrote it. It hides such removals, or peers would lose the key (R5 atomic-replacement).
- *
- * A peer's missing dots count even after it disconnects, until the wait for them times out
- * (R16 fault-containment). A restart forgets which dots were missing, and so does a full replica
- * that gets room for its skipped items. The removals also stay hidden for that long afterwards,
- * or until its writes are in order again.
+ * yet said which dots it has. A peer's missing dots count even after it disconnects, until the wait
+ * for them times out (R16 fault-containment).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Replica } from '../map/replica.ts'
 import { evictOldest } from '../base/evict-oldest.ts'
 import type { CausalContext } from '../dots/context.ts'
-import { PERSISTENT_DIFFERENCE_MS } from './peer.ts'
 import type { Peer } from './peer.ts'
 
 /** The limit of remembered disconnected peers. The oldest are evicted first. */
@@ -23,24 +15,10 @@ const DISCONNECTED_MAX = 64
 
 export class CatchUpTracker {
   readonly #peers: ReadonlyMap<string, Peer>
-  /**
-   * Monotonic time when this replica last forgot which dots were missing. A start counts only if
-   * the store had second-hand removals: only those can have arrived without their replacement.
-   */
-  #forgotAt: number
-  #wasSkippingItems = false
   readonly #disconnected = new Set<Peer>()
 
-  constructor(peers: ReadonlyMap<string, Peer>, restartedAt: number | undefined) {
+  constructor(peers: ReadonlyMap<string, Peer>) {
     this.#peers = peers
-    this.#forgotAt = restartedAt ?? -Infinity
-  }
-
-  /** Called after every batch of events. A replica that is in order has only whole writes. */
-  update({ memory, watermarks }: Replica, mono: number): void {
-    if (this.#wasSkippingItems && !memory.isSkippingItems) this.#forgotAt = mono
-    if (watermarks.isOrderGuaranteed) this.#forgotAt = -Infinity
-    this.#wasSkippingItems = memory.isSkippingItems
   }
 
   onPeerDisconnected(peer: Peer, context: CausalContext): void {
@@ -55,13 +33,13 @@ export class CatchUpTracker {
   }
 
   /**
-   * Whether this replica might have removed a key's old value without having received the new value
-   * yet. That can happen while changes from peers are outstanding or skipped. It is also assumed
-   * just after it has forgotten what was outstanding.
+   * Whether a dot may be dead here although its replacement is still to come. R3 removals-last
+   * rules that out, except beyond its bound on gaps, and for dots from a release up to 0.6.0.
    */
-  mightHaveHalfReceivedOverwrites(context: CausalContext, mono: number): boolean {
-    const hasJustForgotten = mono - this.#forgotAt <= PERSISTENT_DIFFERENCE_MS
-    return this.#wasSkippingItems || hasJustForgotten || this.isCatchingUp(context, mono)
+  mayLackReplacements({ context, memory, hearsay }: Replica, mono: number): boolean {
+    const isSuspect =
+      hearsay.hasUnproven || [...this.#peers.values()].some((peer) => peer.takesDeadDotsEarly)
+    return isSuspect && (memory.isSkippingItems || this.isCatchingUp(context, mono))
   }
 
   /** @param mono monotonic milliseconds */

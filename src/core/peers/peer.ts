@@ -127,6 +127,8 @@ export class Peer {
   canOmitSkippedItems = false
   /** From the hello: whether the peer takes requests for a fleet-wide check. */
   sharesFleetChecks = false
+  /** From the hello: whether the peer may take a dot for dead before it has the replacement. */
+  takesDeadDotsEarly = false
   readonly fullReplicaPause = new OutOfMemorySyncPause()
   /** The highest data format that the peer offers; 0 before its hello. */
   formatMax = 0
@@ -168,8 +170,8 @@ export class Peer {
   /** Whether a pull from this peer was postponed because of a pull from another peer. */
   isPullPostponed = false
   /**
-   * Whether the latest session found removals but could apply none yet, for example because they
-   * are quarantined (R13 removal-guard). Range reconciliation then runs less often.
+   * Whether the latest range reconciliation found removals but could apply none yet, for example
+   * because they are quarantined (R13 removal-guard). Range reconciliation then runs less often.
    */
   foundOnlyDeferredRemovals = false
   /**

@@ -8,7 +8,10 @@
 import type { PeerReportChecks } from '../anti-entropy/session-host.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import { toHex } from '../dots/bytes.ts'
+import type { ActorId } from '../dots/bytes.ts'
 import type { DotRange } from '../dots/codec.ts'
+import type { DotsByActor } from '../dots/context.ts'
+import * as intervals from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { DotRangeGuard } from './dot-range-guard.ts'
@@ -33,6 +36,8 @@ export class PeerReportGuard {
   readonly #rangeGuard = new DotRangeGuard()
   readonly #loggedAtByCode = new Map<string, number>()
   #isLimitRaisedByInitialSync = false
+  /** By actor, the highest dead dot that has raised the mass-deletion limit, and is still unseen. */
+  readonly #countedUpTo = new Map<ActorId, number>()
 
   constructor(engine: EngineContext) {
     this.#engine = engine
@@ -53,18 +58,19 @@ export class PeerReportGuard {
 
   onCommitted({ removed }: Change): void {
     this.#removalGuard.onItemsRemoved(removed)
-    if (
-      !this.#isLimitRaisedByInitialSync ||
-      this.#engine.replica.watermarks.outOfOrderActors.length > 0
-    )
-      return
-    this.#isLimitRaisedByInitialSync = false
-    this.#removalGuard.resetRemovalLimit()
+    if (this.#engine.replica.watermarks.isOrderGuaranteed) this.#endRaiseByInitialSync()
   }
 
   /** Called when a digest comparison shows that the peer and this replica have identical items. */
   onPeerInSync(peer: string): void {
     this.#removalGuard.discardRemovalsReportedBy(peer)
+    if (this.#engine.replica.watermarks.isOrderingOff) this.#endRaiseByInitialSync()
+  }
+
+  #endRaiseByInitialSync(): void {
+    if (!this.#isLimitRaisedByInitialSync) return
+    this.#isLimitRaisedByInitialSync = false
+    this.#removalGuard.resetRemovalLimit()
   }
 
   /**
@@ -84,6 +90,7 @@ export class PeerReportGuard {
         this.#filterImplausibleRange(peer, range, localMaxCounter),
       reportDotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
       adjustMassDeletionLimit: (mutationCount) => this.adjustMassDeletionLimit(mutationCount),
+      countPossibleDeletes: (dead, areTaken) => this.#countPossibleDeletes(dead, areTaken),
       takeKeysNeedingConfirmation: () => this.#removalGuard.takeKeysNeedingConfirmation(peer),
       quarantinedItemCount: () => this.#removalGuard.quarantinedItemCount,
     }
@@ -117,14 +124,23 @@ export class PeerReportGuard {
    * Raises the mass-deletion limit by `mutationCount` possible deletes (see `removal-guard.ts`).
    *
    * An initial sync counts the fleet's whole history as possible deletes, which would let any mass
-   * deletion pass. So `onCommitted` resets the limit after that sync.
+   * deletion pass. So the limit is reset once the removals of that sync are applied.
    */
   adjustMassDeletionLimit(mutationCount: number): void {
-    if (!this.#engine.completeness.hasFinishedInitialSync) {
-      if (!this.#engine.replica.watermarks.state.isVerified) return
-      this.#isLimitRaisedByInitialSync = true
-    }
+    if (!this.#engine.completeness.hasFinishedInitialSync) this.#isLimitRaisedByInitialSync = true
     this.#removalGuard.adjustMassDeletionLimit(mutationCount, this.#engine.now().mono)
+  }
+
+  #countPossibleDeletes(dead: DotsByActor, areTaken: boolean): number {
+    let count = 0
+    for (const [actor, dots] of dead) {
+      const counted = this.#countedUpTo.get(actor) ?? 0
+      count += intervals.countWithin(dots, counted + 1, Infinity)
+      if (areTaken) this.#countedUpTo.delete(actor)
+      else this.#countedUpTo.set(actor, Math.max(counted, intervals.maxCounter(dots)))
+    }
+    this.adjustMassDeletionLimit(count)
+    return count
   }
 
   #filterImplausibleRange(

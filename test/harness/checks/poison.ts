@@ -28,7 +28,13 @@ function lackOf(
   { facts }: FleetChecks,
 ): string | undefined {
   const [mine, theirs] = [one.live.replica, other.live.replica]
-  for (const [actor, set] of theirs.context) {
+  const unseen = [...theirs.fromDot('', 0)].filter(
+    (it) => !mine.context.covers(it.actor, it.counter),
+  )
+  const readable = unseen.find((item) => item.key !== key)
+  if (readable !== undefined) return `the item ${short(readable)} of another key`
+  // An item that cannot be read may have replaced any dead dot, so those wait for it (R3).
+  for (const [actor, set] of unseen.length === 0 ? theirs.context : []) {
     const lacking = intervals.subtract(set, mine.context.get(actor))
     for (let i = 0; i < lacking.length; i += 2) {
       for (let counter = lacking[i]!; counter <= lacking[i + 1]!; counter++) {

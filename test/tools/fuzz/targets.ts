@@ -158,8 +158,7 @@ class LinkUse {
     isMetered: false,
     isBeingSentToNeighbour: () => false,
     isFullySynced: () => true,
-    isCatchingUp: () => false,
-    mustHideSecondHandRemovals: () => false,
+    mayLackReplacements: () => false,
     sendNextChunk: () => undefined,
     violation: () => this.#violations++,
   })

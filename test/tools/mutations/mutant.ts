@@ -4,13 +4,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Edit, Mutation } from './rules.ts'
 
-const PARTS = [
-  'src',
-  'test/simulation',
-  'test/harness',
-  'test/tools/mutations',
-  'test/unit/core/data-types/model',
-]
+const PARTS = ['src', 'test/simulation', 'test/harness', 'test/tools/mutations', 'test/unit/core']
 /** A broken rule must be noticed from outside, not by an assertion of the core. */
 const INVARIANT: Edit = { file: 'base/invariant.js', find: 'if (!holds)', replace: 'if (false)' }
 

@@ -160,8 +160,15 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O9 clock',
     what: 'a proof leaves out what has expired by the clock of the peer',
     file: 'anti-entropy/session.js',
-    find: `Math.min(this.#comparisonClock, this.#channel.now.wall)`,
-    replace: `this.#comparisonClock`,
+    find: `Math.min(this.#comparisonClock, this.#channel.now.wall, this.#peerView.clock)`,
+    replace: `this.#peerView.clock`,
+  },
+  {
+    name: 'O9 own clock',
+    what: 'a proof leaves out what has expired only by the own clock',
+    file: 'anti-entropy/session.js',
+    find: `, this.#peerView.clock)`,
+    replace: `)`,
   },
   {
     name: 'O10 unverified',

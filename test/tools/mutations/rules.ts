@@ -20,6 +20,8 @@ export interface Mutation extends Edit {
 
   /** Only scenarios with all of these features are tried. */
   features?: readonly string[]
+  /** A file of `test/unit/core` that must notice, for a race or an older release that no scenario has. */
+  test?: string
   /** `counting`: the model-based test of the data types must notice. */
   world?: 'counting'
 }
@@ -61,8 +63,32 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R3 missing',
     what: 'a range is taken whole although an item of it did not come',
     file: 'anti-entropy/pull/pull-phase.js',
-    find: `missing.get(actor) ?? intervals.EMPTY`,
-    replace: `intervals.EMPTY`,
+    find: `groupRangesByActor(undelivered.map(dotToRange))`,
+    replace: `new Map()`,
+  },
+  {
+    name: 'R3 early',
+    what: 'a chunk takes its dead dots at once',
+    file: 'anti-entropy/pull/pull-phase.js',
+    find: `        for (const one of states.flatMap((state) => state.logged)) {`,
+    replace: `        for (const [actor, dots] of this.#deadDots.reported)
+            change.markDeadSecondHand(actor, change.findUnseenDots(actor, dots));
+        for (const one of states.flatMap((state) => state.logged)) {`,
+  },
+  {
+    name: 'R3 skipped',
+    what: 'a pull that has left items out takes its dead dots',
+    file: 'anti-entropy/pull/dead-dots.js',
+    find: `hasAllItems &&= open.length === 0;`,
+    replace: ``,
+  },
+  {
+    name: 'R3 parts',
+    test: 'anti-entropy/responder',
+    what: 'each part of a pull is served from the context of its own moment',
+    file: 'anti-entropy/pull/pull-responder.js',
+    find: `removalTracker.contextOfParts ?? `,
+    replace: ``,
   },
   {
     name: 'R4',
@@ -105,6 +131,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R5 hearsay',
+    test: 'peers/catch-up',
     what: 'a peer that may lack the successor of a dot vouches that it is dead',
     file: 'peers/catch-up.js',
     find: `isCatchingUp(context, mono) {`,
@@ -114,6 +141,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R5 untold',
+    test: 'peers/catch-up',
     what: 'a peer that has something and has not said what, since its turn has not come, is taken to have nothing',
     file: 'peers/peer.js',
     find: `?? partialContextAt ?? this.#awaitingContextSince`,
@@ -128,18 +156,11 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R5 shown',
+    test: 'anti-entropy/older-peer',
     what: 'a key is emptied on the word of a peer that catches up, and shows what is removed here',
     file: 'anti-entropy/apply-key-state.js',
     find: `result.needsPeerQuery = wouldEmptyKey && `,
     replace: `result.needsPeerQuery = false && `,
-  },
-  // Few seeds notice this; `test/unit/core/peers/catch-up.test.ts` does.
-  {
-    name: 'R5 anew',
-    what: 'who has just begun calls removed what it has only heard of',
-    file: 'peers/catch-up.js',
-    find: `hasJustForgotten || `,
-    replace: ``,
   },
   {
     name: 'R5 announced',

@@ -1,4 +1,6 @@
 /** What is tried against a mutant: what killed it last, the regressions, those of its rule first, and then generated scenarios. */
+import { spawnSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import { runSeed as runModel } from '../../unit/core/data-types/model/seeds.ts'
 import { hasFeatures, runScenario, runSeed } from '../../simulation/batch.ts'
 import { REGRESSIONS } from '../../simulation/regressions/all.ts'
@@ -12,12 +14,13 @@ export interface TrialRequest {
   search?: { mutation: Mutation; seeds: number }
 }
 
-/** The names of the trials: the title of a regression, `seed N`, or `seed N of the model`. */
+/** The names of the trials: the title of a regression, `seed N`, `seed N of the model`, or `test FILE`. */
 export function* trialsOf({ first, search }: TrialRequest): Generator<string> {
   yield* first
   if (search === undefined) return
   const { mutation, seeds } = search
-  const { world, features = [] } = mutation
+  const { world, features = [], test } = mutation
+  if (test !== undefined) yield `test ${test}`
   const citesRule = new RegExp(`\\b${ruleOf(mutation)}\\b`)
   const titles = REGRESSIONS.map(([title]) => title)
   yield* titles.filter((title) => citesRule.test(title))
@@ -31,8 +34,20 @@ export function* trialsOf({ first, search }: TrialRequest): Generator<string> {
 
 /** A regression that has been renamed or removed passes, so that the search goes on. */
 export function runTrial(name: string): object {
+  if (name.startsWith('test ')) return runUnitTest(name.slice('test '.length))
   const [, seed, ofModel] = /^seed (\d+)( of the model)?$/.exec(name) ?? []
   if (seed !== undefined) return (ofModel === undefined ? runSeed : runModel)(Number(seed))
   const regression = REGRESSIONS.find(([title]) => title === name)
   return regression === undefined ? {} : runScenario(regression[1])
+}
+
+function runUnitTest(name: string): object {
+  const file = fileURLToPath(new URL(`../../unit/core/${name}.test.js`, import.meta.url))
+  const mocha = fileURLToPath(import.meta.resolve('mocha/bin/mocha.js'))
+  const { status, stdout } = spawnSync(process.execPath, [mocha, '--bail', file], {
+    encoding: 'utf8',
+  })
+  if (status === 0) return {}
+  const cause = stdout.includes('AssertionError') ? 'CheckFailure' : 'Error'
+  return { failure: 'an assertion of the test', message: `${cause}: ${stdout}` }
 }

@@ -130,7 +130,7 @@ function isLocalActorWithoutGaps(
 
 function hasGapUpTo(change: Change, actor: ActorId, counter: number): boolean {
   const from = change.watermarks.forActor(actor).applied + 1
-  return from <= counter && change.findUnseenDots(actor, from, counter).length > 0
+  return from <= counter && change.findUnseenDots(actor, [from, counter]).length > 0
 }
 
 /** How far the responder of a pull has applied each actor's writes, as known to the initiator. */

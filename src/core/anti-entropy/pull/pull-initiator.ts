@@ -223,10 +223,8 @@ export class PullInitiator {
 
   /** Whether the local context covers the responder's whole context snapshot after this change. */
   isResponderContextCoveredBy(change: Change): boolean {
-    return [...(this.#responderContext ?? [])].every(([actor, seen]) =>
-      intervals
-        .rangesOf(seen)
-        .every(({ from, to }) => change.findUnseenDots(actor, from, to).length === 0),
+    return [...(this.#responderContext ?? [])].every(
+      ([actor, seen]) => change.findUnseenDots(actor, seen).length === 0,
     )
   }
 

@@ -1,6 +1,6 @@
 /**
  * The pull phase of a session, at the initiator: the peer sends every item that is missing here,
- * and reports the missing dots that have no item any more.
+ * and reports the missing dots that have no item any more. Those are taken last (`dead-dots.ts`).
  *
  * The chunks of a small pull are buffered, and committed together with its removals
  * (O4 atomic-pull). If buffering takes too long or too much memory, each chunk is committed on
@@ -9,13 +9,13 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { invariant } from '../../base/invariant.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { decodeActors, decodeRanges, groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
-import { dotToLookupKey } from '../../map/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
 import type { SessionChannel } from '../session-channel.ts'
@@ -23,6 +23,7 @@ import { decodeKeyState } from '../key-state.ts'
 import type { KeyState } from '../key-state.ts'
 import { unpackSingleValueKeys } from './single-value-keys.ts'
 import type { PeerView } from '../peer-view.ts'
+import { DeadDots } from './dead-dots.ts'
 import { PullInitiator } from './pull-initiator.ts'
 import type { SessionProgress } from '../session-progress.ts'
 import { PeerWatermarks } from './peer-watermarks.ts'
@@ -70,11 +71,7 @@ export class PullPhase {
   readonly #pulledBuckets = new Set<number>()
   /** The responder's dots that this replica lacked, over all pulls of this phase. */
   readonly missingDots = new Map<ActorId, Intervals>()
-  /**
-   * The number of pulled dots that came with neither an item nor a logged delete. Each may have
-   * removed an item, so each raises the mass-deletion limit by one (R13 removal-guard).
-   */
-  #unknownEffectCount = 0
+  readonly #deadDots: DeadDots
   /**
    * The chunks that wait to be committed together. `bytes` is their memory use; the times are
    * monotonic.
@@ -95,6 +92,7 @@ export class PullPhase {
     this.#options = options
     this.startedAt = channel.host.mono()
     this.#onDone = onDone
+    this.#deadDots = new DeadDots(channel.host, peerView)
   }
 
   get isInProgress(): boolean {
@@ -141,7 +139,8 @@ export class PullPhase {
     this.#pull = undefined
     // It has brought nothing, but shows that the peer has seen the dots of the equal buckets.
     this.#peerView.recordFinishedPull(pull)
-    this.#onDone()
+    this.#commitDeadDots()
+    this.#channel.whenCommitted(this.#onDone)
   }
 
   #onResponderContext(pull: PullInitiator, wire: PullOpen): void {
@@ -202,7 +201,9 @@ export class PullPhase {
 
   #takeBufferedChunks(): ReceivedChunk[] {
     const { chunks = [], bytes = 0 } = this.#buffered ?? {}
-    this.#channel.host.staging.bytes -= bytes
+    const { staging } = this.#channel.host
+    staging.bytes -= bytes
+    invariant(staging.bytes >= 0, 'O4 atomic-pull', 'staged chunks are released twice')
     this.#buffered = undefined
     return chunks
   }
@@ -236,9 +237,8 @@ export class PullPhase {
   }
 
   #applyChunk(change: Change, pull: PullInitiator, { states, ranges }: ReceivedChunk): void {
-    if (this.peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
-    else this.peerWatermarks.markPeerWritesVisible(change)
-    this.#progress.receivedChanges = true
+    this.#exposePeerWrites(change)
+    if (states.length > 0) this.#progress.receivedChanges = true
     const checks = this.#progress.addDotPlausibilityCheck(change, {
       isDead: (dot) => pull.responderCovers(dot),
       checkMassDeletionGuard: () => 'ask',
@@ -248,41 +248,33 @@ export class PullPhase {
     const undelivered = states.flatMap((state) =>
       this.#progress.mergePeerKeyState(change, state, checks),
     )
-    const missing = groupRangesByActor(undelivered.map(dotToRange))
-    const logged = states.flatMap((state) => state.logged)
-    // The dots of deleted items for which the peer has sent a record of the delete.
-    const removed = groupRangesByActor(logged.map(({ removed }) => dotToRange(removed)))
-    let unknownEffectCount = 0
-    for (const range of ranges) {
-      const { actor } = range
-      if (!this.#peerView.isMaxCounterPlausible(change, actor)) continue
-      const reported = intervals.subtract(
-        [range.from, range.to],
-        missing.get(actor) ?? intervals.EMPTY,
-      )
-      for (const { from, to } of intervals.rangesOf(reported)) {
-        const dead = change.findUnseenDots(actor, from, to)
-        const secondHand = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        // Count all of `dead`, not only `secondHand`: a put whose own deletion is logged may still
-        // have overwritten an item that is stored here.
-        unknownEffectCount += intervals.count(dead)
-        change.markRemovalsSecondHand(actor, secondHand)
-        change.markSeen(actor, from, to)
-      }
+    this.#deadDots.addRanges(ranges, groupRangesByActor(undelivered.map(dotToRange)))
+    for (const one of states.flatMap((state) => state.logged)) {
+      if (pull.responderCovers(one.mutation) && pull.responderCovers(one.removed))
+        this.#deadDots.takeLoggedDelete(change, one)
     }
-    // A delete from the peer's removal log bypasses the guard, so do not count it. The exception is
-    // a deleted item whose dot the responder's context lacks: this pull will not remove that item.
-    // One delete is logged once for each sibling.
-    const proven = logged.filter((one) => pull.responderCovers(one.removed))
-    unknownEffectCount -= new Set(proven.map(({ mutation }) => dotToLookupKey(mutation))).size
-    if (unknownEffectCount <= 0) return
-    this.#unknownEffectCount += unknownEffectCount
-    this.#channel.host.adjustMassDeletionLimit(unknownEffectCount)
+  }
+
+  /** Whatever is taken from the peer may be the effect of any of its writes (O6 exact-watermarks). */
+  #exposePeerWrites(change: Change): void {
+    if (this.peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
+    else this.peerWatermarks.markPeerWritesVisible(change)
+  }
+
+  #takeDeadDots(change: Change): void {
+    if (!this.#deadDots.takeIfAllItemsArrived(change, this.missingDots)) return
+    this.#exposePeerWrites(change)
+    this.#progress.receivedChanges = true
+  }
+
+  /** Ends a phase whose pulls do not preserve write order. */
+  #commitDeadDots(): void {
+    if (this.isAnyDotStillMissing) this.#channel.commit(0, (change) => this.#takeDeadDots(change))
   }
 
   /**
-   * Commits the buffered chunks, the removal of superseded items, and the new watermarks
-   * atomically.
+   * Commits the buffered chunks, the dead dots, the removal of superseded items, and the new
+   * watermarks atomically.
    */
   #commitPullResult(
     pull: PullInitiator,
@@ -299,6 +291,7 @@ export class PullPhase {
         () => peerWatermarks.findSupersededItems(change, limit).items,
         () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
       )
+      this.#takeDeadDots(change)
       this.hasAllPeerDots = pull.isResponderContextCoveredBy(change)
       if (!this.hasAllPeerDots) return
       const { removed, next } = peerWatermarks.removeSupersededAndAdvanceWatermarks(change, limit)
@@ -306,9 +299,9 @@ export class PullPhase {
       this.needsRangeReconciliation = next === 'reconcile'
       hasMore = next === 'commit'
       // Every item that the pulled dots superseded is now removed. So undo the increase of the
-      // mass-deletion limit that `#applyChunk` made for those dots.
+      // mass-deletion limit for those dots.
       if (next === undefined && peerWatermarks.areAllWritesInOrder)
-        this.#channel.host.adjustMassDeletionLimit(-this.#unknownEffectCount)
+        this.#channel.host.adjustMassDeletionLimit(-this.#deadDots.limitRaise)
     }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0)
     this.#channel.commit(
@@ -321,12 +314,13 @@ export class PullPhase {
   #onPullEnd(pull: PullInitiator, isPeerFullySynced: boolean): void {
     if (this.peerWatermarks !== undefined)
       this.#commitPullResult(pull, this.peerWatermarks, this.#takeBufferedChunks())
+    else if (!pull.hasMoreBuckets) this.#commitDeadDots()
     this.#channel.whenCommitted(() => {
       this.#pull = undefined
       this.#peerView.recordFinishedPull(pull)
       if (pull.hasMoreBuckets) return this.start()
       this.#channel.host.divergenceListener?.recordDotsAhead(this.#peerView.dotsPeerLacks())
-      this.#channel.host.onPullCommitted(isPeerFullySynced)
+      this.#channel.host.onPullCommitted(isPeerFullySynced, this.#deadDots.reported)
       this.#onDone()
     })
   }

@@ -1,7 +1,7 @@
 /**
  * The responder side of one pull: sends the dots that the initiator lacks, in chunks.
  *
- * The dots come from a snapshot of the responder's context, taken when the request arrives
+ * The dots come from a snapshot of the responder's context, taken when the first request arrives
  * (R2 context-before-items). Each chunk is built synchronously from the items stored at that
  * moment.
  *
@@ -84,7 +84,7 @@ export class PullResponder {
     this.#removalTracker = removalTracker
     this.#scope = scope
     this.#omittedDots = replica.heldDotsOf(scope.skipped ?? new Map())
-    const snapshot = replica.context.snapshot()
+    const snapshot = removalTracker.contextOfParts ?? replica.context.snapshot()
     for (const [actor, mine] of actorsInScope(snapshot, scope.buckets)) {
       const theirs = intervalsOfActor(scope.theirs, actor)
       if (intervals.equals(mine, theirs)) continue

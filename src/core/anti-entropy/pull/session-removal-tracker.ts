@@ -12,6 +12,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
+import type { CausalContextSnapshot } from '../../dots/context.ts'
 import { MutableDotSet } from '../../dots/mutable-sets.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Dot } from '../../map/item.ts'
@@ -23,6 +24,11 @@ export class SessionRemovalTracker {
   readonly session: number
   /** Whether the session's pull preserves write order, so that its messages carry watermarks. */
   readonly isOrdered: boolean
+  /**
+   * The context from which all parts of a pull in several parts are served. A later part must not
+   * report a dot as dead whose replacement belongs to an earlier part (R3 removals-last).
+   */
+  contextOfParts: CausalContextSnapshot | undefined
   readonly #removedDots = new MutableDotSet()
   readonly #advancedActors = new Set<ActorId>()
 

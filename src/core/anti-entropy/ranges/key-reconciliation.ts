@@ -16,9 +16,9 @@
  *   (`recently-removed-cache.ts`). Otherwise the conflict might never be resolved: a third
  *   replica's report can make the responder remove its item before the two items are compared.
  *
- * A responder that is catching up, or has just restarted, may know that a dot was removed, yet lack
- * the superseding value. Reporting that removal could leave the initiator with no value for the key
- * (R5 atomic-replacement). Two rules prevent this:
+ * Beside a release up to 0.6.0, a responder may know that a dot was removed, yet lack the
+ * superseding value (`peers/catch-up.ts`). Reporting that removal could leave the initiator with no
+ * value for the key (R5 atomic-replacement). Two rules prevent this:
  * - If such a responder stores no value for the key, it withholds second-hand removals: those that
  *   it only inferred from another peer's context.
  * - If it stores a value and reports `catchingUp`, the initiator keeps at least one value.
@@ -85,14 +85,8 @@ export interface KeyStateResponseOptions {
   wasRemovedAfterPull(dot: Dot): boolean
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skippedDots: DotsByActor
-  /** Whether the responder is, or may be, still receiving changes from one of its peers. */
-  isCatchingUp: boolean
-  /**
-   * Whether to hide a second-hand removal (one known only from another peer's report) if the
-   * responder has no value for the key. The new value may still be on its way, and the initiator
-   * would be left with no value at all.
-   */
-  mustHideSecondHandRemovals: boolean
+  /** Whether a dot may be dead at the responder although its replacement is still to come. */
+  mayLackReplacements: boolean
   /**
    * Whether the initiator is a read-only leaf. If so, its dots are not checked for conflicts with
    * items that the responder removed. Resolving such a conflict requires fetching the initiator's
@@ -203,7 +197,7 @@ class KeyStateResponseBuilder {
       }
       const isSecondHand = this.#replica.hearsay.has(dot.actor, dot.counter)
       if (isSecondHand) hearsay.push(dot)
-      if (isSecondHand && held.length === 0 && this.#options.mustHideSecondHandRemovals) continue
+      if (isSecondHand && held.length === 0 && this.#options.mayLackReplacements) continue
       removed.push(dot)
     }
     const known = new Set(theirs.map(dotToLookupKey))
@@ -224,7 +218,7 @@ class KeyStateResponseBuilder {
       actors: this.#table.actors,
       wanted: this.#unseenDotCount,
       answered: this.#answeredCount,
-      catchingUp: this.#options.isCatchingUp,
+      catchingUp: this.#options.mayLackReplacements,
     }
   }
 

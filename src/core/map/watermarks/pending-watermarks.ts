@@ -9,6 +9,7 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
+import { invariant } from '../../base/invariant.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
@@ -141,6 +142,11 @@ export class PendingWatermarks {
       for (const range of intervals.rangesOf(dots)) this.#supersededDots.push({ actor, ...range })
     }
     for (const [actor, counter] of applied) {
+      invariant(
+        counter > this.forActor(actor).applied,
+        'O6 exact-watermarks',
+        'a pull applies writes twice',
+      )
       this.#addRangeToLogEntry(actor, this.forActor(actor).applied + 1, counter)
       this.markAppliedUpTo(actor, counter)
     }

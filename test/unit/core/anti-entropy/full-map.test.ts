@@ -1,5 +1,6 @@
 /** Anti-entropy with a replica whose memory limit is too low for all values of its peer (R19). */
 import assert from 'node:assert/strict'
+import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
@@ -185,26 +186,33 @@ describe('a full replica whose last peer is removed', () => {
   })
 })
 
-describe('a replica that has just got room for the values that it skipped', () => {
-  it('passes on no second-hand removal for a while, because they have not arrived yet (R5)', () => {
-    const { fleet, nodes } = overfill(new ExpiryFixture(2))
-    const [, small] = nodes
-    fleet.split([small])
-    fleet.pass(5 * MINUTE_MS)
-    small.live.replica.memory.skipped.allowRefetch(Infinity)
-    assert.equal(small.live.links.mustHideSecondHandRemovals(), true)
-    fleet.dispatch(small, { type: 'tick' })
-    fleet.pass(MINUTE_MS)
-    assert.equal(small.live.links.mustHideSecondHandRemovals(), true)
-    fleet.pass(2 * MINUTE_MS)
-    assert.equal(small.live.links.mustHideSecondHandRemovals(), false)
+describe('a full replica whose peer overwrites keys that it has skipped (R3)', () => {
+  /** Each round overwrites a key that the full replica stores, and one that it has skipped. */
+  function overwriteInTurn(world: ExpiryFixture, rounds: number): void {
+    const [large] = world.nodes
+    for (let round = 0; round < rounds; round++) {
+      world.do(large, `SET k0 ${VALUE}`, `SET k39 ${VALUE}`)
+      world.fleet.pass(2_000)
+    }
+    world.fleet.pass(MINUTE_MS)
+  }
+
+  it('leaves their dots unseen, and closes those gaps when it has room', () => {
+    const world = overfill(new ExpiryFixture(2))
+    const { replica } = world.nodes[1].live
+    const before = replica.context.dots
+    overwriteInTurn(world, 20)
+    assert.equal(replica.context.dots, before + 20)
+    world.limit(world.nodes[1], 100 * VALUE_BYTES)
+    assert.ok(world.fleet.until(() => replica.watermarks.isOrderGuaranteed, MINUTE_MS))
+    assert.deepEqual([world.held(), replica.context.gapCount], [[40, 40], 0])
   })
 
-  it('passes them on as soon as it has caught up', () => {
-    const world = overfill(new ExpiryFixture(2))
-    const [, small] = world.nodes
-    world.limit(small, 100 * VALUE_BYTES)
-    assert.ok(world.fleet.until(() => small.live.replica.watermarks.isOrderGuaranteed, MINUTE_MS))
-    assert.equal(small.live.links.mustHideSecondHandRemovals(), false)
+  it('keeps a bounded number of gaps', () => {
+    const world = overfill(new ExpiryFixture(2, { sizes: { ...SIZES, unprovenGaps: 8 } }))
+    const [large, small] = world.nodes
+    overwriteInTurn(world, 40)
+    for (const [, seen] of small.live.replica.context) assert.ok(seen.length / 2 <= 8 + 3)
+    assert.equal(large.live.replica.size, 40)
   })
 })

@@ -41,8 +41,7 @@ class Side {
     isMetered: false,
     isBeingSentToNeighbour: () => false,
     isFullySynced: () => true,
-    isCatchingUp: () => false,
-    mustHideSecondHandRemovals: () => false,
+    mayLackReplacements: () => false,
     sendNextChunk: () => undefined,
     violation: (what) => assert.fail(what),
   })
@@ -114,6 +113,23 @@ describe('core: in an anti-entropy pull,', () => {
       assert.deepEqual(told, [])
     }
     assert.equal(side.sent.at(-1)?.type, 'pullEnd')
+  })
+
+  it('a dot that arrives dead between hash comparison and fetch is not reported (R3)', () => {
+    const { side, ask, differing, first, second } = begun()
+    const change = new Change(side.replica)
+    change.markSeen(first.actor, 3)
+    change.add(second)
+    change.apply()
+    side.answerer.onCommitted(change)
+    const request = ask.buildBucketRequest(differing, new Set())
+    assert.ok(typeof request === 'object')
+    const told = side
+      .answer(request)
+      .flatMap(({ type, body }) =>
+        type === 'chunk' ? decodeRanges(body.ranges, decodeActors(body.actors)!) : [],
+      )
+    assert.deepEqual(told, [{ actor: first.actor, from: 2, to: 2 }])
   })
 
   it('a fetch that arrives after the session timeout is rejected with BUSY', () => {

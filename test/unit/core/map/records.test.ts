@@ -164,7 +164,7 @@ describe('the store of a replica', function () {
       fc.property(commits, fc.integer({ min: 1, max: 9 }), (steps, slice) => {
         const { disk, replica } = write(steps)
         const change = new Change(replica)
-        change.markRemovalsSecondHand('d'.repeat(16), fromRanges([{ from: 3, to: 5 }]))
+        change.secondHandRemovals.add('d'.repeat(16), fromRanges([{ from: 3, to: 5 }]))
         const before = { completeAsOf: 77, clock: 5000, lossAt: 66 }
         disk.write(encodeBatch(change, before, hash))
         disk.sync()

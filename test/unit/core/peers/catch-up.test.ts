@@ -1,12 +1,10 @@
-/**
- * Whether a replica may still lack the successors of values that it knows only second-hand to be
- * removed.
- */
+/** Whether a replica still waits for changes that its peers have listed. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 
 import { CatchUpTracker } from '../../../../src/core/peers/catch-up.ts'
 import { CausalContext } from '../../../../src/core/dots/context.ts'
+import { Replica } from '../../../../src/core/map/replica.ts'
 import { Peer } from '../../../../src/core/peers/peer.ts'
 import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
@@ -34,7 +32,7 @@ function start(): {
   return {
     peers,
     peer,
-    catchUp: new CatchUpTracker(peers, undefined),
+    catchUp: new CatchUpTracker(peers),
     context: new CausalContext(hash),
   }
 }
@@ -87,16 +85,19 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
-  it('resumes for a while after a restart if an overwrite may have arrived only in part (R5)', () => {
-    const context = new CausalContext(hash)
-    const begun = new CatchUpTracker(new Map(), LINKED_AT)
-    assert.equal(begun.mightHaveHalfReceivedOverwrites(context, LINKED_AT + MINUTE_MS), true)
-    assert.equal(begun.mightHaveHalfReceivedOverwrites(context, LINKED_AT + 3 * MINUTE_MS), false)
-    const beganWithout = new CatchUpTracker(new Map(), undefined)
-    assert.equal(
-      beganWithout.mightHaveHalfReceivedOverwrites(context, LINKED_AT + MINUTE_MS),
-      false,
-    )
+  it('withholds removals only beside an older release, or beyond the bound on gaps (R5)', () => {
+    const { peer, catchUp } = start()
+    const replica = new Replica(hash)
+    const withholds = (): boolean => catchUp.mayLackReplacements(replica, LINKED_AT)
+    peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), replica.context, { mono: LINKED_AT })
+    assert.equal(withholds(), false)
+    replica.hearsay.hasUnproven = true
+    assert.equal(withholds(), true)
+    replica.hearsay.hasUnproven = false
+    peer.takesDeadDotsEarly = true
+    assert.equal(withholds(), true)
+    replica.context.add(ACTOR, [1, 2])
+    assert.equal(withholds(), false)
   })
 
   it('ends after a timeout if a peer never answers or a missing change never arrives', () => {
@@ -111,7 +112,7 @@ describe('core: the catch-up phase of a replica', () => {
   })
 
   it('does not happen without peers', () => {
-    const { catchUp, context } = { ...start(), catchUp: new CatchUpTracker(new Map(), LINKED_AT) }
+    const { catchUp, context } = { ...start(), catchUp: new CatchUpTracker(new Map()) }
     assert.equal(catchUp.isCatchingUp(context, 0), false)
   })
 })

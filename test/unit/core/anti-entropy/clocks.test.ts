@@ -1,0 +1,51 @@
+/** Range reconciliation between members whose clocks differ. */
+import assert from 'node:assert/strict'
+import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
+import { SETTINGS } from '../../../harness/fleet-options.ts'
+import { FIXED_PREFIX } from '../../../harness/redis-model.ts'
+import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
+
+const MINUTE_MS = 60_000
+
+describe('range reconciliation', () => {
+  for (const fast of [0, 1]) {
+    it(`removes a deleted item that has expired by the fast clock of node ${fast}, before that says "kept" (O9)`, () => {
+      const world = new ExpiryFixture(2)
+      const { fleet, nodes } = world
+      const [ahead, writer] = [nodes[fast]!, nodes[1 - fast]!]
+      world.do(writer, `SET ${FIXED_PREFIX}1 1 PXAT ${fleet.now(writer).wall + HOUR_MS}`)
+      fleet.pass(1_000)
+      fleet.split([ahead])
+      ahead.wallAhead = 2 * HOUR_MS
+      world.do(writer, `DEL ${FIXED_PREFIX}1`, 'SET revoked 1')
+      fleet.restartWithoutLogs(writer)
+      fleet.network.heal()
+      const { replica } = ahead.live
+      const hasCaughtUp = (): boolean =>
+        replica.context.includes(writer.live.replica.context) &&
+        replica.watermarks.isOrderGuaranteed
+      assert.ok(fleet.until(hasCaughtUp, MINUTE_MS))
+      assert.equal(replica.size, 1)
+    })
+  }
+
+  it('asks about items that have expired only at the peer once a minute', () => {
+    const world = new ExpiryFixture(2)
+    const { fleet, nodes } = world
+    const [right, slow] = nodes
+    Object.assign(fleet.settings.repair, SETTINGS.repair)
+    slow.wallAhead = -HOUR_MS
+    world.do(right, `SET ${FIXED_PREFIX}1 1 PXAT ${fleet.now(right).wall + 5_000}`)
+    fleet.pass(15 * MINUTE_MS)
+    assert.deepEqual(world.held(), [0, 1])
+    let requests = 0
+    fleet.observers.push({
+      after: (node, event) => {
+        const message = event.type === 'message' && node === right && decodeLinkMessage(event.bytes)
+        if (typeof message === 'object' && message.type === 'resolve') requests++
+      },
+    })
+    fleet.pass(10 * MINUTE_MS)
+    assert.ok(requests <= 10, `${requests} requests`)
+  })
+})

@@ -1,0 +1,75 @@
+/** Key reconciliation beside a release that takes dots for dead before it has their replacements (R5). */
+import assert from 'node:assert/strict'
+import { applyKeyState } from '../../../../src/core/anti-entropy/apply-key-state.ts'
+import { decodeKeyState } from '../../../../src/core/anti-entropy/key-state.ts'
+import {
+  buildKeyStateResponse,
+  encodeKeyStateRequest,
+} from '../../../../src/core/anti-entropy/ranges/key-reconciliation.ts'
+import { decodeActors } from '../../../../src/core/dots/codec.ts'
+import { Change } from '../../../../src/core/map/change.ts'
+import { compareDots, makeRegister } from '../../../../src/core/map/item.ts'
+import type { Item } from '../../../../src/core/map/item.ts'
+import { Replica } from '../../../../src/core/map/replica.ts'
+import { hash } from '../../../harness/fleet.ts'
+
+const ACTOR = 'a'.repeat(16)
+const [FIRST, SECOND] = [1, 2].map((counter) =>
+  makeRegister(
+    {
+      actor: ACTOR,
+      counter,
+      key: 'key',
+      value: new Uint8Array(1),
+      ms: counter,
+      tick: 0,
+      expiry: 0,
+    },
+    hash,
+  ),
+) as [Item, Item]
+
+/** A replica that has seen both dots. It knows of the removals only second-hand. */
+function replicaWith(...items: Item[]): Replica {
+  const replica = new Replica(hash)
+  const change = new Change(replica)
+  for (const item of items) change.add(item)
+  change.markDeadSecondHand(ACTOR, change.findUnseenDots(ACTOR, [1, 2]))
+  change.apply()
+  return replica
+}
+
+/** How many values the initiator has left after it has asked the responder about the key. */
+function reconcile(initiator: Replica, responder: Replica, mayLackReplacements: boolean): number {
+  const response = buildKeyStateResponse(
+    responder,
+    encodeKeyStateRequest(initiator, 1, ['key'], [], false),
+    {
+      wasRemovedAfterPull: () => false,
+      skippedDots: new Map(),
+      mayLackReplacements,
+      bytesMax: 1024,
+    },
+  )!
+  const state = decodeKeyState(response.keys[0]!, decodeActors(response.actors)!, hash)!
+  const change = new Change(initiator)
+  applyKeyState(change, state, {
+    isDead: (dot) => state.removed.some((one) => compareDots(one, dot) === 0),
+    checkMassDeletionGuard: () => 'heard',
+    isPeerCatchingUp: response.catchingUp,
+    hasExpired: () => false,
+  })
+  return change.siblings('key').length
+}
+
+describe('a responder that may lack the replacement of a dead dot (R5)', () => {
+  it('withholds the removal of the last value', () => {
+    assert.equal(reconcile(replicaWith(SECOND), replicaWith(), true), 1)
+    assert.equal(reconcile(replicaWith(SECOND), replicaWith(), false), 0)
+  })
+
+  it('does not empty a key by showing a value that the initiator has removed', () => {
+    assert.equal(reconcile(replicaWith(SECOND), replicaWith(FIRST), true), 1)
+    assert.equal(reconcile(replicaWith(SECOND), replicaWith(FIRST), false), 0)
+  })
+})
