@@ -16,7 +16,6 @@ import { Commits } from './checks/commits.ts'
 import type { Facts } from './checks/facts.ts'
 import { Knowledge } from './checks/knowledge.ts'
 import { Messages } from './checks/messages.ts'
-import { heldAsTold } from './checks/successors.ts'
 import { summaryOf } from './fleet-text.ts'
 import type { SimCluster, Observer, SimNode } from './fleet.ts'
 
@@ -144,7 +143,6 @@ export class FleetChecks implements Observer {
   stopped(node: SimNode): void {
     const account = this.#known.account(node)
     account.pending.clear()
-    account.told = []
     this.#known.twins.stopped(node)
   }
 
@@ -152,8 +150,6 @@ export class FleetChecks implements Observer {
     const account = this.#known.account(node)
     account.wallMax = Math.max(account.wallMax, this.#known.fleet.now(node).wall)
     if (event.type === 'write') account.pending.set(event.id, event.mutations)
-    else if (event.type === 'message' && node.role !== 'reader')
-      account.told.push(...heldAsTold(event.bytes))
   }
 
   wrote(node: SimNode, deltas: readonly Delta[]): void {

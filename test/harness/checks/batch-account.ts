@@ -42,8 +42,6 @@ export interface BatchAccount {
   kills: Fact[]
   /** The same, including items that were already dead because others had replaced them. */
   replaced: Fact[]
-  /** What peers say they hold: one list for each key. */
-  told: Dot[][]
 }
 
 export function readBatch(batch: RawBatch, number: number): BatchAccount {
@@ -60,7 +58,6 @@ export function readBatch(batch: RawBatch, number: number): BatchAccount {
     own: [],
     kills: [],
     replaced: [],
-    told: [],
   }
   for (const { key, value } of batch.puts) {
     if (key[0] === ITEM) {

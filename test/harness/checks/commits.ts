@@ -13,6 +13,7 @@ import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import { dotToLookupKey } from '../../../src/core/map/item.ts'
 import type { RawBatch } from '../../../src/core/map/records/raw-batch.ts'
+import { assertReplicaInvariants } from '../../../src/core/map/replica-invariants.ts'
 import { decodePurgedDots } from '../../../src/core/map/tentative-removal-log.ts'
 import { short, summaryOf } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'
@@ -25,6 +26,9 @@ import { recordSuccessors } from './successors.ts'
 
 /** What broken memory claims to have seen is more than any run has. */
 const FLIPPED_DOTS_MIN = 2 ** 20
+
+/** One commit in this many is followed by a scan of the whole replica. */
+const SCANNED_EVERY = 32
 
 export class Commits {
   readonly #known: Knowledge
@@ -39,7 +43,6 @@ export class Commits {
   begun(node: SimNode, batch: RawBatch): void {
     const account = this.#known.account(node)
     const read = readBatch(batch, node.disk.batches + 1)
-    read.told = account.told.splice(0)
     const { removalsOverdue = 0, removalsUnproven = 0 } = node.live.counters()
     read.overdue = removalsOverdue - account.overdue
     account.overdue = removalsOverdue
@@ -162,8 +165,14 @@ export class Commits {
       // Who lost it knows of no survivors, and is believed within the limit.
       const forgotten = this.#known.forgotten.get(dotToLookupKey(dot))
       const onItsWord = forgotten !== undefined && (batch.unproven > 0 || forgotten.gone)
-      if (batch.overdue === 0 && !onItsWord) this.#removals.checkSurvivors(node, dot, batch.told)
+      if (batch.overdue === 0 && !onItsWord) this.#removals.checkSurvivors(node, dot)
     }
+    for (const fact of batch.seen) {
+      const isDead = replica.held(fact.actor, fact.counter) === undefined
+      if (isDead && !this.#known.forgotten.has(dotToLookupKey(fact)))
+        this.#removals.checkSurvivors(node, fact)
+    }
+    if (!node.broken && batch.number % SCANNED_EVERY === 0) assertReplicaInvariants(replica)
     for (const number of account.summaries.keys()) {
       if (number < node.disk.durable) account.summaries.delete(number)
     }

@@ -18,8 +18,6 @@ export interface Account {
   /** The node's own mutations in the commit that begins. */
   deltas: Delta[]
   underWay: BatchAccount | undefined
-  /** What peers say to hold of a key, since the commit under way began: the next one has it. */
-  told: Dot[][]
   committed: BatchAccount | undefined
   /** Batches that a crash may still take away, the oldest first. */
   undurable: BatchAccount[]
@@ -88,7 +86,6 @@ export class Knowledge {
         pending: new Map(),
         deltas: [],
         underWay: undefined,
-        told: [],
         committed: undefined,
         undurable: [],
         damaged: false,

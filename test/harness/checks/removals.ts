@@ -1,7 +1,7 @@
 /**
  * - no loss: an item is removed, or its dot covered without it, only when a mutation that had observed it is durable or
  *   part of this commit, or when it is purged after its expiry and the clock that says so has company (R12)
- * - survivors: an item that puts replaced does not go before one of them, or what replaced it in turn, has come (R5)
+ * - survivors: the dot of an item that puts replaced is not dead before one of them, or what replaced it in turn, has come (R5)
  * - trust: unproven removals stay within their limit (R13)
  */
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
@@ -15,7 +15,7 @@ import type { BatchAccount } from './batch-account.ts'
 import { check, CheckFailure } from './check-failure.ts'
 import type { Fact } from './facts.ts'
 import type { Account, Knowledge } from './knowledge.ts'
-import { hasSuccessor, leftBehind, successorsOf } from './successors.ts'
+import { hasSuccessor, successorsOf } from './successors.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -101,27 +101,32 @@ export class Removals {
     const part = Math.ceil((node.live.replica.keys + account.unproven) / 100)
     const most =
       hours * Math.max(this.#known.fleet.settings.repair.removalsMax, part) + account.untold
-    check(account.unproven <= most, 'trust', () => {
+    const isWithin = account.unproven <= most || account.unproven <= most + this.#countUntaken(node)
+    check(isWithin, 'trust', () => {
       return `${node.id} let ${account.unproven} keys lose items without proof, of ${most} that it may (R13)`
     })
   }
 
-  checkSurvivors(node: SimNode, dot: Dot, told: readonly Dot[][]): void {
+  /** The missed mutations of which a full node is told, but whose dots it may not take (R3). */
+  #countUntaken({ live: { replica } }: SimNode): number {
+    if (replica.memory.itemsLeftOut === 0) return 0
+    return [...this.#known.facts.all()].filter(
+      ({ actor, counter, item, dead }) =>
+        (dead || item === undefined) && !replica.context.covers(actor, counter),
+    ).length
+  }
+
+  /** The node has just come to take `dot` for dead. */
+  checkSurvivors(node: SimNode, dot: Dot): void {
     const fact = this.#known.facts.get(dot)
     // What took the place of what is not known where dots were given out twice.
     if (fact?.item === undefined || node.broken || this.#known.twins.any) return
-    const { replica } = node.live
-    if (hasSuccessor(fact, replica.context)) return
-    // What took its place may be gone with the disk that alone had it.
-    if ([...successorsOf(fact)].some((one) => this.#known.isOfLostDisk(one))) return
-    const vanished = replica.siblings(fact.item.key).length === 0
-    check(
-      !vanished && !leftBehind(fact, told, this.#known.facts, replica.context),
-      'survivors',
-      () => {
-        return `${node.id} has ${short(fact)} of ${fact.item!.key} removed, and nothing of what replaced it has come (R5)`
-      },
-    )
+    if (hasSuccessor(fact, node.live.replica.context)) return
+    // A replica that has lost the successor from its memory reports both as deleted (R13).
+    const isLost = (one: Fact): boolean => this.#known.forgotten.has(dotToLookupKey(one))
+    check([...successorsOf(fact)].some(isLost), 'survivors', () => {
+      return `${node.id} has ${short(fact)} of ${fact.item!.key} removed, and nothing of what replaced it has come (R5)`
+    })
   }
 }
 

@@ -1,15 +1,10 @@
 /**
- * Which mutations replaced which. If a peer tells a replica what a key holds, the replica may remove an item only when
- * something that replaced it has arrived, or its replacement in turn (R5). Otherwise it shows the key without the latest
- * value.
+ * Which mutations replaced which. A replica may take a dot for dead only when something that replaced its item has
+ * arrived, or its replacement in turn (R5). Otherwise it shows the key without the latest value, and tells peers so.
  */
 import type { CausalContext } from '../../../src/core/dots/context.ts'
-import type { Dot } from '../../../src/core/map/item.ts'
-import { decodeActors, decodeDots } from '../../../src/core/dots/codec.ts'
-import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import type { BatchAccount } from './batch-account.ts'
-import type { Fact, Facts } from './facts.ts'
-import { HAVE_ITEMS } from '../faulty-peer.ts'
+import type { Fact } from './facts.ts'
 
 /**
  * The mutations of one commit, and what they replaced. If a mutation made no item, nobody can tell its key. So it may have
@@ -48,40 +43,6 @@ export function hasSuccessor(
     if (next.item === undefined || context.covers(next.actor, next.counter)) return true
     return next.dead && !passed.has(next) && hasSuccessor(next, context, passed)
   })
-}
-
-/** The lists of held dots in a message, one for each key; none in other messages. */
-export function heldAsTold(bytes: Uint8Array): Dot[][] {
-  if (!HAVE_ITEMS.has(bytes[0]!)) return []
-  const message = decodeLinkMessage(bytes)
-  if (typeof message === 'string') return []
-  if (message.type !== 'chunk' && message.type !== 'resolved') return []
-  const actors = decodeActors(message.body.actors) ?? []
-  const lone = message.type === 'chunk' ? (decodeDots(message.body.held, actors) ?? []) : []
-  const others = message.body.keys.map(({ held }) => decodeDots(held, actors) ?? [])
-  return [...lone.map((dot) => [dot]), ...others]
-}
-
-/**
- * Whether an item was removed because of peers that all hold something that replaced it, and before that has arrived. A
- * peer that does not hold it yet may only say what is removed.
- */
-export function leftBehind(
-  fact: Fact,
-  told: readonly Dot[][],
-  facts: Facts,
-  context: CausalContext,
-): boolean {
-  const key = fact.item?.key
-  const ofKey = told.filter((held) => held.some((dot) => facts.get(dot)?.item?.key === key))
-  if (ofKey.length === 0) return false
-  const successors = successorsOf(fact)
-  return ofKey.every((held) =>
-    held.some((dot) => {
-      const one = facts.get(dot)
-      return one !== undefined && successors.has(one) && !context.covers(dot.actor, dot.counter)
-    }),
-  )
 }
 
 /** What replaced it, and what replaced that, as far as it is known. */

@@ -154,7 +154,10 @@ const FAULTS: Partial<Record<FaultKind, (draw: Draw) => void>> = {
   'member forgotten': memberForgotten,
   'extension in partition': (d) => extension(d, d.at(), d.peer()),
 
-  backlog: (d) => backlog(d, d.random.pick([1_000, 20_000])),
+  backlog: (d) =>
+    d.world.nodes > 1 && d.random.chance(0.5)
+      ? brokenPull(d)
+      : backlog(d, d.random.pick([1_000, 20_000])),
   'slow catch-up': (d) => backlog(d, d.random.int(130_000, 400_000)),
   'full map': fullMap,
   'full with a fast clock': fullWithFastClock,
@@ -333,6 +336,32 @@ function backlog(d: Draw, catchUpMs: number): void {
   })
   for (let i = 0; i < 4; i++) write(8_000 + random.int(0, catchUpMs), [put(BACKLOG_KEY, 4)])
   timeline.extendTo(at + 30_000 + catchUpMs)
+}
+
+/**
+ * A node pulls dots whose replacements lie behind a backlog. The pull breaks off, and its responder
+ * stays away for longer than every timer, or for good. The others still have the old values.
+ */
+function brokenPull(d: Draw): void {
+  const { random, timeline, world } = d
+  const [at, node] = [d.at(), d.node()]
+  const writer = d.peer(node)
+  const write = (after: number, ops: Op[]): number =>
+    timeline.add(at + after, { do: 'write', node: writer, ops })
+  timeline.add(at, { do: 'partition', side: [node], ms: Infinity })
+  write(100, puts(BACKLOG_KEY, 6, 4))
+  timeline.add(at + 2_000, { do: 'only', online: [writer] })
+  if (random.chance(0.3)) timeline.add(at + 2_100, { do: 'restart', node: writer, downMs: 1 })
+  for (let i = 0; i < 30; i += 5) write(3_000 + 10 * i, puts(BACKLOG_KEY + 30 + i, 5, 8_000))
+  write(4_000, [...puts(BACKLOG_KEY, 4, 5), remove(BACKLOG_KEY + 4)])
+  timeline.add(at + 5_000, { do: 'throttle', node, bandwidth: 6_000 })
+  timeline.add(at + 5_000, { do: 'only', online: [writer, node] })
+  const breakAt = at + random.int(15_000, 45_000)
+  timeline.add(breakAt, { do: 'only', online: d.all.filter((one) => one !== writer) })
+  const mayLeave = world.topology === 'full' && !world.kinds.includes('hidden addresses')
+  if (mayLeave && random.chance(0.4)) timeline.add(breakAt, { do: 'leave', node: writer })
+  if (random.chance(0.3)) timeline.add(breakAt + 100, { do: 'crash', node, downMs: d.downMs() })
+  timeline.extendTo(breakAt + random.pick([3, 6]) * MINUTE_MS)
 }
 
 function fullMap(d: Draw): void {

@@ -8,10 +8,14 @@ import { ONE_DOT } from './one-dot.ts'
 import { REMOVALS } from './removals.ts'
 import { STORIES } from './stories.ts'
 import { scenarioOf } from './story.ts'
+import { UNFINISHED_PULLS } from './unfinished-pulls.ts'
 import { VERDICTS } from './verdicts.ts'
 
 export const REGRESSIONS: readonly Regression[] = [
-  ...[...STORIES, ...VERDICTS].map((story): Regression => [story.name, scenarioOf(story)]),
+  ...[...STORIES, ...VERDICTS, ...UNFINISHED_PULLS].map((story): Regression => [
+    story.name,
+    scenarioOf(story),
+  ]),
   ...DISKS_AND_CLOCKS,
   ...FALSE_CLAIMS,
   ...HEARSAY,

@@ -1,0 +1,55 @@
+/** Stories of pulls that break off or leave items out (R3, R5), in the notation of `story.ts`. */
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
+import type { Story } from './story.ts'
+
+/** Node 0 has key 1. Node 1, alone, writes 240 kB and then overwrites that key. */
+const OVERWRITTEN_BEHIND_BACKLOG =
+  'split 2 | put 1 1 1 4 | pass 500 | only 1 | put 1 100 30 8000 | pass 50 | put 1 1 1 5 | pass 500'
+/** Node 2 pulls from node 1 for 25 s of the 40 s that it needs. */
+const BROKEN_PULL = 'line 2 6000 | only 1 2 | pass 25000 | only 0 2'
+
+export const UNFINISHED_PULLS: readonly Story[] = [
+  {
+    name: 'a first sync that breaks off loses no key while its responder is away (R3)',
+    nodes: 3,
+    steps: `wipe 2 | ${OVERWRITTEN_BEHIND_BACKLOG} | pass 5000 | ${BROKEN_PULL} | pass 400000`,
+  },
+  {
+    name: 'a large pull that breaks off loses no key when its responder never returns (R3)',
+    nodes: 3,
+    steps: `${OVERWRITTEN_BEHIND_BACKLOG} | ${BROKEN_PULL} | leave 1 | pass 400000`,
+  },
+  {
+    name: 'a restart after a pull that broke off loses no key (R3)',
+    nodes: 3,
+    steps: `${OVERWRITTEN_BEHIND_BACKLOG} | ${BROKEN_PULL} | crash 2 | start 2 | pass 400000`,
+  },
+  {
+    name: 'a full member that has skipped an overwrite makes no peer drop the old value (R5)',
+    nodes: 3,
+    steps:
+      'split 2 | put 1 1 1 4 | pass 500 | only 1 | put 1 1 1 8000 | room 2 2000 | only 1 2 | pass 10000 | only 0 2 | leave 1 | room 2 0 | pass 400000',
+  },
+  {
+    name: 'a full member gets the deletes that make room, also when no log has them (R19)',
+    nodes: 2,
+    repair: { removalsMax: 3 },
+    world: { logBytes: 0 },
+    steps:
+      'put 0 1 30 400 | pass 500 | room 1 8000 | split 1 | put 0 100 2 40000 | pass 50 | del 0 1 30 | pass 50 | heal | pass 200000',
+  },
+  {
+    name: 'a pull in several parts that breaks off loses no key (R3)',
+    nodes: 3,
+    world: { sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 } },
+    steps: `split 2 | put 0 1 1 4 | pass 500 | only 1 | put 1 100 30 8000 | pass 50 | put 1 1 1 5 | pass 500 | ${BROKEN_PULL} | pass 400000`,
+  },
+  {
+    name: 'real deletes raise no alarm after a first sync that began at a stale peer (R13)',
+    nodes: 3,
+    repair: { removalsMax: 3 },
+    world: { logBytes: 0, sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 } },
+    steps:
+      'put 0 1 30 4 | pass 50 | put 0 100 30 8000 | pass 50 | put 1 50 1 4 | pass 2000 | only 0 | del 0 1 30 | wipe 2 | line 2 6000 | only 1 2 | pass 25000 | only 0 2 | line 2 1000000 | pass 60000',
+  },
+]
