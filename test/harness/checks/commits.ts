@@ -162,14 +162,10 @@ export class Commits {
     for (const dot of batch.deletes) {
       const held = replica.held(dot.actor, dot.counter) !== undefined
       check(!held, 'memory', () => `${node.id} holds ${short(dot)}, which it removed on disk`)
-      // Who lost it knows of no survivors, and is believed within the limit.
-      const forgotten = this.#known.forgotten.get(dotToLookupKey(dot))
-      const onItsWord = forgotten !== undefined && (batch.unproven > 0 || forgotten.gone)
-      if (batch.overdue === 0 && !onItsWord) this.#removals.checkSurvivors(node, dot)
+      this.#removals.checkSurvivors(node, dot)
     }
     for (const fact of batch.seen) {
-      const isDead = replica.held(fact.actor, fact.counter) === undefined
-      if (isDead && !this.#known.forgotten.has(dotToLookupKey(fact)))
+      if (replica.held(fact.actor, fact.counter) === undefined)
         this.#removals.checkSurvivors(node, fact)
     }
     if (!node.broken && batch.number % SCANNED_EVERY === 0) assertReplicaInvariants(replica)

@@ -122,9 +122,9 @@ export class Removals {
     // What took the place of what is not known where dots were given out twice.
     if (fact?.item === undefined || node.broken || this.#known.twins.any) return
     if (hasSuccessor(fact, node.live.replica.context)) return
-    // A replica that has lost the successor from its memory reports both as deleted (R13).
+    // A replica that has lost it or its successor from its memory reports that as deleted (R13).
     const isLost = (one: Fact): boolean => this.#known.forgotten.has(dotToLookupKey(one))
-    check([...successorsOf(fact)].some(isLost), 'survivors', () => {
+    check([fact, ...successorsOf(fact)].some(isLost), 'survivors', () => {
       return `${node.id} has ${short(fact)} of ${fact.item!.key} removed, and nothing of what replaced it has come (R5)`
     })
   }
