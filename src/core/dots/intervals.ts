@@ -11,6 +11,9 @@ export type Intervals = readonly number[]
 
 export const EMPTY: Intervals = []
 
+/** From this many numbers on, copying a list is faster than merging it. */
+const COPIED_HEAD_MIN = 16
+
 /** The inclusive range from..to. */
 export interface Range {
   from: number
@@ -112,6 +115,19 @@ export function union(a: Intervals, b: Intervals): Intervals {
   if (a.length === 0) return b
   if (b.length === 0) return a
   if (b.length === 2) return addRange(a, b[0]!, b[1]!)
+  const head = 2 * lowerBoundByEnd(a, b[0]! - 1)
+  return head > COPIED_HEAD_MIN ? withTail(a, head, union(a.slice(head), b)) : merge(a, b)
+}
+
+/** Replaces all from index `head` on, in one native copy. A pull adds to the end of a long list. */
+function withTail(set: Intervals, head: number, tail: Intervals): Intervals {
+  const joined = set.concat(tail.slice(set.length - head))
+  for (let i = 0; i < tail.length; i++) joined[head + i] = tail[i]!
+  joined.length = head + tail.length
+  return joined
+}
+
+function merge(a: Intervals, b: Intervals): Intervals {
   // Preallocate: growing a long array copies it repeatedly, and allocation would dominate the time.
   const joined = new Array<number>(a.length + b.length)
   let length = 0

@@ -54,10 +54,16 @@ export class ReplicaMetaWriter {
     this.#meta.completeAsOf = Math.floor(completeness.syncedAsOf)
     if (change.format === 2) this.#meta.format2 = this.#deps.format2()
     else delete this.#meta.format2
-    const batch = encodeBatch(change, this.#meta, options.hash)
+    const batch = encodeBatch(change, this.#meta, options.hash, this.#isPulling)
     replica.changes.addEntryToBatch(batch, change, mapStateIdAfterBatch(batch))
     this.#addMapIdentityIfChanged(batch)
     return batch
+  }
+
+  get #isPulling(): boolean {
+    for (const { session } of this.#engine.peers.values())
+      if (session?.activePull !== undefined) return true
+    return false
   }
 
   #addMapIdentityIfChanged(batch: RawBatch): void {
@@ -76,7 +82,8 @@ export class ReplicaMetaWriter {
    */
   afterEvents(): void {
     this.#clearDataLossIfRepaired()
-    const { completeness, options } = this.#engine
+    const { completeness, options, replica, commits } = this.#engine
+    if (replica.storedContext.isLagging && commits.isIdle && !this.#isPulling) this.requestCommit()
     const intervalMs =
       options.members?.hasLeaves === true ? PERSIST_INTERVAL_WITH_LEAVES_MS : PERSIST_INTERVAL_MS
     const lagMs = completeness.syncedAsOf - this.#meta.completeAsOf

@@ -8,7 +8,9 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
+import { dotToRange, groupRangesByActor } from '../dots/codec.ts'
 import { intervalsOfActor } from '../dots/context.ts'
+import type { DotsByActor } from '../dots/context.ts'
 import { MutableDotSet } from '../dots/mutable-sets.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../base/invariant.ts'
@@ -253,6 +255,25 @@ export class Change {
     this.watermarks.markWriteOrderUnknown()
   }
 
+  /** @internal */
+  get forgetsDots(): boolean {
+    return this.#isContextReset || this.#dotsToForget !== undefined
+  }
+
+  /**
+   * The dots that this change removes the item of, or marks as seen without one.
+   * @internal
+   */
+  findDeadDots(): DotsByActor {
+    const added = groupRangesByActor(Array.from(this.added, dotToRange))
+    const dead = groupRangesByActor(Array.from(this.removed, dotToRange))
+    for (const [actor, seen] of this.#seen) {
+      const withoutItem = intervals.subtract(seen, intervalsOfActor(added, actor))
+      dead.set(actor, intervals.union(intervalsOfActor(dead, actor), withoutItem))
+    }
+    return dead
+  }
+
   get isContextReset(): boolean {
     return this.#isContextReset
   }
@@ -434,8 +455,8 @@ export class Change {
     this.replica.settle()
     this.subkeys.updateIndexesAfterApply(this.#removals, this.wall)
     const { contextUpdates } = this
-    if (this.#isContextReset || this.#dotsToForget !== undefined)
-      this.replica.context.remove(contextUpdates)
+    if (this.forgetsDots) this.replica.context.remove(contextUpdates)
+    this.replica.storedContext.onCommitted()
     for (const [actor, after] of contextUpdates) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.secondHandRemovals) this.replica.hearsay.add(actor, dots)
     if (this.replica.watermarks.isOrderGuaranteed) this.replica.hearsay.hasUnproven = false

@@ -32,6 +32,7 @@ import { LOAD_STEP_ITEMS, MemoryLimiter } from './memory-limiter.ts'
 import type { CountLimit, MemoryCheck } from './memory-limiter.ts'
 import type { RangeBound } from './range-bound.ts'
 import type { CountAndHashSum } from './range-index.ts'
+import { StoredContext } from './records/stored-context.ts'
 import { RemovalLog } from './removal-log.ts'
 import { TentativeRemovalLog } from './tentative-removal-log.ts'
 import { WriteOrderWatermarks } from './watermarks/watermarks.ts'
@@ -60,6 +61,8 @@ export interface ItemChanges {
 
 export class Replica {
   readonly context: CausalContext
+  /** @internal */
+  readonly storedContext: StoredContext
   readonly watermarks: WriteOrderWatermarks
   /** A log of recent deletes. Each entry has the key, and the dot of the item that was removed. */
   readonly removals = new RemovalLog(() => this.memory.logBytesMax)
@@ -119,6 +122,7 @@ export class Replica {
 
   constructor(hash: Hash) {
     this.context = new CausalContext(hash)
+    this.storedContext = new StoredContext(this.context)
     this.watermarks = new WriteOrderWatermarks(this.context)
   }
 

@@ -92,7 +92,7 @@ function mergeClosestIntervals(set: Intervals): Intervals {
   if (excess <= 0) return set
   const gaps: number[] = []
   for (let i = 2; i < set.length; i += 2) gaps.push(set[i]! - set[i - 1]!)
-  const widths = gaps.toSorted((a, b) => a - b)
+  const widths = Float64Array.from(gaps).sort()
   // At least `excess` gaps are no wider than this.
   const gapMax = widths[excess - 1]!
   const joined: number[] = [set[0]!]

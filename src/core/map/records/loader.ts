@@ -27,7 +27,6 @@ import {
   META_RECORD,
   EMPTY_GC_HISTORY,
   EMPTY_META,
-  hashToChecksum,
 } from './record-layout.ts'
 import type { ReplicaMeta, Checksum, StoreChecksums } from './record-layout.ts'
 import { computeChecksums } from './records.ts'
@@ -81,6 +80,8 @@ export class Loader {
   #lastItem: Item | undefined
   /** A cache of the causal context's counter intervals for the actor of the last loaded item. */
   #lastActorCounters = EMPTY
+  /** The dots of items that the records of the context lack (`stored-context.ts`). */
+  readonly #unrecordedDots = new MutableDotSet()
 
   /**
    * @param keepsItems false to verify a store without keeping its items in memory; `finish` cannot
@@ -161,7 +162,7 @@ export class Loader {
 
   /** The item count and the checksums, computed from the records added so far. */
   get sums(): StoreChecksums {
-    const context = hashToChecksum(this.#replica.context.hash())
+    const context = this.#replica.storedContext.checksum
     return { count: this.#intactItemCount, items: this.#itemChecksum, context }
   }
 
@@ -204,6 +205,7 @@ export class Loader {
     const damage = this.check()
     const map = this.#mapId
     if (damage.length === 0) {
+      this.#replica.storedContext.completeLoadedRecords(new Map(this.#unrecordedDots))
       this.#replica.load([], checkMemory)
       return {
         replica: this.#replica,
@@ -248,7 +250,7 @@ export class Loader {
     if (!areChecksumsEqual(this.#itemChecksum, sums.items)) {
       this.damaged('the sum of the item hashes differs from the one written')
     }
-    if (!areChecksumsEqual(hashToChecksum(this.#replica.context.hash()), sums.context)) {
+    if (!areChecksumsEqual(this.#replica.storedContext.checksum, sums.context)) {
       this.damaged('the context differs from the one written')
     }
   }
@@ -321,9 +323,8 @@ export class Loader {
     this.#intactItemCount++
     addItemToChecksum(this.#itemChecksum, item, 1)
     if (this.#keepsItems) this.#replica.stage(item)
-    if (!covers(this.#lastActorCounters, item.counter)) {
-      this.damaged(`the context lacks the held item ${toHex(item.actor)}:${item.counter}`)
-    }
+    if (!covers(this.#lastActorCounters, item.counter))
+      this.#unrecordedDots.addRange(item.actor, item.counter, item.counter)
     return true
   }
 

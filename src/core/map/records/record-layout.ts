@@ -3,7 +3,7 @@
  *
  * | key                          | value                                                         |
  * |------------------------------|---------------------------------------------------------------|
- * | `c` actor (16)               | intervals of that actor in the context                        |
+ * | `c` actor (16)               | intervals of that actor in the context (`stored-context.ts`)  |
  * | `h` actor (16)               | the actor's dots whose removal only a peer has reported       |
  * |                              | (`second-hand-removals.ts`)                                   |
  * | `i` actor (16) counter (8)   | item hash (16), encoded item                                  |

@@ -12,7 +12,6 @@ import type { RawBatch, RawRecord } from './raw-batch.ts'
 import {
   encodeActorKey,
   addItemToChecksum,
-  addHashToChecksum,
   CONTEXT_RECORD,
   encodeMeta,
   SECOND_HAND_RECORD,
@@ -21,7 +20,6 @@ import {
   MAP_ID_RECORD,
   META_RECORD,
   EMPTY_META,
-  hashToChecksum,
 } from './record-layout.ts'
 import type { ReplicaMeta, StoreChecksums } from './record-layout.ts'
 import type { Replica } from '../replica.ts'
@@ -33,8 +31,16 @@ const REWRITE_BATCH_RECORDS = 1024
 /** Soft limit on the item bytes per batch when rewriting a store. The last item may exceed it. */
 const REWRITE_BATCH_BYTES = 1024 * 1024
 
-/** Encodes a `Change` as one atomic batch of store puts and deletes. */
-export function encodeBatch(change: Change, meta: ReplicaMeta, hash: Hash): RawBatch {
+/**
+ * Encodes a `Change` as one atomic batch of store puts and deletes.
+ * @param isPulling whether records of the context may lag (`stored-context.ts`)
+ */
+export function encodeBatch(
+  change: Change,
+  meta: ReplicaMeta,
+  hash: Hash,
+  isPulling = false,
+): RawBatch {
   const { replica } = change
   const sums = computeChecksums(replica)
   sums.count += change.added.size - change.removed.size
@@ -48,19 +54,7 @@ export function encodeBatch(change: Change, meta: ReplicaMeta, hash: Hash): RawB
     addItemToChecksum(sums.items, item, 1)
     puts.push({ key: encodeItemRecordKey(item), value: encodeItemRecordValue(item) })
   }
-  const { context } = replica
-  for (const [actor, after] of change.contextUpdates) {
-    const before = context.get(actor)
-    if (before.length > 0)
-      addHashToChecksum(sums.context, hashToChecksum(context.encode(actor, before).hash), -1)
-    if (after.length === 0) {
-      deletes.push(encodeActorKey(CONTEXT_RECORD, actor))
-      continue
-    }
-    const encoded = context.encode(actor, after)
-    addHashToChecksum(sums.context, hashToChecksum(encoded.hash), 1)
-    puts.push({ key: encodeActorKey(CONTEXT_RECORD, actor), value: encoded.bytes })
-  }
+  sums.context = replica.storedContext.addRecordsToBatch({ puts, deletes }, change, isPulling)
   for (const [actor, dots] of change.secondHandRemovals) {
     const value = encodeIntervals(replica.hearsay.countersAfterAdding(actor, dots))
     puts.push({ key: encodeActorKey(SECOND_HAND_RECORD, actor), value })
@@ -96,7 +90,7 @@ function truncatedMetaRecordHash(encodedMeta: Uint8Array): string {
 
 export function computeChecksums(replica: Replica): StoreChecksums {
   const { count, lanes } = replica.sum(undefined, undefined)
-  return { count, items: [...lanes], context: hashToChecksum(replica.context.hash()) }
+  return { count, items: [...lanes], context: replica.storedContext.checksum }
 }
 
 /**
@@ -159,7 +153,9 @@ export function* encodeReplica(
     yield { puts, deletes: [] }
     puts = []
   }
-  for (const [actor, seen] of replica.context) {
+  for (const [actor] of replica.context) {
+    const seen = replica.storedContext.recordOf(actor)
+    if (seen.length === 0) continue
     puts.push({ key: encodeActorKey(CONTEXT_RECORD, actor), value: encodeIntervals(seen) })
     if (puts.length < REWRITE_BATCH_RECORDS) continue
     yield { puts, deletes: [] }
