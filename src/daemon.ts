@@ -190,6 +190,7 @@ async function startMemberDaemon(
       isFormatFinal: () => roster.hasMapsOrLeaves,
     }),
     nonce,
+    hasRoster: opened.state !== undefined,
     restoredAt: await readRestoredAt(data.path),
   }
   const loaded = await loadEngine(data, engineOptions, options.log)

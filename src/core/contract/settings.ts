@@ -136,6 +136,12 @@ export interface EngineOptions {
   /** Whether this daemon is configured as the first of its fleet. */
   first: boolean
   /**
+   * Whether the fleet has a roster. A daemon that has one and knows no peer has begun that fleet.
+   *
+   * @internal
+   */
+  hasRoster?: boolean
+  /**
    * Whether the daemon searches for peers at startup. If so, it must send the engine a `searched`
    * event when the search has finished.
    */

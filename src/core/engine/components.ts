@@ -137,7 +137,14 @@ export function createEngineComponents(
   const metaWriter: ReplicaMetaWriter = new ReplicaMetaWriter(
     engine,
     { ...meta },
-    { identity, format2: () => ({ ...history, isShared: !format.mayUndoUpgrade }) },
+    {
+      identity,
+      format2: () => {
+        const { founderAsOf } = completeness
+        const isShared = !format.mayUndoUpgrade
+        return { ...history, isShared, ...(founderAsOf !== undefined && { founderAsOf }) }
+      },
+    },
   )
 
   // Components are called in this order. Work that they submit enters a commit in the same order.

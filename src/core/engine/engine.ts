@@ -346,8 +346,7 @@ export class Engine extends EngineView {
     const { completeness } = this.#engine
     const { links } = this.#components
     const mayAssumeSynced = this.replica.context.dots === 0 || links.isCaughtUpWithAllPeers()
-    if (mayAssumeSynced && !completeness.hasFinishedInitialSync)
-      completeness.assumeFullySynced(wall, mono)
+    if (mayAssumeSynced && !completeness.hasFinishedInitialSync) completeness.foundMap(wall, mono)
     const respond = (committed: boolean): void => {
       const isComplete = committed && completeness.hasFinishedInitialSync
       this.#engine.emit({ type: 'founded', id, isComplete })

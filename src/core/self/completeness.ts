@@ -16,6 +16,10 @@
  * - While any of a peer's changes are missing here, the assumption is withdrawn.
  * - The assumption becomes final when the daemon has caught up with a fully synced peer.
  *
+ * A withdrawal is stored. A daemon that is configured as the first assumes again after a restart.
+ * A *founder* has no such setting: it has created a named map, or began a roster alone. So its
+ * withdrawn assumption is stored too. Otherwise a restart could leave no fully synced replica.
+ *
  * With `bootstrapExpect`, no daemon is the first. Instead, every daemon makes the assumption when
  * the expected number of daemons have connected (`daemon/members/formation.ts`).
  */
@@ -25,6 +29,7 @@ import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Now } from '../base/now.ts'
 import type { EngineOptions } from '../contract/settings.ts'
+import type { ReplicaMeta } from '../map/records/record-layout.ts'
 
 /**
  * How far a read can be trusted. While `syncing`, a missing key may still arrive, so absent does
@@ -63,6 +68,7 @@ export class CompletenessTracker {
   #runningPull: (SyncTarget & { peer: string }) | undefined
   #finishedPull: SyncTarget | undefined
   #assumption: 'none' | 'waits' | 'holds' | 'withdrawn'
+  #isFounder: boolean
 
   /** Whether peer discovery has dialled each known peer address once. */
   #isDiscoveryDone: boolean
@@ -77,9 +83,9 @@ export class CompletenessTracker {
   constructor(
     options: Pick<
       EngineOptions,
-      'hasPeers' | 'first' | 'searches' | 'expectsFleet' | 'members' | 'restoredAt'
+      'hasPeers' | 'first' | 'searches' | 'expectsFleet' | 'members' | 'restoredAt' | 'hasRoster'
     >,
-    { completeAsOf, lossAt }: { completeAsOf: number; lossAt: number },
+    { completeAsOf, lossAt, format2 }: ReplicaMeta,
     isEmpty: boolean,
     { wall, mono }: Now,
   ) {
@@ -96,6 +102,12 @@ export class CompletenessTracker {
     this.#storedAsOf = completeAsOf
     if (assumesSynced && knowsMembers && !expectsFleet) this.#assumeOnlyEarlierSync(wall)
     this.#assumption = assumesSynced ? 'waits' : 'none'
+    this.#isFounder = !hasPeers && options.hasRoster === true
+    if (isNew && format2?.founderAsOf !== undefined) {
+      this.#isFounder = true
+      this.#assumedAsOf = { wall: format2.founderAsOf }
+      if (!assumesSynced) this.#assumption = 'withdrawn'
+    }
     this.#isDiscoveryDone = !hasPeers || searches !== true
     if (startsFleet && !isNew) this.markFullySyncedAsOf({ wall, mono })
     if (this.mayAssumeFullySynced(() => false)) this.assumeFullySynced(wall, mono)
@@ -138,6 +150,17 @@ export class CompletenessTracker {
   assumeFullySynced(wall: number, mono: number): void {
     this.markFullySyncedAsOf(this.#assumedAsOf ?? { wall, mono })
     this.#assumption = 'holds'
+  }
+
+  /** Assumes that this replica is fully synced, because an operator has created its map here. */
+  foundMap(wall: number, mono: number): void {
+    this.#isFounder = true
+    this.assumeFullySynced(wall, mono)
+  }
+
+  /** While a founder's assumption is withdrawn, the sync time that it will assume again. */
+  get founderAsOf(): number | undefined {
+    return this.#isFounder && this.#assumption === 'withdrawn' ? this.#assumedAsOf?.wall : undefined
   }
 
   /** Stops assuming that this replica is fully synced, because a peer has changes that it lacks. */

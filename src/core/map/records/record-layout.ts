@@ -87,6 +87,12 @@ export const EMPTY_GC_HISTORY: GcHistory = {
 interface Format2Meta extends GcHistory {
   /** Whether a peer may have seen items in data format 2, which rules out a downgrade. */
   isShared: boolean
+  /**
+   * Present while the map's founder catches up with a peer: the sync time that it assumes afterwards
+   * (`self/completeness.ts`). Such a daemon has had peers, so the time is stored in the field of
+   * `hadFleet`, where releases up to 0.6.0 read any positive number as true.
+   */
+  founderAsOf?: number
 }
 
 /** The metadata of a replica. Times are wall-clock milliseconds; 0 for never. */
@@ -156,6 +162,10 @@ export function encodeMeta(
 ): Uint8Array {
   const unsigned = [...items, ...context].map((value) => value >>> 0)
   const { format2: more } = meta
+  const fleet =
+    more?.founderAsOf === undefined
+      ? Number(more?.hadFleet)
+      : Math.max(2, Math.floor(more.founderAsOf))
   const numbers = packNumbers([
     storeFormatOf(meta),
     count,
@@ -165,7 +175,7 @@ export function encodeMeta(
     meta.lossAt,
     // `Math.sign(…)` and 0 fill two obsolete fields of release 0.3.0: quorum number and quorum
     // size. That release sends `forcedAt` to its peers only if the quorum number is nonzero.
-    ...(more ? [+more.isShared, +more.hadFleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
+    ...(more ? [+more.isShared, fleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
   bytes.set(hash(numbers))
@@ -191,6 +201,7 @@ export function decodeMeta(
   ]
   const meta: ReplicaMeta = { completeAsOf: at(10), clock: at(11), lossAt: at(12) }
   if (at(0) === 2) meta.format2 = { isShared: at(13) > 0, hadFleet: at(14) > 0, forcedAt: at(17) }
+  if (meta.format2 !== undefined && at(14) > 1) meta.format2.founderAsOf = at(14)
   return { sums: { count: at(1), items: sum(2), context: sum(6) }, meta }
 }
 

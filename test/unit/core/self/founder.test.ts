@@ -1,0 +1,92 @@
+/** A founder that restarts while it catches up still gives its map a complete copy (N1). */
+import assert from 'node:assert/strict'
+import { EMPTY_GC_HISTORY, EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'
+import { CompletenessTracker } from '../../../../src/core/self/completeness.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+import { RedisFleet } from '../../../harness/redis-fleet.ts'
+import { HOUR_MS } from '../expiry/world.ts'
+
+const MINUTE_MS = 60_000
+
+/** Two members of a named map. Each has a write that the other lacks, and no link. */
+function twoMembersApart(): { fleet: RedisFleet; nodes: [SimNode, SimNode] } {
+  const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0, hold: HOUR_MS })
+  const nodes = fleet.nodes as [SimNode, SimNode]
+  fleet.startAll()
+  fleet.partition(...nodes)
+  for (const node of nodes)
+    fleet.send(node, [['SET', node.id, 'v'.repeat(20_000)]], () => undefined)
+  fleet.pass(MINUTE_MS)
+  return { fleet, nodes }
+}
+
+function found(fleet: RedisFleet, node: SimNode): void {
+  fleet.ask(node, (id) => ({ type: 'found', id }))
+  assert.ok(fleet.until(() => node.live.meta.completeAsOf > 0 && node.live.idle, 1_000))
+}
+
+/** Links the members until `founders` have stored that they are `syncing`, and restarts those. */
+function restartInCatchUp(fleet: RedisFleet, founders: readonly SimNode[]): void {
+  for (const node of fleet.nodes) node.bandwidth = 2_000
+  fleet.heal()
+  const isWithdrawn = ({ live }: SimNode): boolean => live.meta.completeAsOf === 0 && live.idle
+  assert.ok(fleet.until(() => founders.every(isWithdrawn), MINUTE_MS))
+  fleet.partition(fleet.nodes[0]!, fleet.nodes[1]!)
+  for (const node of founders) restart(fleet, node)
+}
+
+function restart(fleet: RedisFleet, node: SimNode): void {
+  fleet.crash(node, node.disk.batches)
+  fleet.restart(node)
+}
+
+function states(fleet: RedisFleet): string[] {
+  return fleet.nodes.map((node) => node.live.completeness(fleet.now(node)).state)
+}
+
+describe('the founder of a named map, restarted while it catches up,', () => {
+  it('stays "syncing" without its peer, and makes both complete with it', () => {
+    const { fleet, nodes } = twoMembersApart()
+    found(fleet, nodes[0])
+    restartInCatchUp(fleet, [nodes[0]])
+    fleet.pass(5 * MINUTE_MS)
+    restart(fleet, nodes[0])
+    fleet.pass(5 * MINUTE_MS)
+    assert.deepEqual(states(fleet), ['syncing', 'syncing'])
+    fleet.heal()
+    fleet.pass(5 * MINUTE_MS)
+    assert.deepEqual(states(fleet), ['complete', 'complete'])
+  })
+
+  it('becomes complete beside a second founder that has restarted too', () => {
+    const { fleet, nodes } = twoMembersApart()
+    for (const node of nodes) found(fleet, node)
+    restartInCatchUp(fleet, nodes)
+    fleet.heal()
+    fleet.pass(5 * MINUTE_MS)
+    assert.deepEqual(states(fleet), ['complete', 'complete'])
+  })
+})
+
+describe('a daemon that began without peers, restarted while it catches up,', () => {
+  function assumesAgain(hasRoster: boolean, lossAt = 0): boolean {
+    const now = { wall: 1_000_000, mono: 0 }
+    const options = { hasRoster, first: false }
+    const before = new CompletenessTracker({ ...options, hasPeers: false }, EMPTY_META, true, now)
+    before.stopAssumingFullySynced(now.wall)
+    const { founderAsOf } = before
+    const format2 = { ...EMPTY_GC_HISTORY, isShared: true, ...(founderAsOf && { founderAsOf }) }
+    const meta = { ...EMPTY_META, lossAt, format2 }
+    const after = new CompletenessTracker({ ...options, hasPeers: true }, meta, false, now)
+    assert.equal(after.hasFinishedInitialSync, false)
+    return after.mayAssumeFullySynced(() => true)
+  }
+
+  it('needs no synced peer if it began a roster', () => assert.ok(assumesAgain(true)))
+
+  it('needs one without a roster, because its disk may have been replaced', () => {
+    assert.ok(!assumesAgain(false))
+  })
+
+  it('needs one if its store has lost records', () => assert.ok(!assumesAgain(true, 1)))
+})
