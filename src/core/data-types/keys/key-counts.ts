@@ -5,6 +5,9 @@
  * Invariant: after a commit, a key is in its database's expiry index exactly if it has stored items
  * and a finite expiry time. So a string without a TTL costs nothing.
  *
+ * A key can also reappear, when a tombstone expires. So the expiry times hold only between two such
+ * moments, and each read first calls `moveClock`.
+ *
  * For a string or counter with a single item, the index saves memory by finding its entry through
  * the item. The entry has the item's expiry if its TTL cannot be changed, and is otherwise its
  * `KeyIncarnation`.
@@ -54,6 +57,12 @@ function isStringOrLiveCounter(item: Item): boolean {
 export class KeyCounts {
   /** Keys whose expiry time may have changed in this commit, and must be recomputed. */
   readonly dirtyKeys = new Set<string>()
+  /**
+   * Recomputes the expiry times that do not hold at `wallMs`. Set by the first `updateKeyIndexes`.
+   *
+   * @internal
+   */
+  moveClock: ((wallMs: number) => void) | undefined
   readonly rangeCounts = new KeyRangeCountIndex()
   readonly #totalStoredKeyCount: () => number
   readonly #incarnationOf: (item: Item) => KeyExpiry | undefined
@@ -141,6 +150,7 @@ export class KeyCounts {
    * because `#expiryByKey` omits most strings and counters that have a single item.
    */
   hasEnded(key: string, wallMs: number): boolean {
+    this.moveClock?.(wallMs)
     return (this.#expiryByKey.get(key)?.expiry ?? NEVER) <= wallMs
   }
 
@@ -177,12 +187,14 @@ export class KeyCounts {
 
   /** How many visible keys have a TTL. */
   expiring(database: number, wallMs: number): number {
-    return (this.#expiryIndexes[database]?.size ?? 0) - this.#countAllExpired(database, wallMs)
+    const expiredCount = this.#countAllExpired(database, wallMs)
+    return (this.#expiryIndexes[database]?.size ?? 0) - expiredCount
   }
 
   /** The key at index `rank` among the unexpired keys that have a TTL, sorted by expiry time. */
   expiringAt(database: number, wallMs: number, rank: number): KeyExpiry | undefined {
-    return this.#expiryIndexes[database]?.at(this.#countAllExpired(database, wallMs) + rank)
+    const expiredCount = this.#countAllExpired(database, wallMs)
+    return this.#expiryIndexes[database]?.at(expiredCount + rank)
   }
 
   /** The average TTL in milliseconds; 0 if no key has one. */
@@ -198,6 +210,7 @@ export class KeyCounts {
   }
 
   #countAllExpired(database: number, wallMs: number): number {
+    this.moveClock?.(wallMs)
     return this.#expiryIndexes[database]?.rank(({ expiry }) => (expiry <= wallMs ? -1 : 1)) ?? 0
   }
 }

@@ -3,13 +3,20 @@ import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { LOAD_STEP_ITEMS } from '../../map/memory-limiter.ts'
 import type { MemoryCheck } from '../../map/memory-limiter.ts'
+import { rangeBoundAtTime } from '../../map/range-bound.ts'
 import type { Replica } from '../../map/replica.ts'
 import { findSubkeys, createCommittedView } from '../keys/map-view.ts'
 import type { MapView } from '../keys/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { updateRankIndexes } from './rank-access.ts'
-import { keyExpiryTime, isTombstone, readMergedValue, visibleKeyType } from './reading.ts'
-import { encodeSubkey } from '../keys/subkeys.ts'
+import {
+  elementsWithCancelledItems,
+  keyExpiryTime,
+  isTombstone,
+  readMergedValue,
+  visibleKeyType,
+} from './reading.ts'
+import { encodeSubkey, parseSubkey, userKeyOf } from '../keys/subkeys.ts'
 import { concurrentTtlDeadlines } from '../keys/ttl-subkey.ts'
 
 /**
@@ -22,6 +29,37 @@ export function updateKeyIndexes(
   checkMemory?: MemoryCheck,
 ): void {
   updateRankIndexes(replica, wallMs, checkMemory)
+  const { keyCounts } = replica
+  keyCounts.moveClock ??= createClockFollower(replica, wallMs)
+  keyCounts.moveClock(wallMs)
+  recomputeDirtyKeys(replica, wallMs, checkMemory)
+}
+
+/**
+ * Returns `KeyCounts.moveClock`. It recomputes each key with a tombstone that expires between the
+ * previous time and the new one, in either direction.
+ */
+function createClockFollower(replica: Replica, startMs: number): (wallMs: number) => void {
+  let previous = Math.floor(startMs)
+  return (wallMs) => {
+    const now = Math.floor(wallMs)
+    const [after, upTo] = [Math.min(previous, now), Math.max(previous, now)]
+    previous = now
+    if (after === upTo || replica.tombstones.items === 0) return
+    for (const item of replica.fromBound(rangeBoundAtTime(1, after + 1))) {
+      if (item.expiry > upTo) break
+      if (mayHideValues(item)) replica.keyCounts.dirtyKeys.add(userKeyOf(item.key))
+    }
+    recomputeDirtyKeys(replica, wallMs)
+  }
+}
+
+/** Whether an item has resets, or is a TTL of data format 1. Its expiry can then uncover a key. */
+function mayHideValues(item: Item): boolean {
+  return item.hasCounts || parseSubkey(item.key)?.tag === 't'
+}
+
+function recomputeDirtyKeys(replica: Replica, wallMs: number, checkMemory?: MemoryCheck): void {
   const { keyCounts } = replica
   if (keyCounts.dirtyKeys.size === 0) return
   let count = 0
@@ -66,8 +104,19 @@ function computeKeyExpiry(
   if (until > wallMs) return until
   // The key has already expired. Return the exact time, so that the key is counted again if the
   // clock is set back to before that time.
-  const expiredAt = findNextExpiryTime(view, key, 0)
+  const expiredAt = findNextExpiryTime(view, key, lastTombstoneExpiry(replica, key, wallMs))
   return expiredAt <= wallMs ? expiredAt : 0
+}
+
+/** The latest time up to `wallMs` at which the key may have reappeared; 0 if there is none. */
+function lastTombstoneExpiry(replica: Replica, key: string, wallMs: number): number {
+  if (replica.tombstones.items === 0) return 0
+  let last = 0
+  for (const name of [key, encodeSubkey(key, 't'), ...elementsWithCancelledItems(replica, key)]) {
+    for (const item of replica.findSiblings(name))
+      if (item.expiry <= wallMs && mayHideValues(item)) last = Math.max(last, item.expiry)
+  }
+  return last
 }
 
 /**
