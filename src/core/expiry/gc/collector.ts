@@ -16,6 +16,7 @@ import { gcIntervalMs } from '../../contract/pacing.ts'
 import type { CatchUpChecks } from '../../convergence/catch-up-checks.ts'
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import type { GarbageSize } from '../../data-types/incarnations/key-incarnation-index.ts'
+import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
 import { userKeyOf } from '../../data-types/keys/subkeys.ts'
 import { sameBytes, toBinaryString } from '../../dots/bytes.ts'
@@ -34,6 +35,7 @@ import {
   selectKeyIncarnationsToDelete,
   dropParticipantsWithSlowClocks,
   findGarbage,
+  isLeftToWriters,
 } from './deletion-rules.ts'
 import type { GcRoundAttendance, GcCandidate } from './deletion-rules.ts'
 import { GarbageEvictor } from './eviction.ts'
@@ -135,6 +137,7 @@ export class GarbageCollector {
     this.#forcedGcMark = new ForcedGcHighWaterMark(engine, history)
     this.#evictor = new GarbageEvictor(engine, writes, this.#forcedGcMark, {
       isAwaitingPeerClockCheck: () => this.isAwaitingPeerClockCheck,
+      createOwnGarbageFilter: () => this.#createOwnGarbageFilter(),
     })
     this.#memberWatcher = options.members && new MemberWatcher(options.members)
     this.#reconnectRound = new ReconnectRound(engine)
@@ -331,13 +334,40 @@ export class GarbageCollector {
     // cut off. While that lasts, they cannot see or extend keys created after the round, so those
     // keys can be collected without asking them (`isolated-group.ts`).
     const isDue =
-      findGarbage(replica, wall, this.#isOtherMemberSkipping).next().done !== true ||
-      this.#memberListRevision !== options.members?.revision
+      this.#hasOwnGarbage(wall) || this.#memberListRevision !== options.members?.revision
     // Otherwise each commit would ask again, and scan the garbage that must stay for now.
     if (!isDue) this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
     if (isDue && options.members !== undefined && this.#engine.completeness.hasFinishedInitialSync)
       this.#startGcRound(!isScheduled)
     else this.#evictIfMemoryIsShort()
+  }
+
+  #hasOwnGarbage(wall: number): boolean {
+    const isOwn = this.#createOwnGarbageFilter()
+    for (const { incarnation } of findGarbage(
+      this.#engine.replica,
+      wall,
+      this.#isOtherMemberSkipping,
+    ))
+      if (isOwn(incarnation)) return true
+    return false
+  }
+
+  /**
+   * Returns a filter for the garbage that is a reason for this daemon to write. While a member skips
+   * items, that excludes the expiry records of other reachable members: one that still has the values
+   * would rewrite its record after each deletion, for ever (E9 keep-last-record).
+   */
+  #createOwnGarbageFilter(): (incarnation: KeyIncarnation) => boolean {
+    const { replica, options, peers } = this.#engine
+    const { members, peerHashOf } = options
+    const isAnySkipping = this.#isOtherMemberSkipping || replica.memory.isSkippingItems
+    if (!isAnySkipping || peerHashOf === undefined) return () => true
+    const reachable = members?.expected().filter(({ isReachable }) => isReachable) ?? []
+    const others = [...reachable.map(({ record }) => record.peer), ...peers.keys()]
+    const peerHashes = new Set(others.map((peer) => toBinaryString(peerHashOf(peer))))
+    const { wall } = this.#engine.now()
+    return (incarnation) => !isLeftToWriters(replica, incarnation, wall, peerHashes)
   }
 
   #handleMemberChanges(): void {
@@ -477,10 +507,14 @@ export class GarbageCollector {
         attendance,
         options.settings.expiry,
       )
-      if (safe.length + forced.length === 0) return this.#finishGcRound(0, idleMs, hasAllMembers)
+      // The records of others go along with other garbage, because their writers run no round while
+      // this daemon does.
+      const selected = [...safe, ...forced]
+      if (!selected.some(this.#createOwnGarbageFilter()))
+        return this.#finishGcRound(0, idleMs, hasAllMembers)
       this.#forcedGcMark.raiseToCover(forced)
       this.#writes.submitMaintenanceWrite(
-        makeDeleteKeyIncarnationsCommand([...safe, ...forced], version),
+        makeDeleteKeyIncarnationsCommand(selected, version),
         (count) => this.#finishGcRound(count ?? 0, idleMs, hasAllMembers),
       )
     })

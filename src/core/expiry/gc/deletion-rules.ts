@@ -5,6 +5,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { toBinaryString } from '../../dots/bytes.ts'
+import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Replica } from '../../map/replica.ts'
 import { EXPIRY_HOLD_MS } from '../../contract/settings.ts'
 import type { CoreSettings } from '../../contract/settings.ts'
@@ -70,12 +71,40 @@ export function* findGarbage(
   const lacksItems =
     isOtherMemberSkipping || replica.memory.isSkippingItems || replica.context.gapCount > 0
   for (const incarnation of replica.incarnations.iterateGarbage(wall)) {
-    const { deadline } = incarnation
     const garbageSince = replica.incarnations.garbageSince(incarnation)
-    const hasExpired = garbageSince <= deadline && deadline <= wall
-    if (!lacksItems || hasExpired || garbageSince + ORPHAN_RECORD_RETENTION_MS <= wall)
+    if (
+      !lacksItems ||
+      hasExpired(replica, incarnation, wall) ||
+      garbageSince + ORPHAN_RECORD_RETENTION_MS <= wall
+    )
       yield { incarnation, garbageSince }
   }
+}
+
+/**
+ * Whether a candidate consists only of expiry records that the daemons in `peerHashes` have written,
+ * and that have not simply run out. A record's writer had the values, so it can tell whether they are
+ * gone, or were only skipped by a full replica (E11 collect-then-evict).
+ */
+export function isLeftToWriters(
+  replica: Replica,
+  incarnation: KeyIncarnation,
+  wall: number,
+  peerHashes: ReadonlySet<string>,
+): boolean {
+  return (
+    peerHashes.size > 0 &&
+    !hasExpired(replica, incarnation, wall) &&
+    replica
+      .findSiblings(incarnation.name)
+      .every(({ actor }) => peerHashes.has(peerHashOfActor(actor)))
+  )
+}
+
+/** False for a record without values that was written after its deadline, as by E9 keep-last-record. */
+function hasExpired(replica: Replica, incarnation: KeyIncarnation, wall: number): boolean {
+  const { deadline } = incarnation
+  return replica.incarnations.garbageSince(incarnation) <= deadline && deadline <= wall
 }
 
 /**

@@ -40,6 +40,8 @@ interface Dependencies {
    * evictions must stay revocable (E19 tentative-removal).
    */
   isAwaitingPeerClockCheck(): boolean
+  /** Returns a filter that excludes the expiry records which their writers may still need. */
+  createOwnGarbageFilter(): (incarnation: KeyIncarnation) => boolean
 }
 
 /** Whose expired keys may be evicted: nobody's, those that this daemon created, or everyone's. */
@@ -194,6 +196,7 @@ export class GarbageEvictor {
       this.#engine.now().wall,
       this.#bytesToFree(),
       this.#requiredCreatorPeerHash(scope),
+      this.#deps.createOwnGarbageFilter(),
     )
     if (evicted.length === 0) return done(0)
     const keyCount = evicted.filter(({ valueCount: values }) => values > 0).length
@@ -274,8 +277,10 @@ function selectKeyIncarnationsToEvict(
   wall: number,
   bytes: number,
   creator: string | undefined,
+  isOwnGarbage: (incarnation: KeyIncarnation) => boolean,
 ): KeyIncarnation[] {
   const garbage = Array.from(findGarbage(replica, wall), ({ incarnation }) => incarnation)
+    .filter(isOwnGarbage)
     .filter(
       ({ id }) =>
         creator === undefined || peerHashOfActor(keyIncarnationIdToDot(id).actor) === creator,
