@@ -335,7 +335,9 @@ export class AntiEntropySessions {
     else if (hasAll && theirs.complete) completeness.onCaughtUpWithSyncedPeer()
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.onUpstreamOutOfDate()
     if (theirs.dots > 0 && replica.context.dots === 0) this.#onPeerIsAhead(peer, startedAt)
-    return { ...plan, isFutile: isPaused && !hasAll }
+    // A pull in several parts brings no watermarks, and between unchanged replicas neither does the next.
+    const hasWatermarks = (peer.watermarks?.askedAt ?? -Infinity) >= peer.fullReplicaPause.changedAt
+    return { ...plan, isFutile: isPaused && !(hasAll && hasWatermarks) }
   }
 
   /**

@@ -32,6 +32,8 @@ export type PausePhase = 'none' | 'moving' | 'due' | 'reached'
 
 export class OutOfMemorySyncPause {
   phase: PausePhase = 'none'
+  /** The monotonic time of the last digest exchange that showed a change, or no full replica. */
+  changedAt = -Infinity
   /**
    * The state of both replicas at the last digest exchange, joined into a string to detect a
    * change. Expiry alone does not change the string.
@@ -58,6 +60,7 @@ export class OutOfMemorySyncPause {
       return
     }
     this.phase = isFull ? 'moving' : 'none'
+    this.changedAt = mono
     this.#lastStateSummary = stateSummary
     this.#nextReconcileAt = -Infinity
     this.#reconcileCount = 0

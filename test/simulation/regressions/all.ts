@@ -1,6 +1,7 @@
 /** Every fixed scenario. They do not change with the generator. */
 import { DISKS_AND_CLOCKS } from './disks-and-clocks.ts'
 import { FALSE_CLAIMS } from './false-claims.ts'
+import { FULL_AND_IDLE } from './full-and-idle.ts'
 import { HEARSAY } from './hearsay.ts'
 import type { Regression } from './history.ts'
 import { ALARMS } from './alarms.ts'
@@ -12,7 +13,7 @@ import { UNFINISHED_PULLS } from './unfinished-pulls.ts'
 import { VERDICTS } from './verdicts.ts'
 
 export const REGRESSIONS: readonly Regression[] = [
-  ...[...STORIES, ...VERDICTS, ...UNFINISHED_PULLS].map((story): Regression => [
+  ...[...STORIES, ...VERDICTS, ...UNFINISHED_PULLS, ...FULL_AND_IDLE].map((story): Regression => [
     story.name,
     scenarioOf(story),
   ]),
