@@ -410,8 +410,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E11 orphan',
     what: 'a full replica deletes the record of a skipped value at once',
     file: 'expiry/gc/deletion-rules.js',
-    find: `!lacksItems || hasExpired`,
-    replace: `true || hasExpired`,
+    find: `!lacksItems ||`,
+    replace: `true ||`,
   },
   {
     name: 'E19',

@@ -1,5 +1,7 @@
 /** Expiry records whose values a full member lacks or retains (E11 collect-then-evict). */
 import assert from 'node:assert/strict'
+import { isExpiryRecord } from '../../../../src/core/data-types/hooks/item-rules.ts'
+import { PURGE_INTERVAL_MS } from '../../../harness/redis-fleet.ts'
 import { ExpiryFixture, HOUR_MS } from './world.ts'
 
 const LARGE = 'v'.repeat(20_000)
@@ -49,5 +51,22 @@ describe('an idle fleet with a full member', () => {
     world.fleet.pass(HOUR_MS / 4)
     assert.ok(full.live.replica.memory.isSkippingItems)
     assert.deepEqual(world.held(), [0, 1])
+  })
+})
+
+describe('a busy fleet with a full member', () => {
+  it('frees the records of deleted keys, although only one of their writers runs the rounds', () => {
+    const world = besideFullMember()
+    const [, other] = world.nodes
+    world.do(other, `SET stays ${LARGE}`)
+    for (const node of world.nodes)
+      world.do(node, `SET ${node.id} v`, `EXPIRE ${node.id} 90000`, `DEL ${node.id}`)
+    const end = world.fleet.time + HOUR_MS / 5
+    while (world.fleet.time < end) {
+      world.do(other, `SET brief${world.fleet.time} v PX 500`)
+      world.fleet.pass(PURGE_INTERVAL_MS)
+    }
+    const records = [...other.live.replica.fromKey('')].filter(isExpiryRecord)
+    assert.equal(records.length, 0)
   })
 })
