@@ -7,7 +7,7 @@ import { readBodyLines, readBody } from '../../../../src/control/client/http.ts'
 import { readSyncStateHeader, RequestSender } from '../../../../src/control/client/requests.ts'
 import { formatQueryString } from '../../../../src/control/format/percent.ts'
 import { HearsayError } from '../../../../src/errors.ts'
-import { within } from '../../../harness/daemons.ts'
+import { bytes, within } from '../../../harness/daemons.ts'
 import { WireClient } from '../../../harness/redis.ts'
 import type { WireReply } from '../../../harness/redis.ts'
 import { TIMEOUT_MS } from '../timeouts.ts'
@@ -147,6 +147,14 @@ export class Client {
       completeness: onHistoryClock(readSyncStateHeader(answer)),
     }
     this.#history.add('read', read, start)
+  }
+
+  async lookUp(key: string): Promise<Event<'lookup'>> {
+    const start = now()
+    const answer = await this.http.get(bytes(key))
+    const value = answer.found ? Buffer.from(answer.value).toString() : undefined
+    const completeness = onHistoryClock(answer.completeness)
+    return this.#history.add('lookup', { ...this.replica, key, value, completeness }, start)
   }
 
   async askConverged(scope: FieldsOf<'converged'>['scope'], timeoutMs: number): Promise<void> {

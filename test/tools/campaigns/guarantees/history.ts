@@ -45,6 +45,10 @@ interface Fields {
     /** With `max-staleness=0`. */
     isFresh?: boolean
   }
+  /** Every member has confirmed a value of this key. It may be overwritten, but nobody deletes it. */
+  undeleted: { map: string; key: string }
+  /** A read of one string. `asOf` is on the clock of the history. */
+  lookup: Replica & { key: string; value: string | undefined; completeness: Completeness }
   /** A yes about the daemons that it `covers`. */
   converged: Replica & { scope: 'peers' | 'fleet' | 'leaves'; covers: string[] }
   /** A watcher's copy at a checkpoint that says `kept`, and the entries that came since the last. */

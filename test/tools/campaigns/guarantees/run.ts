@@ -9,6 +9,8 @@ import type { Client } from './client.ts'
 import { Cluster, DAEMONS, MAPS, MEMBERS } from './cluster.ts'
 import type { Cast, ClusterOptions } from './cluster.ts'
 import { drawRound } from './faults.ts'
+import type { Fault } from './faults.ts'
+import { brokenFirstSync } from './first-sync.ts'
 import type { History } from './history.ts'
 import { readRace } from './races.ts'
 import { Stage } from './stage.ts'
@@ -34,12 +36,10 @@ export async function run(
   const cluster = await Cluster.found(fleet, history, options)
   const stage = new Stage(cluster, history, options.seed)
   try {
-    await form(stage)
+    await form(stage, new Seeded(options.seed, 'first sync'))
     for (const fault of Array.from({ length: options.rounds }, () => drawRound(random)).flat()) {
       if (isDecided()) return
-      console.log(`  ${fault.name}`)
-      await history.during('fault', { what: fault.name }, () => fault.run(stage))
-      cluster.heal()
+      await inflict(stage, fault)
       await stage.untilWrites(random.int(...WRITES_BETWEEN))
     }
     if (isDecided()) return
@@ -53,8 +53,14 @@ export async function run(
   }
 }
 
-/** The last two daemons join a fleet with data over a slow link, so clients see their first sync. */
-async function form(stage: Stage): Promise<void> {
+async function inflict(stage: Stage, fault: Fault): Promise<void> {
+  console.log(`  ${fault.name}`)
+  await stage.history.during('fault', { what: fault.name }, () => fault.run(stage))
+  stage.cluster.heal()
+}
+
+/** `c` and the reader join a fleet with data over a slow link, so clients see their first sync. */
+async function form(stage: Stage, random: Seeded): Promise<void> {
   const { cluster, workload } = stage
   const join = async (daemon: string): Promise<void> => {
     await cluster.join(daemon)
@@ -62,14 +68,17 @@ async function form(stage: Stage): Promise<void> {
     await stage.read(daemon)
   }
   workload.start('a')
-  await Promise.all([join('b'), join('writer'), ...MAPS.map((map) => stage.replaceBulk(map))])
-  for (const daemon of ['b', 'writer']) await stage.untilReady(daemon)
-  const late = ['c', 'reader']
-  for (const daemon of late) cluster.throttle(daemon, FIRST_SYNC_KBIT)
-  await Promise.all(late.map(join))
+  await join('b')
+  await stage.untilReady('b')
+  // Before the writing leaf joins, which could pass the new value on.
+  await inflict(stage, brokenFirstSync(random.pick(MAPS)))
+  await Promise.all([join('writer'), ...MAPS.map((map) => stage.replaceBulk(map))])
+  for (const daemon of ['c', 'writer']) await stage.untilReady(daemon)
+  cluster.throttle('reader', FIRST_SYNC_KBIT)
+  await join('reader')
   await stage.untilWrites(WRITES_BETWEEN[1])
   cluster.heal()
-  for (const daemon of late) await stage.untilReady(daemon)
+  await stage.untilReady('reader')
 }
 
 /** Order and completeness must return while writes go on. */
@@ -131,6 +140,7 @@ export async function readFinal({ history, workload }: Stage<Cast>, client: Clie
     bulk[prefix] = (await client.http.count({ prefix: bytes(prefix) })).count
   for (const { prefix } of history.of('source', { map }))
     await readKeys(history, client, prefix, 'all')
+  for (const { key } of history.of('undeleted', { map })) await client.lookUp(key)
   const exportHash = hash.digest('hex')
   history.add('final', { ...client.replica, view, watched: watcher.view, exportHash, races, bulk })
 }

@@ -14,10 +14,11 @@ import { eventually } from '../timeouts.ts'
 import type { LargeCluster } from './cluster.ts'
 
 const QUESTIONS = ['peers', 'fleet', 'after', 'fresh'] as const
-/** These need leaves, an operator or a lone member, or depend on luck. They are still judged where they occur. */
+/** These need leaves, an operator, a lone or a new member, or depend on luck. They are still judged where they occur. */
 const OPTIONAL_CASES = [
   'leaves',
   'isolated',
+  'undeleted key',
   'read beside a cut',
   'write without a network',
   'complete-as-of',

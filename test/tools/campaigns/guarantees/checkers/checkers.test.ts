@@ -220,6 +220,19 @@ describe('the consistency check of a recorded cluster history', () => {
     finds('completeness', /lacks a:2/, () => read('b', at(1), COMPLETE))
   })
 
+  for (const claim of [COMPLETE.completeness, { state: 'complete-as-of', asOf: 99 } as const]) {
+    it(`flags a replica that says ${claim.state} and lacks a confirmed key that nobody deleted`, () => {
+      const lookUp = (completeness: FieldsOf<'lookup'>['completeness'], value?: string) =>
+        add('lookup', { daemon: 'c', map, key: 'k', value, completeness })
+      lookUp(COMPLETE.completeness)
+      add('undeleted', { map, key: 'k' })
+      lookUp({ state: 'syncing' })
+      lookUp({ state: 'complete-as-of', asOf: 0 })
+      lookUp(claim, 'old')
+      finds('completeness', /c .*lacks the key "k"/, () => lookUp(claim))
+    })
+  }
+
   it('flags a fully synced daemon that goes back to its initial sync', () => {
     read('b', at(0), COMPLETE)
     finds('completeness', /second time/, () =>

@@ -68,9 +68,10 @@ export const converged: Checker = {
 /**
  * A replica that is not `syncing` has all that one of its peers had when it joined. If it says
  * `complete`, a peer has confirmed that since its start. Without a way to a peer it stops saying so.
+ * A key that is missing was deleted or never written, as of the time that the replica gives.
  */
 export const completeness: Checker = {
-  cases: ['complete', 'complete-as-of', 'isolated'],
+  cases: ['complete', 'complete-as-of', 'isolated', 'undeleted key'],
   check(history, report) {
     const joins = history.of('outage', { cause: 'join' })
     for (const read of history.of('read')) {
@@ -104,6 +105,15 @@ export const completeness: Checker = {
         const claim = last.completeness!
         const isTrue = claim.state === 'complete-as-of' && claim.asOf <= start
         report('isolated', last, !isTrue && `is cut off, but says ${JSON.stringify(claim)}`)
+      }
+    }
+    for (const { map, key, end } of history.of('undeleted')) {
+      for (const lookup of history.of('lookup', { map, key })) {
+        const { completeness: claim, value, start } = lookup
+        if (claim.state === 'syncing') continue
+        if ((claim.state === 'complete-as-of' ? claim.asOf : start) < end) continue
+        const problem = `says ${claim.state}, but lacks the key "${key}", which nobody deleted`
+        report('undeleted key', lookup, value === undefined && problem)
       }
     }
   },
