@@ -15,7 +15,7 @@ const DISCONNECTED_MAX = 64
 
 export class CatchUpTracker {
   readonly #peers: ReadonlyMap<string, Peer>
-  readonly #disconnected = new Set<Peer>()
+  readonly #disconnected = new Map<string, Peer>()
 
   constructor(peers: ReadonlyMap<string, Peer>) {
     this.#peers = peers
@@ -23,12 +23,7 @@ export class CatchUpTracker {
 
   onPeerDisconnected(peer: Peer, context: CausalContext): void {
     if (!peer.mayHaveUnpulledDots(context)) return
-    // Each connection has its own `Peer`, which holds the dots that the peer listed. Keep only the
-    // latest per leaf, or an untrusted leaf could multiply that memory by reconnecting
-    // (N4 map-isolation).
-    for (const one of this.#disconnected)
-      if (peer.isLeaf && one.id === peer.id) this.#disconnected.delete(one)
-    this.#disconnected.add(peer)
+    this.#disconnected.set(peer.id, peer)
     evictOldest(this.#disconnected, DISCONNECTED_MAX)
   }
 
@@ -44,9 +39,11 @@ export class CatchUpTracker {
 
   /** @param mono monotonic milliseconds */
   isCatchingUp(context: CausalContext, mono: number): boolean {
-    for (const peer of this.#disconnected) {
-      if (peer.shouldWaitForMissingDots(context, mono)) return true
-      this.#disconnected.delete(peer)
+    for (const [id, peer] of this.#disconnected) {
+      // What the peer reports on a new link replaces what it has left open on the old one.
+      const hasReportedAgain = this.#peers.get(id)?.dotsBehind(context) !== undefined
+      if (!hasReportedAgain && peer.shouldWaitForMissingDots(context, mono)) return true
+      this.#disconnected.delete(id)
     }
     return [...this.#peers.values()].some((peer) => peer.shouldWaitForMissingDots(context, mono))
   }

@@ -85,6 +85,17 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
+  it('ends when a peer that was lost before it listed everything has returned with nothing new', () => {
+    const { peers, peer, catchUp, context } = start()
+    peer.recordMissingDots(new Map(), context, { mono: LINKED_AT, isPart: true })
+    catchUp.onPeerDisconnected(peer, context)
+    const { peer: returned } = start()
+    peers.set(returned.id, returned)
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
+    returned.recordMissingDots(new Map(), context, { mono: LINKED_AT })
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
+  })
+
   it('withholds removals only beside an older release, or beyond the bound on gaps (R5)', () => {
     const { peer, catchUp } = start()
     const replica = new Replica(hash)
