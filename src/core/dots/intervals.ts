@@ -76,6 +76,14 @@ export function countWithin(set: Intervals, from: number, to: number): number {
   return total
 }
 
+/** The size of `subtract(a, b)`, without building that list. */
+export function countMissing(a: Intervals, b: Intervals): number {
+  let total = 0
+  for (let i = 0; i < a.length; i += 2)
+    total += a[i + 1]! - a[i]! + 1 - countWithin(b, a[i]!, a[i + 1]!)
+  return total
+}
+
 export function equals(a: Intervals, b: Intervals): boolean {
   if (a === b) return true
   if (a.length !== b.length) return false

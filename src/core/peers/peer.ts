@@ -462,7 +462,7 @@ function countStillMissing(
 ): number {
   let dots = 0
   for (const [actor, set] of missing) {
-    dots += intervals.count(intervals.subtract(set, context.get(actor)))
+    dots += intervals.countMissing(set, context.get(actor))
   }
   return dots
 }

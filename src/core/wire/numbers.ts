@@ -7,12 +7,17 @@ export function packNumbers(numbers: ArrayLike<number>, arena?: Arena): Uint8Arr
   // Indexed loops: `for of` would allocate an object per number, and this runs for every key of a
   // response.
   let length = 0
-  for (let i = 0; i < numbers.length; i++) length += encodingLength(numbers[i]!)
+  for (let i = 0; i < numbers.length; i++)
+    length += numbers[i]! < 0x80 ? 1 : encodingLength(numbers[i]!)
   const bytes = arena === undefined ? new Uint8Array(length) : arena.allocate(length)
   let at = 0
   for (let i = 0; i < numbers.length; i++) {
-    encodeUint8Array(numbers[i]!, bytes, at)
-    at += encodingLength(numbers[i]!)
+    // A context with many gaps consists of such small numbers.
+    if (numbers[i]! < 0x80) bytes[at++] = numbers[i]!
+    else {
+      encodeUint8Array(numbers[i]!, bytes, at)
+      at += encodingLength(numbers[i]!)
+    }
   }
   return bytes
 }

@@ -103,7 +103,7 @@ export class PullPhase {
   get isAnyDotStillMissing(): boolean {
     const { context } = this.#channel.host.replica
     return [...this.missingDots].some(
-      ([actor, missing]) => intervals.subtract(missing, context.get(actor)).length > 0,
+      ([actor, missing]) => intervals.countMissing(missing, context.get(actor)) > 0,
     )
   }
 

@@ -125,6 +125,7 @@ describe('interval sets', () => {
         const [x, y] = [membersOf(a), membersOf(b)]
         same(intervals.union(a, b), new Set([...x, ...y]))
         same(intervals.subtract(a, b), new Set([...x].filter((n) => !y.has(n))))
+        assert.equal(intervals.countMissing(a, b), [...x].filter((n) => !y.has(n)).length)
         same(intervals.intersect(a, b), new Set([...x].filter((n) => y.has(n))))
         assert.equal(intervals.equals(a, b), equalSets(x, y))
         assert.ok(intervals.equals(a, [...a]))
