@@ -165,6 +165,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'O9 own clock',
+    test: 'anti-entropy/clocks',
     what: 'a proof leaves out what has expired only by the own clock',
     file: 'anti-entropy/session.js',
     find: `, this.#peerView.clock)`,

@@ -149,6 +149,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R5 asks',
+    test: 'anti-entropy/older-peer',
     what: 'a pull removes what nothing shows to be removed but a context',
     file: 'anti-entropy/pull/pull-phase.js',
     find: `checkMassDeletionGuard: () => 'ask',`,

@@ -11,7 +11,8 @@ import { Change } from '../../../../src/core/map/change.ts'
 import { compareDots, makeRegister } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
-import { hash } from '../../../harness/fleet.ts'
+import { binary, hash, SimCluster } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
 
 const ACTOR = 'a'.repeat(16)
 const [FIRST, SECOND] = [1, 2].map((counter) =>
@@ -71,5 +72,32 @@ describe('a responder that may lack the replacement of a dead dot (R5)', () => {
   it('does not empty a key by showing a value that the initiator has removed', () => {
     assert.equal(reconcile(replicaWith(SECOND), replicaWith(FIRST), true), 1)
     assert.equal(reconcile(replicaWith(SECOND), replicaWith(FIRST), false), 0)
+  })
+
+  it('is asked before a pull empties a key for which it has logged another delete', () => {
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    const key = binary('key')
+    fleet.startAll()
+    fleet.write(b, [{ op: 'put', key }])
+    assert.ok(fleet.until(() => a.live.replica.size === 1, 60_000))
+    fleet.partition(a, b)
+    const { replica } = a.live
+    const change = new Change(replica)
+    for (const item of replica.siblings(key)) {
+      change.remove(item)
+      change.secondHandRemovals.addRange(item.actor, item.counter, item.counter)
+    }
+    change.apply()
+    for (const op of ['put', 'delete'] as const) {
+      fleet.write(a, [{ op, key }])
+      fleet.pass(1_000)
+    }
+    Object.defineProperty(replica.hearsay, 'hasUnproven', { get: () => true, set: () => undefined })
+    Object.defineProperty(replica.memory, 'isSkippingItems', { value: true })
+    fleet.connect(a, b)
+    assert.ok(fleet.until(() => b.live.replica.context.includes(replica.context), 60_000))
+    fleet.pass(10_000)
+    assert.equal(b.live.replica.size, 1)
   })
 })

@@ -6,6 +6,7 @@ import { CatchUpTracker } from '../../../../src/core/peers/catch-up.ts'
 import { CausalContext } from '../../../../src/core/dots/context.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { Peer } from '../../../../src/core/peers/peer.ts'
+import type { Digest } from '../../../../src/core/anti-entropy/digest.ts'
 import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -45,6 +46,21 @@ describe('core: the catch-up phase of a replica', () => {
     context.add(ACTOR, [1, 1])
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
     context.add(ACTOR, [2, 2])
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
+  })
+
+  it('resumes when the digests differ, until the peer has listed what it has', () => {
+    const { peer, catchUp, context } = start()
+    peer.recordMissingDots(new Map(), context, { mono: LINKED_AT })
+    const comparison = {
+      contextsEqual: false,
+      fingerprintsEqual: false,
+      settledEqual: true,
+      behind: 0,
+    }
+    peer.planSessionFromDigest({} as Digest, comparison, { wall: 0, mono: LINKED_AT }, SIZES.fill)
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
+    peer.recordMissingDots(new Map(), context, { mono: LINKED_AT })
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
