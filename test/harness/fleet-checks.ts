@@ -11,6 +11,7 @@ import type { Delta } from '../../src/core/map/delta.ts'
 import type { Item } from '../../src/core/map/item.ts'
 import { Agreement } from './checks/agreement.ts'
 import { Answers } from './checks/answers.ts'
+import type { Audit } from './checks/audit.ts'
 import { check } from './checks/check-failure.ts'
 import { Commits } from './checks/commits.ts'
 import type { Facts } from './checks/facts.ts'
@@ -22,6 +23,7 @@ import type { SimCluster, Observer, SimNode } from './fleet.ts'
 export class FleetChecks implements Observer {
   /** What must be true when all has healed. */
   readonly agreement: Agreement
+  readonly #audit: Audit
   readonly #known: Knowledge
   readonly #commits: Commits
   readonly #answers: Answers
@@ -29,6 +31,7 @@ export class FleetChecks implements Observer {
 
   constructor(fleet: SimCluster) {
     const known = new Knowledge(fleet)
+    this.#audit = fleet.audit
     this.#known = known
     this.#commits = new Commits(known)
     this.#answers = new Answers(known)
@@ -161,7 +164,8 @@ export class FleetChecks implements Observer {
     if (event.type === 'committed') this.#commits.told(node)
     for (const effect of effects) {
       this.#known.twins.after(node, effect)
-      if (effect.type === 'commit') this.#commits.begun(node, effect.batch)
+      if (effect.type === 'commit')
+        this.#audit.judge('commits', () => this.#commits.begun(node, effect.batch))
       else if (effect.type === 'publish') this.#messages.checkPublished(effect.bytes)
       else if (effect.type === 'send') this.#messages.checkSent(node, effect.bytes)
       else if (effect.type === 'written') {

@@ -17,6 +17,8 @@ import { TentativeRemovalLog } from '../../src/core/map/tentative-removal-log.ts
 import type { Now } from '../../src/core/base/now.ts'
 import type { CoreSettings } from '../../src/core/contract/settings.ts'
 import type { GossipVerdict } from '../../src/net/transport.ts'
+import { Audit } from './checks/audit.ts'
+import { Mutations } from './checks/mutations.ts'
 import { CALM, SETTINGS } from './fleet-options.ts'
 import type { Faults, FleetOptions, Observer } from './fleet-options.ts'
 import { quickHash as hash } from './quick-hash.ts'
@@ -45,7 +47,9 @@ export class SimCluster implements NetworkHost<SimNode>, GossipHost<SimNode>, Sh
   readonly nodes: SimNode[]
   readonly settings: CoreSettings
   readonly sizes: RepairSizes
-  readonly observers: Observer[] = []
+  readonly audit = new Audit()
+  readonly mutations: Mutations = new Mutations(this)
+  readonly observers: Observer[] = [this.mutations]
   /** One line for each event, for people. */
   readonly history: string[] = []
   readonly roster: SimRoster
@@ -167,6 +171,7 @@ export class SimCluster implements NetworkHost<SimNode>, GossipHost<SimNode>, Sh
   /** Another disk, or an empty one, in a stopped node. */
   replaceDisk(node: SimNode, image: DiskImage | undefined): void {
     node.disk.restore(image ?? new Map())
+    node.lostDataAt = this.time
     if (image === undefined) this.#format(node)
     this.note(() => `${node.id} has ${image === undefined ? 'an empty' : 'another'} disk`)
   }

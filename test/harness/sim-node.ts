@@ -41,6 +41,8 @@ export class SimNode implements Station {
   sameRunAs: number | undefined
   /** Its memory is bad, so nothing that it says proves anything. */
   broken = false
+  /** When its disk last lost data that was durable. */
+  lostDataAt = -Infinity
   /** What it is to the map. A change takes effect at its next start. */
   role: MapRole = 'member'
   /** The only node with which a leaf links. */

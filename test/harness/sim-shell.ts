@@ -160,6 +160,7 @@ export class SimShell {
       return this.#load(node)
     }
     for (const observer of this.#host.observers) observer.damaged?.(node)
+    node.lostDataAt = this.#host.time
     node.disk.restore(new Map())
     const lost = { ...meta, lossAt: Math.max(Math.floor(this.#host.now(node).wall), 1) }
     for (const batch of encodeReplica(replica, lost, MAP, hash)) node.disk.write(batch)

@@ -1,4 +1,5 @@
 /** What the faults of a run have done so far. Checkers excuse a loss or an alarm only by an entry here. */
+import type { Excuses } from '../harness/checks/audit.ts'
 import type { SimNode } from '../harness/sim-node.ts'
 
 export class Causes {
@@ -8,8 +9,10 @@ export class Causes {
   readonly cloned = new Set<SimNode>()
   /** A replica has lost data and runs on, so it no longer knows all that it has known. */
   hasAmnesia = false
-  /** A replica has claimed what is false, or a dot has had two contents. */
-  hasFalseClaims = false
+  /** A replica has lost items from its memory, or claimed dots that nobody made. */
+  hasBadMemory = false
+  /** A process was put back, so a dot may have two contents. */
+  hasReusedDots = false
   /** A node has been unverified: without its logs, beside an older release, or after a revocation. */
   wasUnverified = false
   /** A full node has logged that it has deleted the tombstones of others (K18). */
@@ -22,8 +25,13 @@ export class Causes {
   readonly shortOfMemory = new Set<SimNode>()
   /** Nodes that have stopped expecting a member that is not gone. */
   readonly forgetting = new Set<SimNode>()
-  /** One has done so because the member was absent for `members.forgetAfter`. */
-  hasTimedOutMember = false
+  /** Members that an operator has told some node to forget. */
+  readonly forgotten = new Set<SimNode>()
+
+  /** For a check that cannot tell which items a false claim has touched. */
+  get falseClaims(): Excuses {
+    return { 'bad-memory': this.hasBadMemory, 'reused-dots': this.hasReusedDots }
+  }
 
   get hadWrongClock(): boolean {
     return this.clockErrorMs > 0

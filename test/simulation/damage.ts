@@ -81,12 +81,9 @@ export class DamageInjector {
     const { order } = this.#fleet
     this.#causes.lostDisks.add(node)
     this.#causes.hasAmnesia = true
-    const isSilent = ['putBack', 'flipContext', 'loseItems', 'dropItems'].includes(step.do)
-    if (isSilent) this.#causes.hasFalseClaims = order.isBroken = true
-    if (step.do !== 'damage') return
-    order.damaged(node)
-    // A real store has a checksum for each record; the simulated one misses a flip in the watermarks.
-    if (step.how === 'flip') order.isBroken = true
+    this.#causes.hasReusedDots ||= step.do === 'putBack'
+    this.#causes.hasBadMemory ||= ['flipContext', 'loseItems', 'dropItems'].includes(step.do)
+    if (step.do === 'damage') order.damaged(node)
   }
 
   loseLogs(node: SimNode): void {
@@ -107,7 +104,9 @@ export class DamageInjector {
   #dropItems(node: SimNode): void {
     if (node.engine?.idle !== true) return
     const { replica } = node.engine
-    for (const item of this.#fleet.random.some([...replica.fromDot('', 0)], 3)) replica.remove(item)
+    const items = this.#fleet.random.some([...replica.fromDot('', 0)], 3)
+    this.#fleet.mutations.lostInMemory(items)
+    for (const item of items) replica.remove(item)
     replica.kept.clear()
     replica.settle()
   }
@@ -119,6 +118,9 @@ export class DamageInjector {
     if (node.gone || node.engine === undefined || image === undefined) return
     const { run } = node
     this.#checks.putBack(node)
+    const { mutations } = this.#fleet
+    const own = Array.from(mutations.actors).filter((one) => mutations.of(one)[1]?.writer === node)
+    for (const actor of own.slice(-1)) mutations.falsify(actor, 'reused-dots')
     this.#host.crash(node)
     this.#fleet.replaceDisk(node, image)
     const { durable } = node.disk
@@ -139,6 +141,7 @@ export class DamageInjector {
     node.broken = true
     const items = Array.from(replica.fromDot('', 0))
     this.#checks.forgot(items)
+    this.#fleet.mutations.lostInMemory(items)
     for (const item of items) replica.remove(item)
     const repairFault = (): void => {
       if (!node.broken || node.gone) return
@@ -163,6 +166,7 @@ export class DamageInjector {
     const actor = random.pick(actors)
     const from = intervals.maxCounter(node.live.replica.context.get(actor)) + 1
     node.broken = true
+    this.#fleet.mutations.falsify(actor, 'bad-memory')
     node.live.replica.context.add(actor, [from, from + 2 ** bit])
     const repairFault = (): void => {
       if (!node.broken || node.gone) return
@@ -195,6 +199,7 @@ export class DamageInjector {
     this.#host.crash(node)
     this.#checks.diskLost(node)
     const random = new Seeded(this.#fleet.seed, `step ${id}`)
+    node.lostDataAt = this.#fleet.time
     for (let i = 0; i < records; i++) node.disk.damage(random, how)
     if (node.disk.image().size === 0) this.#checks.diskReplaced(node)
     this.#host.later(downMs, () => {

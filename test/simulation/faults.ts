@@ -145,6 +145,7 @@ export class FaultInjector implements Observer {
   end(): void {
     const fleet = this.#fleet
     this.#hasEnded = true
+    fleet.audit.areFaultsOn = false
     this.#parts.commands.allowCollection()
     for (const wake of this.#wakes) wake()
     this.#damage.end()
@@ -270,6 +271,7 @@ export class FaultInjector implements Observer {
     for (const other of fleet.running) {
       if (other === node || !by.includes(other.index)) continue
       this.#parts.causes.forgetting.add(other)
+      this.#parts.causes.forgotten.add(node)
       fleet.roster.lists.of(other).forget(node.id, fleet.now(other))
       fleet.dispatch(other, { type: 'tick' })
     }

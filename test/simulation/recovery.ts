@@ -2,7 +2,7 @@
  * The liveness phase of a run. All faults end. Then, in bounded time and bytes, the fleet must
  * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
  */
-import { RANGE_STEP } from '../harness/faulty-peer.ts'
+import { PULL_REQUEST, RANGE_STEP } from '../harness/faulty-peer.ts'
 import { isExpiryRecord } from '../../src/core/data-types/hooks/item-rules.ts'
 import { isTombstone } from '../../src/core/data-types/counter/item-state.ts'
 import { estimateItemBytes } from '../../src/core/map/item.ts'
@@ -31,6 +31,8 @@ const SETTLE_MS = 2 * DIVERGED_MS
 const IN_FLIGHT_MS = 30_000
 /** What one direction of an idle link may carry in an interval: a few digests. */
 const IDLE_BYTES = 600
+/** A diverged reader reconciles once a minute (L8), by a timer that starts a little before the first message. */
+const DIVERGED_EVERY_MS = MINUTE_MS - 1_000
 
 /** Faults within all bounds of docs/concepts/order.md, under which no node may ever leave order. */
 const ORDINARY: ReadonlySet<FaultKind> = new Set<FaultKind>([
@@ -55,8 +57,8 @@ export class Recovery {
   run(): void {
     const { faults, causes } = this.#sim
     faults.end()
-    if (faults.hasMemoryLimits && !causes.hasFalseClaims && this.#fleet.poisonedKey === undefined)
-      this.#checkFullMaps()
+    const noisy = { ...causes.falseClaims, poison: this.#fleet.poisonedKey !== undefined }
+    if (faults.hasMemoryLimits && !this.#fleet.audit.excuses(noisy)) this.#checkFullMaps()
     faults.endMemoryLimits()
     this.#checkPoison()
     if (this.#world.workload === 'batches') this.#checkOrderUnderLoad()
@@ -78,10 +80,8 @@ export class Recovery {
   /** The bound for convergence from now on. */
   get #agreeMs(): number {
     const { network, time, nodes, settings } = this.#fleet
-    const { removalHold, bytesPerSecond } = settings.repair
+    const { bytesPerSecond } = settings.repair
     const redialMs = Math.max(network.heldUntil - time, 0)
-    // A held removal goes from replica to replica if only one of them is its witness (R13).
-    const holdMs = this.#sim.causes.hasAmnesia ? nodes.length * (removalHold + MINUTE_MS) : 0
     // Hearsay is not passed on while dots that may never arrive are waited for (R5).
     const hearsayMs = PERSISTENT_DIFFERENCE_MS
     const transferMs = Math.ceil(
@@ -89,11 +89,19 @@ export class Recovery {
     )
     return (
       redialMs +
-      holdMs +
+      this.#holdMs +
       hearsayMs +
       transferMs +
       AGREE_INTERVALS * Math.max(intervalOf(this.#world), 5_000)
     )
+  }
+
+  /** A held removal goes from replica to replica if only one of them is its witness (R13). */
+  get #holdMs(): number {
+    const { nodes, settings } = this.#fleet
+    return this.#sim.causes.hasAmnesia
+      ? nodes.length * (settings.repair.removalHold + MINUTE_MS)
+      : 0
   }
 
   /** A full map pulls nothing again and again, and tombstones leave room for live data. */
@@ -110,7 +118,13 @@ export class Recovery {
     const items = fleet.running.flatMap(({ live }) => [...live.replica.fromKey('')])
     const needed = Math.max(2 * liveBytes, ...items.filter(isTombstone).map(estimateItemBytes))
     const hasRoom = fleet.running.every(({ live }) => live.replica.memory.capacity > needed)
-    if (hasRoom && this.#sim.causes.lostDisks.size === 0 && this.#world.format !== 'format 1') {
+    const isExcused = (): boolean =>
+      fleet.audit.excuses({
+        'memory-full': !hasRoom,
+        'lost-disk': this.#sim.causes.lostDisks.size > 0,
+        'format-1': this.#world.format === 'format 1',
+      })
+    if (fleet.running.some((node) => this.#stateOf(node) === 'syncing') && !isExcused()) {
       this.#sim.eventuallyAll(
         'first sync beside tombstones',
         SETTLE_MS,
@@ -135,7 +149,7 @@ export class Recovery {
   #checkOrderUnderLoad(): void {
     const { causes, registers, peers } = this.#sim
     const { random } = this.#fleet
-    if (causes.lostDisks.size > 0) return
+    if (this.#fleet.audit.excuses({ 'lost-disk': causes.lostDisks.size > 0 })) return
     this.#sim.eventually('return to order', this.#agreeMs, () => {
       for (let i = 0; i < 4; i++) {
         registers.write(-this.#fleet.time, random.pick(peers), [
@@ -157,7 +171,11 @@ export class Recovery {
     const cost = new RepairCostWatch(this.#fleet, checks)
     const agree = (): void =>
       this.#sim.eventually('agreement', this.#agreeMs, () => checks.agreement.difference())
+    const [begin, promptMs] = [this.#fleet.time, this.#agreeMs - this.#holdMs]
     agree()
+    this.#fleet.audit.excuses({
+      'unproven-deletes': this.#holdMs > 0 && this.#fleet.time - begin > promptMs,
+    })
     cost.check()
     // Late gossip can still bring what its writer has lost since.
     this.#fleet.pass(this.#world.faults.gossipDelay[1])
@@ -175,6 +193,7 @@ export class Recovery {
     if (causes.lostDisks.size === 0 && this.#world.isFormed) return
     this.#sim.eventually('refounding', SETTLE_MS, () => {
       if (peers.some((node) => this.#stateOf(node) !== 'syncing')) return undefined
+      this.#fleet.audit.excuses({ 'no-complete-copy': true })
       this.#fleet.ask(peers[0]!, (id) => ({ type: 'found', id }))
       return 'no copy is complete'
     })
@@ -191,7 +210,10 @@ export class Recovery {
       readers,
       (one) => isEqual(one) || one.live.divergence !== undefined,
     )
-    for (const reader of readers) if (!isEqual(reader)) this.#sim.faults.resync(reader)
+    for (const reader of readers) {
+      if (this.#fleet.audit.excuses({ 'reader-diverged': !isEqual(reader) }))
+        this.#sim.faults.resync(reader)
+    }
     this.#sim.eventuallyAll('equal after resync', ms, readers, isEqual)
   }
 
@@ -228,7 +250,7 @@ export class Recovery {
       sim.eventuallyAll('never confirmed', IN_FLIGHT_MS, [node], () => sim.probes.isConfirmed(id))
     }
     check(
-      !this.#isOrdinary || sim.order.commits.notKept === 0,
+      sim.order.commits.notKept === 0 || fleet.audit.excuses({ 'may-catch-up': !this.#isOrdinary }),
       'order given up',
       () => 'within all bounds',
     )
@@ -269,7 +291,8 @@ export class Recovery {
       const dots = countDots() - dotsBefore
       if (dots > (isFull ? 2 * records.length : 0)) return `${dots} new dots`
       const directions = running.reduce((sum, node) => sum + network.peersOf(node).length, 0)
-      const bytes = Math.round((network.bytes - before - ofDiverged) / intervals / directions)
+      const rateOf = (total: number): number => Math.round(total / intervals / directions)
+      const bytes = rateOf(network.bytes - before)
       // A replica that is out of order also requests the watermarks with each comparison (O9). The
       // digest of a diverged reader always differs, so only a pull shows whether there is news.
       const pulling = running.filter(
@@ -282,23 +305,41 @@ export class Recovery {
       const requests = pulling.some(({ live }) => live.replica.context.gapCount > 0) ? 2 : 1
       const requestBytes =
         pulling.length === 0 ? 0 : requests * (IDLE_BYTES + Math.max(...summaries))
-      return bytes > IDLE_BYTES + requestBytes
-        ? `${bytes} bytes for each direction and interval`
-        : undefined
+      const isIdle =
+        directions === 0 ||
+        bytes <= IDLE_BYTES ||
+        this.#fleet.audit.excuses({
+          'repeated-comparison': bytes <= IDLE_BYTES + requestBytes,
+          'diverged-traffic':
+            rateOf(network.bytes - before - ofDiverged) <= IDLE_BYTES + requestBytes,
+        })
+      return isIdle ? undefined : `${bytes} bytes for each direction and interval`
     })
   }
 
   /** Such a reader reconciles once a minute, and gets the keys that differ each time (L8). Returns those bytes. */
   #passCountingRangeStepsOfDivergedReaders(ms: number): number {
     const { running, observers } = this.#fleet
-    const diverged = running.filter(({ live }) => live.divergence !== undefined).map(({ id }) => id)
+    // A range step follows a pull (O7). One that comes too soon after the last is not counted.
+    const steps = running
+      .filter(({ live }) => live.divergence !== undefined)
+      .map(({ id }) => ({ id, begunAt: -Infinity, hasPulled: true, isDue: true }))
     let bytes = 0
     observers.push({
       after: (node, _event, effects) => {
+        const { time } = this.#fleet
         for (const effect of effects) {
-          if (effect.type !== 'send' || !RANGE_STEP.has(effect.bytes[0]!)) continue
-          if (diverged.includes(node.id) || diverged.includes(effect.peer))
-            bytes += effect.bytes.length
+          if (effect.type !== 'send') continue
+          const step = steps.find(({ id }) => id === node.id || id === effect.peer)
+          if (step === undefined) continue
+          if (effect.bytes[0] === PULL_REQUEST) step.hasPulled = true
+          if (!RANGE_STEP.has(effect.bytes[0]!)) continue
+          if (step.hasPulled && step.id === node.id) {
+            step.hasPulled = false
+            step.isDue = time - step.begunAt >= DIVERGED_EVERY_MS
+            if (step.isDue) step.begunAt = time
+          }
+          if (step.isDue) bytes += effect.bytes.length
         }
       },
     })

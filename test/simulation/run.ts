@@ -3,6 +3,7 @@ import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import { Change } from '../../src/core/map/change.ts'
 import { encodeBatch } from '../../src/core/map/records/records.ts'
 import { Replica } from '../../src/core/map/replica.ts'
+import type { AuditCounts } from '../harness/checks/audit.ts'
 import { check } from '../harness/checks/check-failure.ts'
 import { quickHash } from '../harness/quick-hash.ts'
 import { Seeded } from '../harness/seeded.ts'
@@ -22,6 +23,7 @@ export interface RunResult {
   features: string[]
   /** Of every event and every byte. */
   hash: string
+  audit: AuditCounts
 }
 
 export class Run extends Simulation {
@@ -30,6 +32,7 @@ export class Run extends Simulation {
     const { fleet, scenario } = this
     const coverage = new Coverage(fleet, scenario.world)
     this.#form()
+    fleet.audit.areFaultsOn = true
     // Some steps take time of their own, which delays all later ones.
     let at = 0
     for (const step of scenario.steps) {
@@ -46,6 +49,7 @@ export class Run extends Simulation {
       events: fleet.events,
       features: coverage.features(),
       hash: fleet.hash(),
+      audit: fleet.audit.counts,
     }
   }
 
@@ -56,6 +60,7 @@ export class Run extends Simulation {
     else if (step.do === 'command') this.commands.send(nodes[step.node]!, step.line)
     else if (step.do === 'churn') this.commands.churn(nodes[step.node]!, step.counters)
     else if (step.do === 'probe') this.probes.ask(step.probe, nodes[step.node]!, nodes[step.other]!)
+    else if (step.do === 'boundedRead') this.probes.read(nodes[step.node]!, step.staleMs)
     else if (step.do === 'expect') this.commands.expect(step.key, step.value)
     else if (step.do === 'expectFreed') this.commands.expectFreed(nodes[step.node]!)
     else if (step.do === 'expectTraffic') this.#expectTraffic(step.ms, step.bytesMax)

@@ -223,6 +223,8 @@ type Request =
   | { do: 'churn'; node: number; counters: number }
   /** Asks for a verdict on the latest write of `node`; some probes do that on `other`. */
   | { do: 'probe'; probe: Probe; node: number; other: number }
+  /** A read with `--max-staleness`, which begins `staleMs` later. */
+  | { do: 'boundedRead'; node: number; staleMs: number }
   | { do: 'expect'; key: string; value: string }
   | { do: 'expectFreed'; node: number }
   /** Time passes, and meanwhile all links together carry at most so many bytes. */

@@ -25,7 +25,7 @@ import { search } from './search.ts'
 import type { SearchOptions } from './search.ts'
 import { commandFor, reduce, shrink, stepsOf } from './shrink.ts'
 import type { Reduction } from './shrink.ts'
-import { report } from './tally.ts'
+import { auditReport, report } from './tally.ts'
 
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '../..')
 
@@ -111,6 +111,7 @@ async function fleets(options: Options): Promise<boolean> {
   const ledger = new Ledger(options.ledger, [codeHash(ROOT), ...options.with].join())
   console.log(`--from ${options.from} --seeds ${options.seeds}`)
   const { failures, cpuMs } = await search(ledger, options)
+  console.log(auditReport(ledger.tally))
   console.log(`${report(ledger.tally, options.pairs)}\n${Math.round(cpuMs / 1_000)} s of CPU time`)
   for (const property of new Set(failures.map(({ failure }) => failure))) {
     const same = failures.filter(({ failure }) => failure === property)

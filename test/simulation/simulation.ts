@@ -50,7 +50,7 @@ export class Simulation {
     this.completeness = new CompletenessChecker(fleet, this.causes, world)
     this.registers = new RegisterClients(fleet, this.causes)
     this.commands = new CommandClients(fleet, this.causes)
-    this.probes = new Probes(fleet, this.causes)
+    this.probes = new Probes(fleet)
     this.faults = new FaultInjector(this)
     fleet.observers.push(
       this.faults,

@@ -12,7 +12,7 @@ import { START_WALL_MS } from '../fleet.ts'
 import { short, stateOf } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'
 import { check } from './check-failure.ts'
-import type { Fact } from './facts.ts'
+import type { Fact, Superseded } from './facts.ts'
 import type { Knowledge } from './knowledge.ts'
 
 export class Agreement {
@@ -75,18 +75,20 @@ export class Agreement {
     for (const item of replica.fromDot('', 0)) {
       const fact = this.#known.fact(node, item)
       const isTwin = this.#known.twins.has(item.actor)
-      const same = isTwin || (fact.item !== undefined && fact.item.lane0 === item.lane0)
+      const same = fact.item?.lane0 === item.lane0 || this.#known.excuses(undefined, item.actor)
       check(same, 'one content', () => `${node.id} holds other contents of ${short(item)}`)
       // What has expired is hidden and left out of comparisons; the purge ends it.
       if (item.expiry > 0 && item.expiry <= nowWall) continue
       lines.push(`${item.actor} ${item.counter} ${item.lane0} ${item.lane1}`)
       // What only a lost disk knew of: whoever else had removed the item would not hold it, and could not agree.
       // Of two contents of a dot the one that stays may be one that was superseded: somebody says so (R14).
-      const mayReturn = isTwin && this.#known.twins.isTold(fact)
-      const by = fact.goneBy?.find(
-        (one) =>
-          !mayReturn && !this.#known.isOfLostDisk(one) && (!isTwin || one.content === item.lane0),
-      )
+      const mayReturn = (remover: Superseded): boolean =>
+        this.#known.fleet.audit.excuses({
+          'reused-dots':
+            isTwin && (this.#known.twins.isTold(fact) || remover.content !== item.lane0),
+          'lost-disk': this.#known.isOfLostDisk(remover),
+        })
+      const by = fact.goneBy?.find((one) => !mayReturn(one))
       check(by === undefined, 'no return', () => {
         return `${node.id} still holds ${short(item)}, superseded by ${short(by!)}`
       })
@@ -97,17 +99,24 @@ export class Agreement {
   /** All are as `node` is. */
   #checkEnd(fact: Fact, node: SimNode, nowWall: number): void {
     const { item } = fact
-    if (!fact.acknowledged || fact.dead || this.#known.twins.has(fact.actor)) return
+    if (!fact.acknowledged || fact.dead) return
     const { replica } = node.live
-    if (this.#isLost(fact, node) || this.#known.forgotten.get(dotToLookupKey(fact))?.gone === true)
-      return
-    if (item === undefined) {
-      const seen = replica.context.covers(fact.actor, fact.counter)
-      return check(seen, 'no loss', () => `${node.id} lost the delete ${short(fact)}`)
-    }
-    if (replica.held(fact.actor, fact.counter) !== undefined) return
-    const expired = item.expiry > 0 && item.expiry < nowWall
-    check(expired, 'no loss', () => `${node.id} lost ${short(item)} of ${item.key}`)
+    const isThere =
+      item === undefined
+        ? replica.context.covers(fact.actor, fact.counter)
+        : replica.held(fact.actor, fact.counter) !== undefined ||
+          (item.expiry > 0 && item.expiry < nowWall)
+    if (isThere) return
+    const isExcused = this.#known.fleet.audit.excuses({
+      'reused-dots': this.#known.twins.has(fact.actor),
+      'lost-disk': this.#isLost(fact, node),
+      'bad-memory': this.#known.forgotten.get(dotToLookupKey(fact))?.gone === true,
+    })
+    check(
+      isExcused,
+      'no loss',
+      () => `${node.id} lost ${short(fact)} of ${item?.key ?? 'a delete'}`,
+    )
   }
 
   /** Lost with the disk that alone had it, and so nowhere. */

@@ -73,7 +73,7 @@ export class Commits {
       stored.counter,
     )
     const replaces = this.#known.twins.has(stored.actor)
-    check(!covered || replaces, 'no return', () => {
+    check(!covered || this.#known.excuses(undefined, stored.actor), 'no return', () => {
       return `${node.id} stores ${short(stored)}, which it covers`
     })
     const fact = this.#known.fact(node, stored)
@@ -108,12 +108,15 @@ export class Commits {
       intervalsOfActor(decodePurgedDots(entry), actor),
     )
     const lost = tentative.reduce((rest, dots) => intervals.subtract(rest, dots), shrunk)
-    check(lost.length === 0, 'growth', () => `the context of ${node.id} shrank`)
+    const isRevoked = lost.length === 0
+    const grows =
+      shrunk.length === 0 || this.#known.fleet.audit.excuses({ 'freed-early': isRevoked })
+    check(grows, 'growth', () => `the context of ${node.id} shrank`)
     const fresh = intervals.subtract(set, before)
     const isOwn = this.#known.originOf(actor) === node
     for (let i = 0; i < fresh.length; i += 2) {
       if (fresh[i + 1]! - fresh[i]! > FLIPPED_DOTS_MIN) {
-        check(node.broken, 'no blindness', () => {
+        check(this.#known.excuses(node), 'no blindness', () => {
           return `${node.id} believes that ${short({ actor, counter: fresh[i + 1]! })} was made: it is blind to what the actor writes (R15)`
         })
         continue
@@ -128,7 +131,7 @@ export class Commits {
           read.own.push(known ?? this.#known.facts.add(dot))
           continue
         }
-        if (known === undefined && node.broken) continue
+        if (known === undefined && this.#known.excuses(node)) continue
         check(known?.executed === true, 'durable first', () => {
           return `${node.id} covers ${short(dot)}, which is not durable at its origin (R6)`
         })
@@ -149,7 +152,7 @@ export class Commits {
     if (batch === undefined) return
     const { replica } = node.live
     for (const [actor, set] of batch.context) {
-      const same = node.broken || intervals.equals(replica.context.get(actor), set)
+      const same = intervals.equals(replica.context.get(actor), set) || this.#known.excuses(node)
       check(same, 'memory', () => {
         return `${node.id}: the context in memory is not the one on disk`
       })

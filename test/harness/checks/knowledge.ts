@@ -73,6 +73,14 @@ export class Knowledge {
     return fact
   }
 
+  /** For a violation by a node with bad memory, or at a dot of an actor whose dots were used twice. */
+  excuses(node: SimNode | undefined, actor?: string): boolean {
+    return this.fleet.audit.excuses({
+      'bad-memory': node?.broken === true,
+      'reused-dots': actor !== undefined && this.twins.has(actor),
+    })
+  }
+
   isOfLostDisk(dot: Dot): boolean {
     const origin = this.originOf(dot.actor)
     return origin !== undefined && this.lostDisks.has(origin)

@@ -25,15 +25,19 @@ export class Messages {
   }
 
   checkSynced(node: SimNode, what: string): void {
-    check(!this.#isAheadOfDisk(node), 'synced first', () => {
+    if (!this.#isAheadOfDisk(node)) return
+    // A node whose store has failed serves its peers from memory.
+    const isExcused = this.#known.fleet.audit.excuses({
+      'store-failed': node.live.storeFailed !== undefined,
+    })
+    check(isExcused, 'synced first', () => {
       return `${node.id} ${what} while it shows a commit that is not on its disk (R18)`
     })
   }
 
-  /** A node whose store has failed serves its peers from memory. */
   #isAheadOfDisk(node: SimNode): boolean {
     const { committed } = this.#known.account(node)
-    return (committed?.number ?? 0) > node.disk.durable && node.live.storeFailed === undefined
+    return (committed?.number ?? 0) > node.disk.durable
   }
 
   checkSent(node: SimNode, bytes: Uint8Array): void {
@@ -45,7 +49,7 @@ export class Messages {
       const type = typeof sent === 'string' ? sent : sent.type
       if (!NOT_OF_THE_MAP.test(type)) this.checkSynced(node, `sends ${type}`)
     }
-    if (!DIGEST_TYPES.has(bytes[0]!) || node.broken) return
+    if (!DIGEST_TYPES.has(bytes[0]!)) return
     const message = decodeLinkMessage(bytes)
     if (typeof message === 'string') {
       throw new CheckFailure('bounds', `${node.id} sends a digest that is ${message}`)
@@ -53,7 +57,7 @@ export class Messages {
     if (message.type !== 'digestAsk' && message.type !== 'digestAnswer') return
     const { actor, head } = message.body
     const durable = this.#known.facts.heads.get(toBinaryString(actor)) ?? 0
-    check(head <= durable, 'durable first', () => {
+    check(head <= durable || this.#known.excuses(node), 'durable first', () => {
       return `${node.id} tells of its counter ${head}, ${durable} is durable (R6)`
     })
   }
@@ -78,7 +82,7 @@ export class Messages {
         const dead =
           old?.dead === true ||
           (old?.executed === true && old.item === undefined) ||
-          this.#known.twins.has(gone.actor)
+          this.#known.excuses(undefined, gone.actor)
         check(dead, 'observed', () => {
           return `${short(dot)} is told to supersede ${short(gone)}, which it had not observed (R1)`
         })

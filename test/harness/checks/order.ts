@@ -3,11 +3,13 @@
  * of each daemon these are a prefix. While it names the writers that are out of order, the same holds for the writes of all others,
  * except that those writers may have removed some of their items.
  *
- * A confirmation, and the delivery of a Pub/Sub message on a node that says `kept`, cover all earlier writes of their daemon.
+ * A confirmation, `after=`, and the delivery of a Pub/Sub message on a node that says `kept`, cover all earlier writes of their daemon.
  *
- * The truth is recorded where writes are made. The oracle reads the context and the items of a replica, and of its watermarks only what
- * its status says.
+ * The truth is in `mutations.ts`. The oracle reads the context and the items of a replica, and of its watermarks only what its status
+ * says. An alarm that gives up order never ends the checks: it covers only the writes that it is about, and `checkers/alarms.ts` of
+ * the simulator demands a fault that explains it.
  */
+import { toHex } from '../../../src/core/dots/bytes.ts'
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
 import { peerHashOfActor } from '../../../src/core/dots/dot.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
@@ -16,25 +18,19 @@ import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { short } from '../fleet-text.ts'
 import type { SimCluster, Observer, SimNode } from '../fleet.ts'
+import { START_WALL_MS } from '../sim-node.ts'
+import type { Excuses } from './audit.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
-import { isExpiryRecordSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
-import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
-
-interface Mutation extends Dot {
-  /** The expiry of its item; 0 for none. */
-  expiry: number
-  /** Whether it adds an item that only another mutation can remove. One with an expiry of its own is purged. */
-  isLasting: boolean
-  endsWrite: boolean
-  supersedes: readonly Mutation[]
-  supersededBy: Mutation[]
-}
+import { mayBeRetained } from './holdings.ts'
+import { hasExpired } from './mutations.ts'
+import type { Mutation } from './mutations.ts'
 
 interface Run {
-  mutations: Mutation[]
   /** The last dot of the same node before it. */
   previous: Dot | undefined
+  /** The disk of the node does not know that dot as its own. */
+  isAfterRestore: boolean
 }
 
 /** What is still to be checked of a node. */
@@ -47,206 +43,249 @@ interface Pending {
   commit: ReturnType<typeof readBatch> | undefined
 }
 
-const ENDS_THE_GUARANTEE: ReadonlySet<unknown> = new Set([
-  'ORDER_BROKEN',
-  'ORDER_PRESUMED',
-  'EXPIRY_REVOKED',
-])
-
 export class OrderOracle implements Observer {
   /** Commits that were checked, and those after which the node did not say `kept`. */
   readonly commits = { kept: 0, notKept: 0 }
-  /** A node has logged that the writes so far may be out of order. */
-  isBroken = false
   readonly #fleet: SimCluster
   readonly #runs = new Map<ActorId, Run>()
   readonly #pending = new Map<SimNode, Pending>()
   /** The runs of each node on its present disk, the latest last. */
   readonly #runsOf = new Map<SimNode, ActorId[]>()
-  readonly #questions = new Map<number, readonly Dot[]>()
+  /** The latest run of each node that it no longer knows. */
+  readonly #lostRun = new Map<SimNode, ActorId | undefined>()
+  readonly #questions = new Map<number, CoreEvent & { type: 'confirm' | 'await' | 'follow' }>()
+  /** The mutations that a node has named in `ORDER_BROKEN`, and those that it covered at `ORDER_PRESUMED`. */
+  readonly #writtenOff = new Set<Mutation>()
+  readonly #presumed = new Set<Mutation>()
+  #hasHadOlderMember = false
 
   constructor(fleet: SimCluster) {
     this.#fleet = fleet
     fleet.observers.push(this)
   }
 
-  /** The node no longer knows what it has written. */
   damaged(node: SimNode): void {
-    this.#runsOf.delete(node)
+    this.replaced(node)
   }
 
+  /** The node no longer knows what it has written. */
   replaced(node: SimNode): void {
+    this.#lostRun.set(node, this.#runsOf.get(node)?.at(-1))
     this.#runsOf.delete(node)
   }
 
   started(node: SimNode): void {
-    const grown = new Set(Array.from(node.live.replica.context, ([actor]) => actor))
+    const { context } = node.live.replica
+    this.#hasHadOlderMember ||= node.isOlder
     // Runs that were lost with a disk do not count again when peers send their writes back (O3).
-    this.#runsOf.set(node, this.#runsOf.get(node)?.filter((run) => grown.has(run)) ?? [])
+    const runs = this.#runsOf.get(node) ?? []
+    const isLost = (run: ActorId): boolean => context.get(run).length === 0
+    if (runs.some(isLost)) this.#lostRun.set(node, runs.findLast(isLost))
+    this.#runsOf.set(
+      node,
+      runs.filter((run) => !isLost(run)),
+    )
+    this.#checkAllAgain(node)
+  }
+
+  #checkAllAgain(node: SimNode): void {
+    const grown = new Set(this.#runs.keys())
     this.#pending.set(node, { checked: new Map(), grown, absent: new Set(), commit: undefined })
   }
 
   before(_node: SimNode, event: CoreEvent): void {
-    if (event.type === 'confirm' || event.type === 'await') {
-      this.#questions.set(event.id, event.target.dots)
-    } else if (event.type === 'follow') this.#questions.set(event.id, [event.dot])
+    if (event.type === 'confirm' || event.type === 'await' || event.type === 'follow')
+      this.#questions.set(event.id, event)
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
-    const pending = this.#pending.get(node)
-    if (pending === undefined || this.isBroken) return
-    if (event.type === 'committed') this.#committed(node, pending)
+    if (!this.#pending.has(node)) return
+    for (const effect of effects) if (effect.type === 'log') this.#noteAlarm(node, effect.fields)
+    if (event.type === 'committed') this.#committed(node, this.#pending.get(node)!)
     for (const effect of effects) {
-      if (effect.type === 'commit') pending.commit = readBatch(effect.batch, 0)
-      else if (effect.type === 'log')
-        this.isBroken ||= ENDS_THE_GUARANTEE.has(effect.fields['code'])
-      else if (effect.type === 'awaited' && effect.missing === 0) {
-        if (node.live.replica.watermarks.verdict === 'kept') this.#checkCovered(node, effect.id)
-      } else if (effect.type === 'confirmed') {
+      if (effect.type === 'commit') this.#pending.get(node)!.commit = readBatch(effect.batch, 0)
+      else if (effect.type === 'awaited' && effect.missing === 0)
+        this.#checkCovered(node, effect.id)
+      else if (effect.type === 'confirmed') {
         const peers = this.#fleet.nodes.filter(({ id }) => effect.peers.includes(id))
         for (const peer of peers) if (peer.isOn) this.#checkCovered(peer, effect.id)
       }
     }
   }
 
-  wrote(node: SimNode, deltas: readonly Delta[]): void {
-    const { actor } = deltas[0]!.dot
-    const { wall } = this.#fleet.now(node)
-    const { mutations } = this.#runs.get(actor) ?? this.#begin(node, actor)
-    for (const delta of deltas) {
-      const mutation: Mutation = {
-        actor,
-        counter: delta.dot.counter,
-        expiry: delta.item?.expiry ?? 0,
-        isLasting: delta.item?.expiry === 0,
-        endsWrite: delta === deltas.at(-1),
-        // An eviction takes an item that has expired. A replica whose clock is slow purges it later (R12).
-        supersedes: delta.supersedes
-          .flatMap((dot) => this.#mutationOf(dot) ?? [])
-          .filter(({ expiry }) => expiry === 0 || expiry > wall),
-        supersededBy: [],
-      }
-      mutations[mutation.counter] = mutation
-      for (const gone of mutation.supersedes) gone.supersededBy.push(mutation)
+  #noteAlarm(node: SimNode, { code, actor, from, to }: Record<string, unknown>): void {
+    const { mutations } = this.#fleet
+    if (code === 'ORDER_BROKEN') {
+      const run = [...this.#runs.keys()].find((one) => toHex(one) === actor)
+      for (const one of mutations.of(run ?? '').slice(Number(from), Number(to) + 1))
+        this.#writtenOff.add(one)
+    } else if (code === 'ORDER_PRESUMED') {
+      for (const one of mutations.all) if (covers(node, one)) this.#presumed.add(one)
     }
   }
 
-  #begin(node: SimNode, actor: ActorId): Run {
+  wrote(node: SimNode, deltas: readonly Delta[]): void {
+    const { actor } = deltas[0]!.dot
+    if (this.#runs.has(actor)) return
     const { context } = node.live.replica
     const earlier = this.#runsOf.get(node) ?? []
     // A run whose first commit failed has written nothing.
     const last = earlier.findLast((one) => context.get(one).length > 0)
-    const previous = last && { actor: last, counter: intervals.maxCounter(context.get(last)) }
-    const run = { mutations: [], previous: previous || undefined }
-    this.#runs.set(actor, run)
+    const previous =
+      last === undefined
+        ? this.#fleet.mutations.of(this.#lostRun.get(node) ?? '').at(-1)
+        : { actor: last, counter: intervals.maxCounter(context.get(last)) }
+    this.#runs.set(actor, { previous, isAfterRestore: last === undefined })
     this.#runsOf.set(node, [...earlier, actor])
-    return run
-  }
-
-  #mutationOf({ actor, counter }: Dot): Mutation | undefined {
-    return this.#runs.get(actor)?.mutations[counter]
   }
 
   #committed(node: SimNode, pending: Pending): void {
+    const { audit, mutations } = this.#fleet
     for (const [actor] of pending.commit?.context ?? []) pending.grown.add(actor)
     for (const dot of pending.commit?.deletes ?? []) {
-      const mutation = this.#mutationOf(dot)
-      if (mutation?.isLasting === true) pending.absent.add(mutation)
+      const mutation = mutations.get(dot)
+      if (mutation !== undefined) pending.absent.add(mutation)
     }
     pending.commit = undefined
-    // A resync has made it forget dots, so all that it has is checked again.
-    if (node.role === 'reader' && !node.live.replica.watermarks.state.isVerified) this.started(node)
+    // A resync or a revocation makes it forget dots.
+    if (!node.live.replica.watermarks.state.isVerified) this.#checkAllAgain(node)
     const { state, members, isPartial } = node.live.order(this.#fleet.now(node))
     this.commits[state === 'kept' ? 'kept' : 'notKept']++
     if (state !== 'kept' && !isPartial) return
-    const excused = this.#fleet.nodes
+    const named = this.#fleet.nodes
       .filter(({ id }) => members.some(({ peer }) => peer === id))
       .map((one) => this.#fleet.peerHashOf(one))
-    for (const actor of pending.grown) {
-      if (excused.includes(peerHashOfActor(actor))) continue
+    const checkWriter = (actor: ActorId): void => {
       this.#checkPrefix(node, actor, pending)
       pending.grown.delete(actor)
     }
-    if (state === 'kept') this.#checkAbsent(node, pending)
+    if (state === 'kept') {
+      return audit.judge('kept', () => {
+        pending.grown.forEach(checkWriter)
+        this.#checkAbsent(node, pending)
+      })
+    }
+    for (const actor of pending.grown) {
+      if (!audit.skips('catching-up', { 'named-writer': named.includes(peerHashOfActor(actor)) }))
+        audit.judge('catching-up', () => checkWriter(actor))
+    }
   }
 
   #checkPrefix(node: SimNode, actor: ActorId, { checked, absent }: Pending): void {
+    const { audit, mutations } = this.#fleet
     const run = this.#runs.get(actor)
-    if (run === undefined) return
     const { replica } = node.live
     const seen = replica.context.get(actor)
-    const last = { actor, counter: intervals.maxCounter(seen) }
-    const shows = (what: string) => () => `${node.id} says that it keeps order, but ${what}`
-    check(intervals.gaps(seen).length === 0, 'order', shows(`has a gap before ${short(last)}`))
-    const isWhole = this.#mutationOf(last)?.endsWrite === true
-    check(isWhole, 'whole writes', shows(`has only a part of the write of ${short(last)}`))
-    const { previous } = run
-    const hasPrevious =
-      previous === undefined || replica.context.covers(previous.actor, previous.counter)
-    check(hasPrevious, 'order', shows(`has ${short(last)} without the run before`))
-    for (const mutation of run.mutations.slice((checked.get(actor) ?? 0) + 1, last.counter + 1)) {
-      const kept = this.#leftOf(node, mutation.supersedes)
-      check(kept === undefined, 'order', () => {
-        return shows(`holds ${short(kept!)}, which ${short(mutation)} has superseded`)()
+    if (run === undefined || seen.length === 0) return
+    if (audit.excuses(mutations.excusesOfActor(actor))) return
+    const dot = { actor, counter: intervals.maxCounter(seen) }
+    const fail = (property: string, excuses: Excuses, what: string): void =>
+      check(audit.excuses(excuses), property, () => {
+        return `${node.id} says that it keeps order, but ${what}`
       })
-      if (mutation.isLasting && this.#shownAmong(node, [mutation]) === undefined)
-        absent.add(mutation)
+    const last = mutations.get(dot)
+    if (last === undefined) return fail('order', {}, `covers ${short(dot)}, which nobody made`)
+    if (!last.endsWrite)
+      fail('whole writes', this.#excusesOf(last), `has only a part of the write of ${short(last)}`)
+    if (run.previous !== undefined && !covers(node, run.previous)) {
+      const first = mutations.of(actor)[1]!
+      const excuses = {
+        'order-across-restore': run.isAfterRestore,
+        ...this.#excusesOf(first, mutations.get(run.previous) ?? first),
+      }
+      fail('order', excuses, `has ${short(last)} without the run before`)
+    }
+    const unchecked = mutations.of(actor).slice((checked.get(actor) ?? 0) + 1, last.counter + 1)
+    for (const mutation of unchecked) {
+      if (!intervals.covers(seen, mutation.counter)) {
+        fail('order', this.#excusesOf(mutation), `has a gap at ${short(mutation)}`)
+        continue
+      }
+      for (const [left, excuses] of this.#leftBy(node, mutation))
+        fail('order', excuses, `holds ${short(left)}, which ${short(mutation)} has superseded`)
+      if (replica.held(actor, mutation.counter) === undefined) absent.add(mutation)
     }
     checked.set(actor, last.counter)
   }
 
   #checkAbsent(node: SimNode, { absent }: Pending): void {
-    const { context } = node.live.replica
+    const { audit, mutations } = this.#fleet
+    const { replica } = node.live
+    const wall = Math.max(this.#fleet.now(node).wall, START_WALL_MS + this.#fleet.time)
+    const lacks = (mutation: Mutation) => (): string =>
+      `${node.id} says that it keeps order, but lacks ${short(mutation)} and what has superseded it`
     for (const mutation of absent) {
-      const isSuperseded = mutation.supersededBy.some((by) => context.covers(by.actor, by.counter))
-      check(isSuperseded, 'order', () => {
-        return `${node.id} says that it keeps order, but lacks ${short(mutation)} and what has superseded it`
-      })
+      const { actor, counter, item, supersededBy } = mutation
+      if (item === undefined || hasExpired(item, wall) || !covers(node, mutation)) continue
+      if (supersededBy.some((by) => covers(node, by))) continue
+      if (replica.held(actor, counter) !== undefined) continue
+      check(audit.excuses(this.#excusesOf(mutation, ...supersededBy)), 'order', lacks(mutation))
     }
+    // No alarm about order excuses a value that nobody has deleted.
+    for (const mutation of mutations.missingFrom(node, replica, [...absent]))
+      check(audit.excuses(mutations.excusesOfMissing(mutation)), 'order', lacks(mutation))
     absent.clear()
   }
 
-  #checkCovered(node: SimNode, question: number): void {
+  #checkCovered(node: SimNode, id: number): void {
+    const { audit, mutations } = this.#fleet
     const { replica } = node.live
-    // While order is off, a confirmation covers only its own write.
-    if (replica.watermarks.isOrderingOff || this.#fleet.nodes.some(({ isOlder }) => isOlder)) return
-    for (const { actor, counter } of this.#questions.get(question) ?? []) {
-      for (const mutation of this.#runs.get(actor)?.mutations.slice(1, counter + 1) ?? []) {
-        const isApplied =
-          replica.context.covers(actor, mutation.counter) &&
-          this.#leftOf(node, mutation.supersedes) === undefined
-        check(isApplied, 'confirmation', () => {
-          return `${node.id} has answered for ${short({ actor, counter })} without the effect of ${short(mutation)}`
+    const question = this.#questions.get(id)
+    if (question === undefined) return
+    // A message passes when writes pass, so only `kept` promises its order.
+    if (question.type === 'follow' && replica.watermarks.verdict !== 'kept') return
+    const isOrderOff =
+      this.#fleet.nodes.some(({ isOlder }) => isOlder) ||
+      (this.#hasHadOlderMember && replica.watermarks.isOrderingOff)
+    const checkDot = (dot: Dot): void => {
+      const fail = (mutation: Mutation, excuses: Excuses): void =>
+        check(audit.excuses(excuses), 'confirmation', () => {
+          return `${node.id} has answered for ${short(dot)} without the effect of ${short(mutation)}`
         })
+      const writes = mutations.of(dot.actor).slice(1, dot.counter + 1)
+      for (const mutation of writes) {
+        if (!covers(node, mutation)) {
+          const isEarlier = mutation.counter < dot.counter
+          fail(mutation, { 'order-off': isOrderOff && isEarlier, ...this.#excusesOf(mutation) })
+        }
+        for (const [, excuses] of this.#leftBy(node, mutation))
+          fail(mutation, { 'order-off': isOrderOff, ...excuses })
       }
+      for (const mutation of mutations.missingFrom(node, replica, writes))
+        fail(mutation, mutations.excusesOfMissing(mutation))
     }
+    const dots = question.type === 'follow' ? [question.dot] : question.target.dots
+    audit.judge('confirmations', () => dots.forEach(checkDot))
   }
 
-  /** One of some superseded items that still shows. A reader may keep an expiry record or a tombstone (L7). */
-  #leftOf(node: SimNode, superseded: readonly Dot[]): Dot | undefined {
-    const mayStay = ({ actor, counter }: Dot): boolean => {
-      const item = node.live.replica.held(actor, counter)
-      if (item === undefined) return false
-      if (node.role === 'reader' && (isExpiryRecordSubkey(item.key) || isTombstone(item)))
-        return true
-      // A peer leaves what has expired there to its purge, and so reports it as present (R12).
-      const isExpiredAt = (peer: SimNode): boolean =>
-        item.expiry <= this.#fleet.now(peer).wall &&
-        peer.live.replica.held(actor, counter) !== undefined
-      return item.expiry !== 0 && this.#fleet.running.some(isExpiredAt)
-    }
-    return this.#shownAmong(
-      node,
-      superseded.filter((dot) => !mayStay(dot)),
-    )
-  }
-
-  /** An item that has expired by the node's own clock is left to its purge (R12). */
-  #shownAmong(node: SimNode, dots: readonly Dot[]): Dot | undefined {
+  /** The items that a mutation has superseded and that a client still sees, each with what may excuse that. */
+  #leftBy(node: SimNode, mutation: Mutation): [Mutation, Excuses][] {
     const { wall } = this.#fleet.now(node)
-    return dots.find(({ actor, counter }) => {
-      const item = node.live.replica.held(actor, counter)
-      return item !== undefined && (item.expiry === 0 || item.expiry > wall)
+    return mutation.supersedes.flatMap((old): [Mutation, Excuses][] => {
+      const item = node.live.replica.held(old.actor, old.counter)
+      if (item === undefined || hasExpired(item, wall)) return []
+      const excuses = {
+        ...this.#fleet.mutations.excusesOfRemoval(old),
+        'reader-retains': mayBeRetained(node, item),
+        'own-clock': mutation.isFreeing && hasExpired(item, mutation.wall),
+        ...this.#excusesOfAlarms([mutation]),
+      }
+      return [[old, excuses]]
     })
   }
+
+  #excusesOf(...some: Mutation[]): Excuses {
+    return { ...this.#fleet.mutations.excusesOf(...some), ...this.#excusesOfAlarms(some) }
+  }
+
+  #excusesOfAlarms(some: readonly Mutation[]): Excuses {
+    return {
+      'written-off': some.some((one) => this.#writtenOff.has(one)),
+      'order-presumed': some.some((one) => this.#presumed.has(one)),
+    }
+  }
+}
+
+function covers({ live }: SimNode, { actor, counter }: Dot): boolean {
+  return live.replica.context.covers(actor, counter)
 }

@@ -47,8 +47,9 @@ export class Removals {
       fact.dead = true
       return
     }
-    if (node.broken || this.#known.twins.has(fact.actor)) return
-    if (this.#mayForget(node, fact, held ? read : undefined)) return
+    if (this.#known.excuses(node, fact.actor)) return
+    const isForgotten = this.#mayForget(node, fact, held ? read : undefined)
+    if (this.#known.fleet.audit.excuses({ 'bad-memory': isForgotten })) return
     throw new CheckFailure(
       'no loss',
       `${node.id} has ${short(fact)} removed, and no mutation that is executed removes it`,
@@ -88,21 +89,23 @@ export class Removals {
     const others = this.#known.fleet.nodes.filter((other) => other !== node && other.run > 0)
     if (others.length === 0) return true
     const due = expiry + grace - skew
-    return others.some(
+    const hasCompany = others.some(
       (other) =>
         Math.max(this.#known.account(other).wallMax, this.#known.fleet.now(other).wall) > due,
+    )
+    return (
+      hasCompany && (expiry <= trueWall || this.#known.fleet.audit.excuses({ 'wrong-clock': true }))
     )
   }
 
   /** What nothing proves goes within the limit of each hour, and beyond that as often as a mutation was missed (R13). */
   checkUnproven(node: SimNode, account: Account): void {
-    if (node.broken) return
     const hours = 1 + Math.ceil(this.#known.fleet.time / HOUR_MS)
     const part = Math.ceil((node.live.replica.keys + account.unproven) / 100)
     const most =
       hours * Math.max(this.#known.fleet.settings.repair.removalsMax, part) + account.untold
     const isWithin = account.unproven <= most || account.unproven <= most + this.#countUntaken(node)
-    check(isWithin, 'trust', () => {
+    check(isWithin || this.#known.excuses(node), 'trust', () => {
       return `${node.id} let ${account.unproven} keys lose items without proof, of ${most} that it may (R13)`
     })
   }

@@ -16,6 +16,7 @@ import type { CausalContext } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
+import { PERSISTENT_DIFFERENCE_MS } from '../../../src/core/peers/peer.ts'
 import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { RANGE_STEP } from '../faulty-peer.ts'
 import type { FleetChecks } from '../fleet-checks.ts'
@@ -45,10 +46,8 @@ export class RepairCostWatch implements Observer {
   readonly #bytesBefore: number
   /** Pulls that had begun. What they bring may have arrived another way meanwhile. */
   readonly #pullsBefore: number
-  /** The part of the sent bytes that belongs to range steps. */
-  #rangeStepBytes = 0
-  /** The answers that withheld a removal. Each makes its peer ask again. */
-  #withheldCount = 0
+  /** By link: the bytes of range steps, and when an answer that withholds a removal has earned another step. */
+  readonly #rangeSteps = new Map<string, { ends: string[]; bytes: number; withheldAt: number[] }>()
   /** The part of readers, and that to peers that had left: a link is up until somebody notices that its peer is gone. */
   #bytesToGone = 0
   /** What each replica had seen when it began to catch up. */
@@ -78,11 +77,22 @@ export class RepairCostWatch implements Observer {
         !this.#checks.agreement.members.some(({ id }) => id === effect.peer)
       )
         this.#bytesToGone += length
-      else if (RANGE_STEP.has(effect.bytes[0]!)) {
-        this.#rangeStepBytes += length
-        if (withholdsRemoval(effect.bytes)) this.#withheldCount++
-      }
+      else if (RANGE_STEP.has(effect.bytes[0]!))
+        this.#noteRangeStep(node, effect.peer, effect.bytes)
     }
+  }
+
+  /** Withholding earns a step only on its own link, at the pace of range steps, and while a replacement may be under way. */
+  #noteRangeStep(node: SimNode, peer: string, message: Uint8Array): void {
+    const { time } = this.#fleet
+    const ends = [node.id, peer].sort()
+    const link = this.#rangeSteps.get(ends.join()) ?? { ends, bytes: 0, withheldAt: [] }
+    this.#rangeSteps.set(ends.join(), link)
+    link.bytes += message.length
+    const isDue =
+      time - (link.withheldAt.at(-1) ?? -Infinity) >= RANGES_EVERY_MS &&
+      time - this.#since <= PERSISTENT_DIFFERENCE_MS
+    if (isDue && withholdsRemoval(message)) link.withheldAt.push(time)
   }
 
   #keep(node: SimNode): void {
@@ -91,21 +101,27 @@ export class RepairCostWatch implements Observer {
 
   /** Everything that was sent since then is within the limit. */
   check(): void {
-    if (this.#checks.hasTwins) return
+    const { audit } = this.#fleet
     const all = this.#fleet.network.bytes - this.#bytesBefore - this.#bytesToGone
     // Questions and answers without a result are allowed separately, so that any other useless message is noticed.
     const links = this.#links()
-    const superfluous = Math.min(this.#rangeStepBytes, links * this.#rangeStepBytesMax())
-    const sent = all - superfluous
+    const [once, repeated] = this.#futileBytes()
+    const sent = all - once
     // Peers that differ compare sooner than a long interval says.
     const interval = Math.min(this.#fleet.settings.repair.interval, SETTINGS.repair.interval)
     const rounds = Math.ceil((this.#fleet.time - this.#since) / interval) + 1
     const lacking = this.#lackingBytes()
     const perLink = LINK_BYTES + INTERVAL_BYTES * this.#longestContext()
     const begun = this.#pullsBefore * this.#checks.itemBytes
-    const framing = this.#fleet.sizes === SIZES ? 1 : SMALL_TIMES
-    const bound = framing * (TIMES_MAX * lacking + begun + links * rounds * perLink)
-    check(sent <= bound, 'repair bytes', () => {
+    const bound = TIMES_MAX * lacking + begun + links * rounds * perLink
+    const isWithin =
+      sent <= bound ||
+      audit.excuses({
+        'repeated-comparison': all - repeated <= bound,
+        'small-messages': this.#fleet.sizes !== SIZES && all - repeated <= SMALL_TIMES * bound,
+        'reused-dots': this.#checks.hasTwins,
+      })
+    check(isWithin, 'repair bytes', () => {
       return `${sent} bytes to agree, where replicas lacked ${lacking}; at most ${bound} are needed`
     })
   }
@@ -123,16 +139,23 @@ export class RepairCostWatch implements Observer {
     return bytes
   }
 
-  /** For each link. */
-  #rangeStepBytesMax(): number {
+  /** What range steps may take without a result: if each link has one, and if they repeat while a removal is not applied. */
+  #futileBytes(): [once: number, repeated: number] {
     const { agreement, itemBytes } = this.#checks
-    const holds = agreement.members.some(
+    const stepBytes = SEARCH_BYTES + 2 * Math.min(itemBytes, SIZES.resolvedBytes)
+    const holding = agreement.members.filter(
       ({ live }) => (live.counters()['removalsHeldBack'] ?? 0) > 0,
     )
-    const steps = holds
-      ? 1 + (this.#fleet.time - this.#since) / RANGES_EVERY_MS
-      : 1 + this.#withheldCount
-    return steps * (SEARCH_BYTES + 2 * Math.min(itemBytes, SIZES.resolvedBytes))
+    let [all, repeats] = [0, 0]
+    for (const { ends, bytes, withheldAt } of this.#rangeSteps.values()) {
+      const steps = holding.some(({ id }) => ends.includes(id))
+        ? (this.#fleet.time - this.#since) / RANGES_EVERY_MS
+        : withheldAt.length
+      all += bytes
+      repeats += Math.min(bytes, steps * stepBytes)
+    }
+    const once = this.#links() * stepBytes
+    return [Math.min(all, once), Math.min(all, once + repeats)]
   }
 
   #links(): number {

@@ -101,7 +101,9 @@ export class Twins {
   checkTold(node: SimNode, nowWall: number): void {
     for (const [fact, contents] of this.#conflicts) {
       const isGone = fact.dead || contents.every((item) => isPast(item, node, nowWall))
-      check(isGone || this.isTold(fact), 'alarm', () => {
+      const isFine =
+        this.isTold(fact) || this.#fleet.audit.excuses({ 'conflict-unreported': isGone })
+      check(isFine, 'alarm', () => {
         return `${short(fact)} has two contents, and nobody has said so`
       })
     }

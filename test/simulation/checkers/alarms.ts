@@ -4,6 +4,7 @@ import { toHex } from '../../../src/core/dots/bytes.ts'
 import { peerHashOfActor } from '../../../src/core/dots/dot.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
+import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
@@ -15,8 +16,6 @@ export class AlarmChecker implements Observer {
   readonly #causes: Causes
   /** A node has evicted by a wrong clock. What no peer had of that is lost (E19). */
   #hasRevoked = false
-  /** Nodes that have received items in their first sync without knowing their watermarks. */
-  readonly #syncedUnverified = new Set<SimNode>()
 
   constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
@@ -24,44 +23,50 @@ export class AlarmChecker implements Observer {
   }
 
   after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
-    const { meta, replica } = node.live
-    if (meta.completeAsOf === 0 && replica.size > 0 && !replica.watermarks.state.isVerified)
-      this.#syncedUnverified.add(node)
+    const { audit } = this.#fleet
     for (const effect of effects) {
       if (effect.type !== 'log') continue
       const { fields, level, message } = effect
       if (fields['code'] === 'EXPIRY_REVOKED') this.#causes.wasUnverified = this.#hasRevoked = true
       if (fields['whose'] === 'all') this.#causes.hasLostResets = true
-      const hasCause = this.#hasCause(node, fields) ?? level !== 'error'
+      const causes = this.#causesOf(node, fields)
+      if (fields['code'] === 'EXTENSION_LOST' || (causes === undefined && level !== 'error'))
+        continue
+      const hasCause = audit.excuses(causes ?? {})
       check(hasCause, `false ${String(fields['code'])}`, () => `${node.id} logs: ${message}`)
     }
-    if (node.live.replica.context.gapCount > 0 && !this.#mayBeLost) this.#checkDotsLost(node)
+    if (node.live.replica.context.gapCount > 0)
+      audit.judge('alarms', () => this.#checkDotsLost(node))
   }
 
   /** The count is of changes that no linked peer has, so it never includes those of a linked writer. */
   #checkDotsLost({ id, live }: SimNode): void {
-    const linked = this.#fleet.peers
-      .filter((peer) => live.isGreeted(peer.id))
-      .map((peer) => this.#fleet.peerHashOf(peer))
-    let most = 0
-    for (const [actor, seen] of live.replica.context) {
-      if (!linked.includes(peerHashOfActor(actor))) most += intervals.count(intervals.gaps(seen))
+    const { audit, mutations, peers } = this.#fleet
+    const linked = peers.filter((peer) => live.isGreeted(peer.id))
+    const gapped = [...live.replica.context].flatMap(([actor, seen]) => {
+      const gaps = intervals.gaps(seen)
+      const isWriter = (one: SimNode): boolean =>
+        this.#fleet.peerHashOf(one) === peerHashOfActor(actor)
+      return gaps.length === 0 ? [] : [{ actor, gaps, writer: linked.find(isWriter) }]
+    })
+    let excess = live.links.dotsLost()
+    for (const { gaps, writer } of gapped) if (writer === undefined) excess -= intervals.count(gaps)
+    for (const { actor, gaps, writer } of gapped) {
+      if (excess <= 0 || writer === undefined) continue
+      const lacked = mutations.of(actor).filter(({ counter }) => intervals.covers(gaps, counter))
+      const isExcused = audit.excuses({
+        'lost-disk': this.#causes.lostDisks.has(writer),
+        ...mutations.excusesOfActor(actor),
+        ...mutations.excusesOf(...lacked),
+      })
+      if (isExcused) excess -= intervals.count(gaps)
     }
-    check(
-      live.links.dotsLost() <= most,
-      'false dotsLost',
-      () => `${id} counts dots that a peer has`,
-    )
+    check(excess <= 0, 'false dotsLost', () => `${id} counts dots that a peer has`)
   }
 
   get #mayBeUnverified(): boolean {
     const { hasAmnesia, wasUnverified } = this.#causes
     return hasAmnesia || wasUnverified || this.#fleet.sizes.actorsPerPull < SIZES.actorsPerPull
-  }
-
-  get #mayBeLost(): boolean {
-    const { lostDisks, forgetting } = this.#causes
-    return lostDisks.size + forgetting.size > 0 || this.#hasRevoked
   }
 
   /** Members that are cut off together are complete, so a reader that has moved to them takes their lag for a loss (L8). */
@@ -74,40 +79,56 @@ export class AlarmChecker implements Observer {
     return hasUnlisted || list.expected().some(({ isReachable }) => !isReachable)
   }
 
+  /** The writes that it names must be of a writer that a fault has struck. */
+  #causesOfBrokenOrder(node: SimNode, { actor: hex, from, to }: Record<string, unknown>): Excuses {
+    const { mutations, peers, roster } = this.#fleet
+    const writer = peers.find((one) => String(hex).endsWith(toHex(this.#fleet.peerHashOf(one))))
+    const actor = [...mutations.actors].find((one) => toHex(one) === hex) ?? ''
+    const entry = writer && roster.lists.of(node).get(writer.id)
+    const named = mutations.of(actor).slice(Number(from), Number(to) + 1)
+    return {
+      'lost-disk': writer !== undefined && this.#causes.lostDisks.has(writer),
+      'silent-member':
+        writer !== node && (entry === undefined || entry.isOverdue || entry.isForgotten),
+      ...mutations.excusesOfActor(actor),
+      ...mutations.excusesOf(...named),
+    }
+  }
+
   /** Undefined for a code that is no alarm. */
-  #hasCause(node: SimNode, { code, actor }: Record<string, unknown>): boolean | undefined {
-    const { lostDisks, forgetting, hasAmnesia, hasFalseClaims } = this.#causes
-    switch (code) {
-      case 'ORDER_BROKEN': {
-        const isWriter = (one: SimNode): boolean =>
-          String(actor).endsWith(toHex(this.#fleet.peerHashOf(one)))
-        // Nobody waits for a writer that it has never heard of, or that is overdue (O9).
-        const list = this.#fleet.roster.lists.of(node)
-        const isUnexpected = (one: SimNode): boolean =>
-          one !== node && (list.get(one.id)?.isOverdue ?? true)
-        const excused = [...lostDisks, ...this.#fleet.peers.filter(isUnexpected)]
-        return hasFalseClaims || this.#hasRevoked || forgetting.size > 0 || excused.some(isWriter)
-      }
+  #causesOf(node: SimNode, fields: Record<string, unknown>): Excuses | undefined {
+    const { lostDisks, cloned, hasAmnesia, falseClaims } = this.#causes
+    switch (fields['code']) {
+      case 'ORDER_BROKEN':
+        return this.#causesOfBrokenOrder(node, fields)
       case 'ORDER_PRESUMED':
-        return this.#mayBeUnverified
+        return { 'order-presumed': this.#mayBeUnverified }
       case 'REMOVALS_HELD':
       case 'REMOVALS_APPLIED':
-        // Without watermarks, neither a restart nor a first sync knows how many mutations it has missed.
-        if ((node.run > 1 || this.#syncedUnverified.has(node)) && this.#mayBeUnverified) return true
-        // A full peer reports an overwrite whose value it has skipped as a removal.
-        return hasAmnesia || this.#causes.shortOfMemory.size > 0
+        // Without watermarks, a restart does not know how many mutations it has missed.
+        return {
+          'unproven-deletes': hasAmnesia,
+          'held-after-upgrade': node.run > 1 && this.#mayBeUnverified,
+        }
       case 'RANGE_DOUBTED':
       case 'RANGE_BELIEVED':
       case 'DOT_CONFLICT':
-        return hasFalseClaims
+        return falseClaims
       case 'STORE_ROLLED_BACK':
-        return hasFalseClaims || lostDisks.has(node) || this.#causes.cloned.has(node)
+        return {
+          'lost-disk': lostDisks.has(node),
+          'clone-original': cloned.has(node),
+          ...falseClaims,
+        }
       case 'DIVERGED':
-        return this.#mayBeLost || this.#isAheadOfPartitionedUpstream(node)
+        return {
+          'reader-diverged': lostDisks.size > 0,
+          'silent-member': this.#causes.forgetting.size > 0,
+          'freed-early': this.#hasRevoked,
+          'reader-ahead': this.#isAheadOfPartitionedUpstream(node),
+        }
       case 'EXPIRY_REVOKED':
-        return this.#causes.hadWrongClock
-      case 'EXTENSION_LOST':
-        return true
+        return { 'freed-early': this.#causes.hadWrongClock }
       default:
         return undefined
     }

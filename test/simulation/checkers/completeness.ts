@@ -1,5 +1,6 @@
 /**
- * Compares each node's completeness with the contexts that the others really had.
+ * Compares each node's completeness with what the others really had. To have a write means to show its value or a
+ * successor, unless that was deleted or has expired.
  *
  * - A first sync has ended only if the node has all that a complete peer had since that sync began.
  * - `complete` means that it has all that two members had a moment ago, or the only member. A
@@ -8,9 +9,15 @@
  */
 import { CausalContext } from '../../../src/core/dots/context.ts'
 import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
-import type { CoreEvent } from '../../../src/core/contract/events.ts'
+import * as intervals from '../../../src/core/dots/intervals.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
+import { firstOf } from '../../harness/checks/audit.ts'
+import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
+import type { Mutation } from '../../harness/checks/mutations.ts'
+import { PULL_OPEN, PULL_REQUEST } from '../../harness/faulty-peer.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
+import { short } from '../../harness/fleet-text.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import { quickHash } from '../../harness/quick-hash.ts'
 import { START_WALL_MS } from '../../harness/sim-node.ts'
@@ -43,9 +50,13 @@ export class CompletenessChecker implements Observer {
   readonly #versions = new Map<SimNode, Version[]>()
   readonly #checkAt = new Map<SimNode, number>()
   readonly #syncingSince = new Map<SimNode, number>()
-
-  /** Until then the founder knew of no other member, and was the whole fleet. */
-  #aloneUntil = 0
+  readonly #startedAt = new Map<SimNode, number>()
+  /** When the founder last asked each peer for a pull. */
+  readonly #pullAskedAt = new Map<string, number>()
+  /** The values that each node misses without a reason, until its next commit. */
+  readonly #missing = new Map<SimNode, Mutation[]>()
+  /** Until when each member knew of no other one, or had been told to forget them. */
+  readonly #aloneUntil = new Map<SimNode, number>()
 
   constructor(fleet: SimCluster, causes: Causes, world: World) {
     this.#fleet = fleet
@@ -57,96 +68,170 @@ export class CompletenessChecker implements Observer {
   started(node: SimNode): void {
     this.#record(node)
     this.#syncingSince.delete(node)
+    this.#startedAt.set(node, this.#fleet.time)
   }
 
-  after(node: SimNode, event: CoreEvent): void {
+  after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
     const { time } = this.#fleet
     if (event.type === 'committed') this.#record(node)
+    const version = this.#versions.get(node)!.at(-1)!
     const isSynced = node.live.meta.completeAsOf > 0
-    if (isSynced) this.#versions.get(node)!.at(-1)!.isSynced = true
+    if (isSynced) version.isSynced = true
     else this.hasSeenSyncing = true
-    if (node.index === 0 && this.#isFounderAlone(node)) this.#aloneUntil = time
-    // A founder can return to `syncing`. A later check would take that sync to begin too late.
+    if (this.#isAlone(node)) this.#aloneUntil.set(node, time)
+    if (node.index === 0) this.#followFounder(node, event, effects, isSynced)
     const isDue =
       !isSynced || this.#syncingSince.has(node) || time >= (this.#checkAt.get(node) ?? 0)
-    if (!isDue || this.#causes.hasFalseClaims) return
+    if (!isDue) return
     this.#checkAt.set(node, time + CHECK_EVERY_MS)
     this.check(node)
   }
 
+  /** A founder returns to `syncing` when a pull opens. That sync began with its request, on a slow link long before. */
+  #followFounder(
+    founder: SimNode,
+    event: CoreEvent,
+    effects: readonly CoreEffect[],
+    isSynced: boolean,
+  ): void {
+    const isOpened = event.type === 'message' && event.bytes[0] === PULL_OPEN
+    if (isOpened && !isSynced && !this.#syncingSince.has(founder))
+      this.#syncingSince.set(founder, this.#pullAskedAt.get(event.peer) ?? this.#fleet.time)
+    for (const effect of effects) {
+      if (effect.type === 'send' && effect.bytes[0] === PULL_REQUEST)
+        this.#pullAskedAt.set(effect.peer, this.#fleet.time)
+    }
+  }
+
   check(node: SimNode): void {
-    const { time } = this.#fleet
+    const { time, audit } = this.#fleet
     const verdict = node.live.completeness(this.#fleet.now(node))
     const since = this.#syncingSince.get(node)
     if (verdict.state === 'syncing') return void this.#syncingSince.set(node, since ?? time)
     this.#syncingSince.delete(node)
-    // A founder returns to `syncing` when a pull opens, on a slow link long after its snapshot.
-    const asOf = node.index === 0 && 'asOf' in verdict ? verdict.asOf - START_WALL_MS : Infinity
-    if (since !== undefined) this.#checkFirstSync(node, Math.min(since, asOf))
-    // A founder with an empty disk takes itself for the whole fleet until it meets a peer.
-    if (this.#causes.lostDisks.has(this.#fleet.nodes[0]!) || this.#causes.forgetting.size > 0)
-      return
-    if (verdict.state === 'complete') {
-      check(
-        !node.live.replica.memory.isSkippingItems,
-        'false complete',
-        () => `${node.id} skips items`,
-      )
-      const hops = node.role === 'member' ? 1 : 2
-      this.#checkAsOf(node, time - hops * this.#momentMs, verdict.state)
-    } else if (!this.#causes.hadWrongClock && !this.#causes.hasAmnesia) {
-      this.#checkAsOf(node, verdict.asOf - START_WALL_MS, verdict.state)
+    if (since !== undefined) audit.judge('first sync', () => this.#checkFirstSync(node, since))
+    if (verdict.state === 'complete') audit.judge('complete', () => this.#checkComplete(node))
+    else {
+      const asOf = verdict.asOf - START_WALL_MS
+      const aheadMs = this.#aheadMs(node)
+      const checkAsOf = (): void =>
+        this.#checkAsOf(node, verdict.state, asOf, { 'as-of-clock': aheadMs > 0 }, aheadMs)
+      audit.judge('complete-as-of', checkAsOf)
     }
   }
 
-  #isFounderAlone(founder: SimNode): boolean {
-    const { roster } = this.#fleet
-    if (roster.isNamed) return false
+  /** A leaf takes its time from members, and a cloned disk from its original. */
+  #aheadMs(node: SimNode): number {
+    const { peers, mutations } = this.#fleet
+    const clocks = [node, ...(isLeaf(node) ? peers : this.#causes.cloned)]
+    return Math.max(...clocks.map((one) => mutations.aheadMs(one)))
+  }
+
+  #isAlone(node: SimNode): boolean {
+    const { roster, peers } = this.#fleet
+    const { forgotten } = this.#causes
+    if (roster.isNamed || isLeaf(node) || (node.index > 0 && forgotten.size === 0)) return false
+    const list = roster.lists.of(node)
     // A removal lists a member also where it was unknown.
-    const known = this.#fleet.peers.filter(({ id }) => roster.lists.of(founder).get(id))
-    return known.every((one) => one === founder || roster.removed.has(one))
+    const isExpected = (one: SimNode): boolean => {
+      if (one === node || roster.removed.has(one)) return false
+      const entry = list.get(one.id)
+      if (entry !== undefined) return !forgotten.has(one) || !entry.isForgotten
+      return list.silent().some(({ record }) => record.peer === one.id) && !forgotten.has(one)
+    }
+    return !peers.some(isExpected)
+  }
+
+  #checkComplete(node: SimNode): void {
+    const { isSkippingItems } = node.live.replica.memory
+    check(!isSkippingItems, 'false complete', () => `${node.id} skips items`)
+    // A restart ends a confirmation.
+    const time = Math.max(this.#fleet.time - this.#momentMs, this.#startedAt.get(node)!)
+    const lagMs = time - (this.#fleet.time - 2 * this.#momentMs)
+    this.#checkAsOf(node, 'complete', time, { 'leaf-lag': isLeaf(node) }, lagMs)
   }
 
   #checkFirstSync(node: SimNode, since: number): void {
-    const linked = this.#fleet.network.peersOf(node).filter(({ id }) => node.live.isGreeted(id))
-    // The first node may found the map when it has all that its peers have, complete or not.
-    const isFounder = node === this.#fleet.running[0]
-    const isSynced =
-      linked.length === 0 ||
-      // The only member has no room for the writes of its leaves. It says `complete-as-of`.
-      (isFounder && node.live.replica.memory.isSkippingItems && linked.every(isLeaf)) ||
-      this.#fleet.peers.some((peer) => peer !== node && this.#covers(node, peer, since, !isFounder))
-    check(
-      isSynced,
-      'false end of first sync',
-      () => `${node.id} lacks what its peers had at ${since}`,
-    )
-  }
-
-  #checkAsOf(node: SimNode, time: number, state: string): void {
-    const members = this.#fleet.peers.filter(({ role }) => role === 'member')
-    const remaining = members.filter((one) => !this.#fleet.roster.removed.has(one))
-    if (time <= this.#aloneUntil || this.#isFounderAlone(members[0]!)) return
-    const covered = members.filter((member) => this.#covers(node, member, time))
-    check(covered.length >= Math.min(2, remaining.length), `false ${state}`, () => {
-      return `at ${this.#fleet.time} ${node.id} has only what [${covered.map(({ id }) => id).join()}] had at ${time}`
+    const { audit, network, peers, running } = this.#fleet
+    const hasOne = (time: number, mustBeSynced: boolean): boolean =>
+      peers.some((peer) => peer !== node && this.#has(node, peer, time, mustBeSynced))
+    this.#excuseMissing(node)
+    if (hasOne(since, true)) return
+    const linked = network.peersOf(node).filter(({ id }) => node.live.isGreeted(id))
+    const isFounder = node === running[0]
+    const earlier = since - this.#latencyMs
+    const isExcused = audit.excuses({
+      founder: isFounder && (linked.length === 0 || hasOne(earlier, false)),
+      'in-transit': hasOne(earlier, true),
+      'full-founder': isFounder && node.live.replica.memory.isSkippingItems && linked.every(isLeaf),
+    })
+    check(isExcused, 'false end of first sync', () => {
+      return `${node.id} lacks what its peers had at ${since}${this.#missingText(node)}`
     })
   }
 
+  /** If one of `excuses` applies, the verdict may be true only of a time that is `slackMs` earlier. */
+  #checkAsOf(node: SimNode, state: string, time: number, excuses: Excuses, slackMs: number): void {
+    const { audit, peers, roster } = this.#fleet
+    const members = peers.filter(({ role }) => role === 'member')
+    const needed = Math.min(2, members.filter((one) => !roster.removed.has(one)).length)
+    const coveredAt = (at: number): SimNode[] => members.filter((one) => this.#has(node, one, at))
+    const earliest = time - (firstOf(excuses) === undefined ? 0 : slackMs)
+    const wasAlone = (one: SimNode): boolean =>
+      (one === node || isLeaf(node)) && earliest <= (this.#aloneUntil.get(one) ?? -Infinity)
+    audit.weaken({
+      'as-of-clock': excuses['as-of-clock'] === true && slackMs > this.#momentMs,
+      'lone-member': needed > 1 && members.some(wasAlone),
+    })
+    this.#excuseMissing(node)
+    if (coveredAt(time).length >= needed) return
+    if (coveredAt(earliest).length >= needed) return void audit.excuses(excuses)
+    const covered = coveredAt(earliest - this.#latencyMs)
+    const isExcused = audit.excuses({
+      'in-transit': covered.length >= needed,
+      'lone-member': covered.some(wasAlone),
+    })
+    check(isExcused, `false ${state}`, () => {
+      const ids = covered.map(({ id }) => id).join()
+      return `at ${this.#fleet.time} ${node.id} has only what [${ids}] had at ${time}${this.#missingText(node)}`
+    })
+  }
+
+  /** Notes the values that the node misses, without those that an excuse covers. */
+  #excuseMissing(node: SimNode): void {
+    const { audit, mutations } = this.#fleet
+    if (this.#missing.get(node)?.length === 0) return
+    const missing = mutations.missingFrom(node, node.live.replica)
+    const isExcused = (one: Mutation): boolean => audit.excuses(mutations.excusesOfMissing(one))
+    this.#missing.set(
+      node,
+      missing.filter((one) => !isExcused(one)),
+    )
+  }
+
+  #missingText(node: SimNode): string {
+    const missing = this.#missing.get(node)!.slice(0, 3)
+    return missing.map((one) => `; it misses ${short(one)} of ${one.item!.key}`).join('')
+  }
+
   /** Whether `node` has all that `other` had at `time`, or at some later moment. */
-  #covers(node: SimNode, other: SimNode, time: number, mustBeSynced = false): boolean {
+  #has(node: SimNode, other: SimNode, time: number, mustBeSynced = false): boolean {
     const versions = this.#versions.get(other)
-    if (versions === undefined || node === other) return !mustBeSynced
-    const { context } = node.live.replica
+    if (versions === undefined) return !mustBeSynced
+    const missing = this.#missing.get(node)!
+    const lacksValue = ({ context }: Version): boolean =>
+      missing.some(({ actor, counter }) => intervals.covers(context.get(actor), counter))
     return versions.some(
       (one) =>
-        one.until >= time - this.#latencyMs &&
+        one.until >= time &&
         (!mustBeSynced || one.isSynced === true) &&
-        context.includes(one.context),
+        (node === other || node.live.replica.context.includes(one.context)) &&
+        !lacksValue(one),
     )
   }
 
   #record(node: SimNode): void {
+    this.#missing.delete(node)
     const { context } = node.live.replica
     const versions = this.#versions.get(node) ?? [
       { until: 0, context: new CausalContext(quickHash).snapshot() },

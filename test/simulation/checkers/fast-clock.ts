@@ -53,21 +53,13 @@ export class FastClockChecker implements Observer {
   }
 
   after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
-    if (
-      this.#fast.size !== 1 ||
-      this.#fast.has(node) ||
-      node.role === 'reader' ||
-      this.#causes.hasAmnesia
-    )
-      return
+    if (this.#fast.size === 0 || this.#fast.has(node) || node.role === 'reader') return
+    const waivers = { 'wrong-clock': this.#fast.size > 1, 'after-amnesia': this.#causes.hasAmnesia }
     for (const effect of effects) {
       for (const dot of effect.type === 'commit' ? readBatch(effect.batch, 0).deletes : []) {
         const isLive = this.#isFuture(this.#early.get(dotToLookupKey(dot)) ?? 0)
-        check(
-          !isLive,
-          'fast clock',
-          () => `${node.id} removes ${short(dot)}, which has not expired`,
-        )
+        const message = (): string => `${node.id} removes ${short(dot)}, which has not expired`
+        this.#fleet.audit.judge('fast clock', () => check(!isLive, 'fast clock', message), waivers)
       }
     }
   }

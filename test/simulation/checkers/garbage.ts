@@ -29,12 +29,13 @@ export class GarbageChecker {
     const fleet = this.#fleet
     const node = peers[0]!
     if (scenario.world.workload === 'leases') fleet.pass(LEASE_MS_MAX)
-    if (!commands.isExact) return
+    if (!commands.mayJudge('recovery')) return
     commands.agree()
     const deadlines = commands.keys.map((key) => fleet.view(node, key).deadline)
     this.#wait(Math.max(0, ...deadlines.filter(Number.isFinite)) - fleet.now(node).wall)
     const isAbsent = (one: SimNode): boolean => one.gone && !fleet.roster.removed.has(one)
-    if (!fleet.nodes.some(isAbsent) || node.live.replica.format === 1) return
+    if (!fleet.nodes.some(isAbsent)) return
+    if (fleet.audit.excuses({ 'format-1': node.live.replica.format === 1 })) return
     commands.send(node, 'SET early * PX 1000')
     fleet.pass(
       4 *
@@ -60,10 +61,13 @@ export class GarbageChecker {
   checkExpired(): void {
     const { causes, commands, peers, scenario } = this.#sim
     // A lone daemon that has lost its metadata assumes a fleet, and frees only when it is full.
-    if (scenario.world.nodes === 1 && causes.hasAmnesia) return
+    const { audit } = this.#fleet
+    if (audit.excuses({ 'lone-after-damage': scenario.world.nodes === 1 && causes.hasAmnesia }))
+      return
     const { replica } = peers[0]!.live
     // With gaps, a record without values is kept by its timestamp, which a fast clock may have set (E11).
-    if (replica.context.gapCount > 0 && Number.isFinite(causes.clockErrorMs))
+    const mayWait = replica.context.gapCount > 0 && Number.isFinite(causes.clockErrorMs)
+    if (audit.excuses({ 'wrong-clock': mayWait && causes.hadWrongClock }))
       this.#wait(causes.clockErrorMs)
     const total = (): number =>
       replica.context.dots + [...replica.fromKey('')].filter(({ expiry }) => expiry === 0).length
@@ -81,7 +85,7 @@ export class GarbageChecker {
   checkDeleted(): void {
     const { commands, peers } = this.#sim
     const node = peers[0]!
-    if (!commands.isExact) return
+    if (!commands.mayJudge('recovery')) return
     const registers = keysIn(node.live.replica).filter(isRegisterKey)
     while (registers.length > 0) {
       this.#fleet.write(

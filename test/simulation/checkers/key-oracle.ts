@@ -9,6 +9,8 @@
  * The exceptions are the fields `mayBeCollected` and `mayBeGone`, which only `allowCollection` sets. If they cost an extension,
  * some node must have raised the alarm.
  */
+import { firstOf } from '../../harness/checks/audit.ts'
+import type { Audit, Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { START_WALL_MS } from '../../harness/fleet.ts'
 import { mayKnow, surelyKnows } from './knowledge.ts'
@@ -90,15 +92,20 @@ interface Verdict {
   earliest: number
   latest: number
   mustBeLive: boolean
-  /** It would have to be live, by an extension that saw it, if nothing had been collected. */
+  /** It would have to be live if nothing had been collected. */
+  mayBeFreed: boolean
+  /** The same, by an extension that saw it. */
   isExtended: boolean
+  /** Why it may be seen although a command has removed it. */
+  mayReturn: Excuses | undefined
   /** Why it must not be seen. */
   ban: [property: string, why: string] | undefined
 }
 
 export class KeyOracle {
-  /** Whether its loss needs no alarm any more: a node has raised one, or a wrong clock may have hidden the loss. */
-  isExcused = false
+  /** Whether a node has reported the loss of an extension of this key. */
+  hasAlarm = false
+  hadWrongClock = false
   /** Whether the member that will raise the alarm may not know of the loss yet. */
   mayAlarmFollow = false
   /** Whether values may have been collected without some member. */
@@ -106,12 +113,14 @@ export class KeyOracle {
   /** Whether increments that a reset has removed may return. */
   mayUndoResets = false
   readonly #key: string
+  readonly #audit: Audit
   readonly #writes: Write[] = []
   readonly #ttls: Ttl[] = []
   readonly #incarnations: Incarnation[] = []
   readonly #order = new ListOrder()
 
-  constructor(key: string) {
+  constructor(key: string, audit: Audit) {
+    this.#audit = audit
     this.#key = key
   }
 
@@ -126,7 +135,11 @@ export class KeyOracle {
     )
     const mayOutlast = verdicts.some(({ write, ban }) => ban === undefined && write.isFixed)
     const hasSeveral = this.#incarnations.length > 1
-    const effect = checkAsRedis(label, exchange, { hasSeveral, mayUncover, mayOutlast })
+    const effect = checkAsRedis(this.#audit, label, exchange, {
+      hasSeveral,
+      mayUncover,
+      mayOutlast,
+    })
     const live = verdicts.filter((one) => one.mustBeLive || shown.has(one.write))
     const possible = verdicts.filter(({ ban }) => ban === undefined)
     if (effect.does === 'nothing') return
@@ -278,19 +291,26 @@ export class KeyOracle {
       const latest = latestOf(write, known)
       // The reset of an expired counter is in its incarnation, so a quorum may have collected it.
       const mayLoseReset = write.isIncrement && write.incarnations.some((one) => one.isPastHold)
-      const remover = write.removedBy.find(
-        ({ stamp, isSeen }) =>
-          !stamp.isLost && surelyKnows(known, stamp) && (isSeen || !mayLoseReset),
+      const removers = write.removedBy.filter(
+        ({ stamp }) => !stamp.isLost && surelyKnows(known, stamp),
       )
+      const mayReturn =
+        removers.length === 0
+          ? undefined
+          : {
+              'resets-forgotten': write.isIncrement && this.mayUndoResets,
+              'freed-in-part': mayLoseReset && !removers.some(({ isSeen }) => isSeen),
+            }
       let ban: Verdict['ban']
       if (!mayKnow(known, write.stamp)) ban = ['invented', 'which cannot have arrived']
-      else if (remover !== undefined && !(write.isIncrement && this.mayUndoResets))
-        ban = ['returned', `which ${remover.label} removed`]
+      else if (mayReturn !== undefined && firstOf(mayReturn) === undefined)
+        ban = ['returned', `which ${removers[0]!.label} removed`]
       else if (latest <= wall) ban = ['outlived', `which expired at ${timeText(latest)}`]
       const isKept = surelyKnows(known, write.stamp) && write.mayBeRemovedBy.length === 0
       const mustBeLive = isKept && !write.mayBeCollected && earliest > wall
       const isExtended = isKept && write.mayBeCollected && extendedUntil(write, known) > wall
-      return { write, earliest, latest, mustBeLive, isExtended, ban }
+      const mayBeFreed = isKept && write.mayBeCollected && earliest > wall
+      return { write, earliest, latest, mustBeLive, mayBeFreed, isExtended, mayReturn, ban }
     })
   }
 
@@ -304,14 +324,15 @@ export class KeyOracle {
       )
       shown.push(...(text === '' ? addsOf(ofSubkey, at) : partsOf(text, ofSubkey, at)))
     }
-    for (const { write, ban } of shown) {
+    for (const { write, ban, mayReturn } of shown) {
+      if (mayReturn !== undefined) this.#audit.excuses(mayReturn)
       check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
     }
     const isFixed = shown.some(({ write }) => write.isFixed)
     check(isFixed === (view.isFixed === true), 'fixed', () => `${at()}, fixed: ${view.isFixed}`)
     const live = verdicts.filter(({ mustBeLive }) => mustBeLive)
     for (const one of verdicts) {
-      if (!one.mustBeLive && (!one.isExtended || this.isExcused || this.mayAlarmFollow)) continue
+      if (!one.mustBeLive && !one.mayBeFreed && !one.isExtended) continue
       const { type, subkey, isIncrement, value, label } = one.write
       if (view.type !== undefined && hides(view.type, type)) continue
       // Of concurrent strings one is shown, and one add of a member is as good as another.
@@ -319,12 +340,20 @@ export class KeyOracle {
         ? shown.includes(one)
         : (value === 0n && view.subkeys.has(subkey)) ||
           shown.some(({ write }) => write.subkey === subkey && !write.isIncrement)
+      if (isThere && type === view.type) continue
+      const isExcused =
+        !one.mustBeLive &&
+        this.#audit.excuses({
+          'freed-in-part': !one.isExtended,
+          'extension-lost': this.hasAlarm || this.mayAlarmFollow,
+          'wrong-clock': this.hadWrongClock,
+        })
       const property = one.mustBeLive ? 'lost' : 'lost without an alarm'
-      check(isThere && type === view.type, property, () => `${at()}, without ${label}`)
+      check(isExcused, property, () => `${at()}, without ${label}`)
     }
     if (view.type === 'list') this.#order.read([...view.subkeys.keys()], at)
     for (const { write } of view.type === 'zset' ? shown : []) {
-      const isRight = write.isIncrement || mayWin(write, verdicts)
+      const isRight = write.isIncrement || mayWin(this.#audit, write, verdicts)
       check(isRight, 'wrong winner', () => `${at()}, with ${write.label}`)
     }
     if (view.subkeys.size > 0) {
@@ -348,7 +377,7 @@ function subkeysOf(effect: Effect): readonly string[] | undefined {
 }
 
 /** Concurrent ZADDs of a member give the score that one machine would have after taking them in the order of their times. */
-function mayWin(winner: Write, verdicts: readonly Verdict[]): boolean {
+function mayWin(audit: Audit, winner: Write, verdicts: readonly Verdict[]): boolean {
   const rivals = verdicts
     .filter(
       ({ write: { type, subkey, isIncrement }, ban }) =>
@@ -361,7 +390,7 @@ function mayWin(winner: Write, verdicts: readonly Verdict[]): boolean {
   const isOrdered = rivals
     .slice(1)
     .every(({ write }, at) => rivals[at]!.write.atMost < write.atLeast)
-  if (!commute && !isOrdered) return true
+  if (audit.excuses({ 'unordered-scores': !commute && !isOrdered })) return true
   let scores: (bigint | undefined)[] = [undefined]
   for (const {
     write: { value, keeps },
@@ -381,6 +410,7 @@ function mayWin(winner: Write, verdicts: readonly Verdict[]): boolean {
  * until KEEPTTL replaces it and keeps the TTL of that EXPIRE.
  */
 function checkAsRedis(
+  audit: Audit,
   label: string,
   exchange: Exchange,
   {
@@ -392,19 +422,24 @@ function checkAsRedis(
   const { words, wall, format, before, answer, after } = exchange
   const [effect, expected] = modelDoes(words, before, wall, format)
   const view = viewAfter(before, effect, typeFor(words) ?? 'string')
-  const mayShorten =
-    (hasSeveral && effect.does === 'remove') || (mayOutlast && words.includes('KEEPTTL'))
   const isUncovered =
     mayUncover &&
     subkeysOf(effect) !== undefined &&
     view.subkeys.size === 0 &&
     after.type !== before.type
-  const isSame =
-    after.type === view.type &&
-    elementsText(after) === elementsText(view) &&
-    (after.deadline === view.deadline ||
-      (after.deadline < view.deadline ? mayShorten : mayOutlast && effect.does === 'expire'))
-  const isRight = answer === expected && (isSame || isUncovered)
+  const isSame = after.type === view.type && elementsText(after) === elementsText(view)
+  const isShorter = isSame && after.deadline < view.deadline
+  const isLonger = isSame && after.deadline > view.deadline
+  const isRight =
+    answer === expected &&
+    ((isSame && after.deadline === view.deadline) ||
+      audit.excuses({
+        'several-ttls': isShorter && hasSeveral && effect.does === 'remove',
+        'beside-fixed-ttl':
+          mayOutlast &&
+          ((isShorter && words.includes('KEEPTTL')) || (isLonger && effect.does === 'expire')),
+        'hidden-type': isUncovered,
+      }))
   check(isRight, 'as Redis', () => {
     const did = `answers ${answer} and leaves ${viewText(after)}`
     return `${label} on ${viewText(before)} ${did}; Redis: ${expected} and ${viewText(view)}`

@@ -25,9 +25,13 @@ export function releaseChecker(fleet: SimCluster): Observer {
             () => `${node.id} does not say that order is off`,
           )
         }
-        if (format === 1 || other.format === 2 || other.gone || tooLate.has(other)) continue
+        if (format === 1 || other.format === 2 || other.gone) continue
         const isListed = fleet.roster.lists.of(node).get(other.id)?.isOverdue === false
-        check(!isListed, 'switch', () => `${node.id} has switched before ${other.id} can follow`)
+        check(
+          fleet.audit.excuses({ 'silent-member': !isListed || tooLate.has(other) }),
+          'switch',
+          () => `${node.id} has switched before ${other.id} can follow`,
+        )
       }
     },
   }

@@ -19,7 +19,6 @@ export function timeoutChecker(fleet: SimCluster, causes: Causes): Observer {
         () => `${node.id} no longer expects ${timedOut.join()}`,
       )
       causes.forgetting.add(node)
-      causes.hasTimedOutMember = true
     },
   }
 }

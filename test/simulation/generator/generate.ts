@@ -21,7 +21,21 @@ export function generate(seed: number): Scenario {
   drawFaults(new Seeded(seed, 'faults'), world, timeline)
   world.endMs = Math.max(world.endMs, timeline.endMs)
   drawProbes(new Seeded(seed, 'probes'), world, timeline)
+  drawBoundedReads(new Seeded(seed, 'staleness'), world, timeline)
   return { seed, world, steps: timeline.steps() }
+}
+
+/** Reads with `--max-staleness` whose bound ends just after a write on any node. */
+function drawBoundedReads(random: Seeded, world: World, timeline: Timeline): void {
+  const rate = random.pick([0, 0, 0.05, 0.25])
+  for (const step of timeline.steps()) {
+    if ((step.do !== 'write' && step.do !== 'command') || !random.chance(rate)) continue
+    timeline.add(random.chance(0.7) ? step.at + 12 : random.int(step.at, world.endMs), {
+      do: 'boundedRead',
+      node: random.int(0, world.nodes - 1),
+      staleMs: random.pick([0, 0, 100, 2_000, 20_000]),
+    })
+  }
 }
 
 /** Clients ask for verdicts: most of them right after a write, while it is in flight. */

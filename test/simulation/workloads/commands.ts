@@ -5,7 +5,11 @@
  * that the key has not had, perhaps with a fraction as in `*.25`, and `#` for a new list element.
  */
 import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/contract/events.ts'
+import { firstOf } from '../../harness/checks/audit.ts'
+import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
+import type { Checker } from '../../harness/checks/excuses.ts'
+import { SETTINGS } from '../../harness/fleet-options.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimNode } from '../../harness/fleet.ts'
 import { holdTheSame, RedisFleet, runOf } from '../../harness/redis-fleet.ts'
@@ -63,6 +67,8 @@ export class CommandClients implements Observer {
   readonly #confirmed = new Map<SimNode, number>()
   /** A command may be durable although its client got no response. */
   #hasUnknownOutcome = false
+  /** Nodes that have had a failed commit since their start. */
+  readonly #failedStores = new Set<SimNode>()
   #hasSwitched = false
   readonly #wallMax = new Map<SimNode, number>()
   #commands = 0
@@ -83,8 +89,20 @@ export class CommandClients implements Observer {
    * only while clocks are wrong by less than their tombstones last. The other checkers go on.
    */
   get isExact(): boolean {
-    const { hasAmnesia, clockErrorMs } = this.#causes
-    return this.#keys.size > 0 && !this.#hasUnknownOutcome && !hasAmnesia && clockErrorMs <= DAY_MS
+    return this.#keys.size > 0 && firstOf(this.#waivers) === undefined
+  }
+
+  /** The same, and counts the check that `checker` leaves out. */
+  mayJudge(checker: Checker): boolean {
+    return this.#keys.size > 0 && !this.#fleet.audit.skips(checker, this.#waivers)
+  }
+
+  get #waivers(): Excuses {
+    return {
+      'after-amnesia': this.#causes.hasAmnesia,
+      'unknown-outcome': this.#hasUnknownOutcome,
+      'wrong-clock': this.#causes.clockErrorMs > DAY_MS,
+    }
   }
 
   awaitResponses(): void {
@@ -149,7 +167,7 @@ export class CommandClients implements Observer {
     if (key === undefined) {
       this.#hasSwitched ||= this.#fleet.hasSwitched
       const isOld = !this.#hasSwitched
-      const oracle = new KeyOracle(name)
+      const oracle = new KeyOracle(name, this.#fleet.audit)
       key = {
         oracle,
         values: new Map(),
@@ -167,16 +185,22 @@ export class CommandClients implements Observer {
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
-    if (event.type === 'commitFailed') this.#hasUnknownOutcome = true
+    if (event.type === 'commitFailed') {
+      this.#hasUnknownOutcome = true
+      this.#failedStores.add(node)
+    }
     for (const effect of effects) {
       if (effect.type === 'commanded') this.#responded(node, effect.outcome)
       else if (effect.type === 'log' && effect.fields['code'] === 'EXTENSION_LOST')
         this.#alarm(node, effect.fields['keys'] as string[])
     }
-    if (this.#keys.size === 0 || this.#causes.hasFalseClaims) return
+    if (this.#keys.size === 0) return
     const isCommit = event.type === 'committed'
     const hasChanged = effects.some(({ type }) => type === 'changed')
     if (isCommit) this.judge([node])
+    const { audit } = this.#fleet
+    if ((isCommit || hasChanged) && audit.skips('counts and watchers', this.#causes.falseClaims))
+      return
     const { replica } = node.live
     const { wall } = this.#fleet.now(node)
     const wallMax = Math.max(wall, this.#wallMax.get(node) ?? 0)
@@ -185,10 +209,12 @@ export class CommandClients implements Observer {
       checkCounts(replica, keysIn(replica), wall)
     if (!isCommit && !hasChanged) return
     const keys = [...this.#keys].flatMap(([name, { isOld }]) => (isOld ? [] : [name]))
-    this.watchers.check(node, keys, effects, isCommit)
+    audit.excuses({ 'format-1': keys.length < this.#keys.size })
+    audit.judge('counts and watchers', () => this.watchers.check(node, keys, effects, isCommit))
   }
 
   started(node: SimNode): void {
+    this.#failedStores.delete(node)
     this.watchers.crashed(node)
   }
 
@@ -197,26 +223,31 @@ export class CommandClients implements Observer {
     this.#busy.delete(node)
     if (outcome.ok) return running && this.#acknowledged(node, running)
     const { code, message } = outcome.refusal
-    const isFull = code === 'MEMORY_FULL' && this.#causes.shortOfMemory.has(node)
-    check(
-      isFull || code === 'STORE_FAILED' || code === 'OVERLOADED',
-      'refused',
-      () => `${node.id}: ${message}`,
-    )
+    const { audit, settings } = this.#fleet
+    const isExcused = audit.excuses({
+      'memory-full': code === 'MEMORY_FULL' && this.#causes.shortOfMemory.has(node),
+      'store-failed': code === 'STORE_FAILED' && this.#failedStores.has(node),
+      overloaded:
+        code === 'OVERLOADED' && settings.limits.writeQueueBytes < SETTINGS.limits.writeQueueBytes,
+    })
+    check(isExcused, 'refused', () => `${node.id}: ${message}`)
   }
 
   #alarm(node: SimNode, keys: readonly string[]): void {
     this.allowCollection()
-    const hasCause =
-      this.#causes.hasAmnesia ||
-      this.#hasUnknownOutcome ||
-      this.#causes.hadWrongClock ||
+    const all = [...this.#keys.values()]
+    const hasCause = this.#fleet.audit.excuses({
       // The mark of forced collections is one for all keys (E17).
-      this.#causes.firstLeaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
-      this.#fleet.roster.removed.size + this.#causes.forgetting.size > 0 ||
-      [...this.#keys.values()].some(({ oracle, isOld }) => isOld || oracle.mayBeForced)
+      'extension-lost':
+        all.some(({ oracle }) => oracle.mayBeForced) ||
+        this.#causes.firstLeaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
+        this.#fleet.roster.removed.size + this.#causes.forgetting.size > 0,
+      'format-1': all.some(({ isOld }) => isOld),
+      ...this.#waivers,
+      'wrong-clock': this.#causes.hadWrongClock,
+    })
     check(hasCause, 'false EXTENSION_LOST', () => `${node.id} names ${keys.join(' ')}`)
-    for (const key of keys) this.#key(key).oracle.isExcused = true
+    for (const key of keys) this.#key(key).oracle.hasAlarm = true
   }
 
   /** The commands of the node's client are durable, and the client has their answers. */
@@ -241,8 +272,10 @@ export class CommandClients implements Observer {
       key.isSerial &&= key.stamps.every((one) => surelyKnows(stamp.knew, one))
       key.stamps.push(stamp)
       key.latest.set(node, { stamp, exchange })
-      if (this.isExact && !this.#hasOldRaces(key))
-        key.oracle.acknowledged(node.id, stamp, label, exchange)
+      const { audit } = this.#fleet
+      if (audit.skips('Redis replies', { ...this.#waivers, 'format-1': this.#hasOldRaces(key) }))
+        continue
+      audit.judge('Redis replies', () => key.oracle.acknowledged(node.id, stamp, label, exchange))
     }
   }
 
@@ -271,7 +304,7 @@ export class CommandClients implements Observer {
       !fleet.peers.every((node, _at, [first]) => node.isOn && holdTheSame(node, first!))
     for (const { oracle } of this.#keys.values()) {
       oracle.mayAlarmFollow = mayAlarmFollow
-      oracle.isExcused ||= this.#causes.hadWrongClock
+      oracle.hadWrongClock = this.#causes.hadWrongClock
       oracle.mayUndoResets = this.#causes.hasLostResets
       oracle.allowCollection(readers, this.#holdMs)
     }
@@ -294,15 +327,18 @@ export class CommandClients implements Observer {
   }
 
   judge(nodes: readonly SimNode[] = this.#fleet.running): void {
-    if (!this.isExact) return
+    const { audit } = this.#fleet
+    const waivers = this.#waivers
     this.allowCollection()
-    for (const node of nodes) {
-      this.#knowledge.compare(node)
+    for (const node of this.#keys.size > 0 ? nodes : []) {
+      if (this.isExact) this.#knowledge.compare(node)
       const reader = this.#reader(node)
       for (const [name, key] of this.#keys) {
         const isInFlight = (): boolean => key.stamps.some((one) => !surelyKnows(reader.known, one))
-        if (this.#hasOldRaces(key) || (key.isOld && key.hasTtl && isInFlight())) continue
-        key.oracle.read(reader, this.#fleet.view(node, name))
+        if (audit.skips('Redis replies', waivers)) continue
+        const mayRace = this.#hasOldRaces(key) || (key.isOld && key.hasTtl && isInFlight())
+        if (audit.skips('Redis replies', { 'format-1': mayRace })) continue
+        audit.judge('Redis replies', () => key.oracle.read(reader, this.#fleet.view(node, name)))
       }
     }
   }
@@ -334,7 +370,7 @@ export class CommandClients implements Observer {
   /** What format 1 promises despite races: a PERSIST that no later command saw keeps its subkeys (K10). */
   #checkPersisted(name: string, { latest, stamps, hasFormat2Ttl }: Key): void {
     // An expiry record covers every item of format 1, also those of a concurrent PERSIST (E14).
-    if (hasFormat2Ttl) return
+    if (this.#fleet.audit.excuses({ 'format-1': hasFormat2Ttl })) return
     const [node] = this.#fleet.running as [SimNode]
     for (const { stamp, exchange } of latest.values()) {
       const { words, answer, after } = exchange

@@ -1,18 +1,18 @@
 /**
  * Clients that ask for verdicts. `ConvergeCheck` judges `converged`, and `OrderOracle` what a
- * confirmation covers. This file adds the readers' convergence, and that a confirmation is durable.
+ * confirmation covers. This file adds `--max-staleness`, the readers' convergence, and that a confirmation is durable.
  */
-import type { ReaderConvergence } from '../../../src/core/contract/query-results.ts'
-import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
+import type { PeerFreshness, ReaderConvergence } from '../../../src/core/contract/query-results.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
+import { checkHasAll, holdingsOf } from '../../harness/checks/holdings.ts'
+import type { Holdings } from '../../harness/checks/holdings.ts'
 import { ConvergeCheck } from '../../harness/converge-check.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import { short } from '../../harness/fleet-text.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
-import type { Causes } from '../causes.ts'
 import type { Probe } from '../scenario.ts'
 
 const WITHIN_MS = 5_000
@@ -20,17 +20,30 @@ const WITHIN_MS = 5_000
 export class Probes implements Observer {
   readonly converge: ConvergeCheck
   readonly #fleet: SimCluster
-  readonly #causes: Causes
-  /** By request id: the member's context at a `readersConverged`, and the write of a `confirm`. */
-  readonly #contexts = new Map<number, CausalContextSnapshot>()
-  readonly #writes = new Map<number, Dot>()
+  /** By request id: what the member had at a `readersConverged`, and the write of a `confirm`. */
+  readonly #holdings = new Map<number, Holdings>()
+  readonly #writes = new Map<number, { dot: Dot; at: number }>()
+  /** By request id: the bound of a read, and what each node had that long before it. */
+  readonly #reads = new Map<number, { staleMs: number; sources: Holdings[] }>()
   /** By peer id, the ids of the `confirm` requests whose writes it has confirmed. */
   readonly #confirmed = new Map<string, number[]>()
 
-  constructor(fleet: SimCluster, causes: Causes) {
+  constructor(fleet: SimCluster) {
     this.#fleet = fleet
-    this.#causes = causes
-    this.converge = new ConvergeCheck(fleet, () => causes.hasFalseClaims, causes.lostDisks)
+    this.converge = new ConvergeCheck(fleet)
+  }
+
+  /** Reads with a bound of `staleMs` when that time has passed, so the answer must have all that exists now. */
+  read(node: SimNode, staleMs: number): void {
+    const fleet = this.#fleet
+    const sources = fleet.peers.filter(({ isOn }) => isOn).map((one) => holdingsOf(fleet, one))
+    fleet.schedule(staleMs + 1, () => {
+      if (!node.awake) return
+      fleet.ask(node, (id) => {
+        this.#reads.set(id, { staleMs, sources })
+        return { type: 'fresh', id, staleMs, withinMs: WITHIN_MS }
+      })
+    })
   }
 
   ask(probe: Probe, node: SimNode, other: SimNode): void {
@@ -57,7 +70,7 @@ export class Probes implements Observer {
   /** Returns the id of the request. */
   confirm(node: SimNode, dot: Dot): number {
     return this.#fleet.ask(node, (id) => {
-      this.#writes.set(id, dot)
+      this.#writes.set(id, { dot, at: this.#fleet.time })
       return {
         type: 'confirm',
         id,
@@ -74,23 +87,30 @@ export class Probes implements Observer {
 
   #askReaders(member: SimNode): void {
     this.#fleet.ask(member, (id) => {
-      this.#contexts.set(id, member.live.replica.context.snapshot())
+      this.#holdings.set(id, holdingsOf(this.#fleet, member))
       return { type: 'readersConverged', id, withinMs: WITHIN_MS }
     })
   }
 
   started(node: SimNode): void {
-    if (this.#causes.lostDisks.has(node)) return
+    const { audit } = this.#fleet
     for (const id of this.#confirmed.get(node.id) ?? []) {
-      const dot = this.#writes.get(id)!
+      const { dot, at } = this.#writes.get(id)!
       const isDurable = node.live.replica.context.covers(dot.actor, dot.counter)
-      check(isDurable, 'confirmation', () => `${node.id} has lost ${short(dot)} in a crash`)
+      audit.judge(
+        'confirmations',
+        () =>
+          check(isDurable, 'confirmation', () => `${node.id} has lost ${short(dot)} in a crash`),
+        { 'lost-disk': node.lostDataAt >= at },
+      )
     }
   }
 
-  after(_node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
+  after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
     for (const effect of effects) {
       if (effect.type === 'readerConvergence') this.#checkReaders(effect.id, effect.result)
+      else if (effect.type === 'freshness') this.#checkFreshness(node, effect.id, effect.peers)
+      else if (effect.type === 'dropping') node.lostDataAt = this.#fleet.time
       if (effect.type !== 'confirmed') continue
       for (const peer of effect.peers) {
         this.#confirmed.set(peer, [...(this.#confirmed.get(peer) ?? []), effect.id])
@@ -99,11 +119,26 @@ export class Probes implements Observer {
   }
 
   #checkReaders(id: number, { readers }: ReaderConvergence): void {
-    for (const { peer, standing } of this.#causes.hasAmnesia ? [] : readers) {
-      const { engine } = this.#fleet.readers.find((reader) => reader.id === peer)!
-      if (standing !== 'has-all' || engine === undefined) continue
-      const hasAll = engine.replica.context.includes(this.#contexts.get(id)!)
-      check(hasAll, 'false converged', () => `${peer} lacks changes of its member`)
+    const fleet = this.#fleet
+    for (const { peer, standing } of readers) {
+      if (standing !== 'has-all') continue
+      const reader = fleet.readers.find((one) => one.id === peer)!
+      fleet.audit.judge('converged', () =>
+        checkHasAll(fleet, 'false converged', reader, this.#holdings.get(id)!),
+      )
+    }
+  }
+
+  /** The core answers for each linked peer. For the other members a daemon asks whether the fleet has converged. */
+  #checkFreshness(node: SimNode, id: number, peers: readonly PeerFreshness[]): void {
+    const { staleMs, sources } = this.#reads.get(id)!
+    this.#reads.delete(id)
+    for (const { peer, ageMs = Infinity } of peers) {
+      const source = sources.find((one) => one.node.id === peer)
+      if (source === undefined || ageMs > staleMs) continue
+      this.#fleet.audit.judge('max-staleness', () =>
+        checkHasAll(this.#fleet, 'false freshness', node, source),
+      )
     }
   }
 }

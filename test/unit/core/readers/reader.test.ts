@@ -127,9 +127,10 @@ describe('a read-only replica (reader)', () => {
       const { hub, shop } = fleet
       fleet.run(hub, 'HSET h a 1', 'PEXPIRE h 9000000')
       // It is lost in a way that no order explains.
-      fleet.order.isBroken = true
       const { replica } = hub.live
-      replica.remove([...replica.fromDot('', 0)].at(-1)!)
+      const record = [...replica.fromDot('', 0)].at(-1)!
+      fleet.mutations.lostInMemory([record])
+      replica.remove(record)
       replica.settle()
       fleet.agree()
       assert.equal(fleet.view(shop, 'h').deadline, Infinity)

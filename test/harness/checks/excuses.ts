@@ -1,0 +1,348 @@
+/**
+ * Every condition under which a checker accepts what its property forbids, or does not judge it.
+ *
+ * An excuse is a limit of the product, so a page for users states it. It follows from a fault that the harness has injected, never from
+ * a report of the product alone, and should cover one node and item for a bounded time. A blind spot is a limit of a checker.
+ */
+
+export const CHECKERS = [
+  'complete',
+  'complete-as-of',
+  'first sync',
+  'kept',
+  'catching-up',
+  'converged',
+  'max-staleness',
+  'confirmations',
+  'alarms',
+  'commits',
+  'Redis replies',
+  'counts and watchers',
+  'fast clock',
+  'influence',
+  'format switch',
+  'recovery',
+] as const
+export type Checker = (typeof CHECKERS)[number]
+
+interface Entry {
+  checkers: readonly Checker[]
+  /** Under `docs`, and not in `internals`. */
+  page: string
+  /** As the page has it, without links and emphasis. */
+  sentence: string
+  /** A mutant that breaks what lies next to the excuse, and still dies. */
+  mutant?: string
+}
+
+const COMPLETENESS = ['complete', 'complete-as-of', 'first sync'] as const
+const ORDER = ['kept', 'catching-up', 'confirmations'] as const
+const HAS_ALL = ['converged', 'max-staleness'] as const
+const VERDICTS = [...COMPLETENESS, ...ORDER, ...HAS_ALL] as const
+
+const CONSISTENCY = 'concepts/consistency.md'
+const DATA_TYPES = 'concepts/data-types.md'
+const EXPIRY = 'concepts/expiry.md'
+const ORDER_PAGE = 'concepts/order.md'
+const TROUBLESHOOTING = 'operating/troubleshooting.md'
+const UPGRADE = 'operating/upgrade.md'
+
+export const EXCUSES = {
+  // Disks and memory.
+
+  'bad-memory': {
+    checkers: [...VERDICTS, 'alarms', 'commits', 'counts and watchers', 'recovery'],
+    page: CONSISTENCY,
+    sentence:
+      'Faulty RAM can drop values or invent changes, and no verdict about those can be trusted, also on the peers that have believed it.',
+    mutant: 'R13',
+  },
+  'reused-dots': {
+    checkers: [...VERDICTS, 'alarms', 'commits', 'counts and watchers', 'recovery'],
+    page: 'operating/storage.md',
+    sentence:
+      'Never start a daemon on a copy of a data directory, and never replace one by an older copy: two daemons with the same identity can lose writes.',
+    mutant: 'R14',
+  },
+  'conflict-unreported': {
+    checkers: ['commits', 'recovery'],
+    page: CONSISTENCY,
+    sentence:
+      'Those daemons log `DUPLICATE_IDENTITY` or `DOT_CONFLICT`, and save both values in `conflicts.jsonl`, unless one was deleted or overwritten before they met.',
+    mutant: 'R14',
+  },
+  'lost-disk': {
+    checkers: [...HAS_ALL, 'confirmations', 'alarms', 'recovery'],
+    page: CONSISTENCY,
+    sentence:
+      'An acknowledged write is lost if, before a peer has it: - its disk is lost or rolled back.',
+    mutant: 'R8',
+  },
+  'unsynced-gossip': {
+    checkers: HAS_ALL,
+    page: 'operating/storage.md',
+    sentence: 'A crash in between takes it back until a peer sends it again.',
+    mutant: 'R18 peers',
+  },
+  'clone-original': {
+    checkers: ['alarms'],
+    page: TROUBLESHOOTING,
+    sentence:
+      'The original then receives writes that bear its own name, and logs `STORE_ROLLED_BACK`.',
+  },
+  'store-failed': {
+    checkers: ['Redis replies', 'commits'],
+    page: 'operating/capacity.md',
+    sentence:
+      'On a full disk a daemon refuses writes with `STORE_FAILED`, and recovers when there is room. It serves reads',
+    mutant: 'R18 peers',
+  },
+  overloaded: {
+    checkers: ['Redis replies'],
+    page: TROUBLESHOOTING,
+    sentence: 'more writes wait for the disk than `limits.writeQueueBytes` allows',
+  },
+  'memory-full': {
+    checkers: ['Redis replies', 'recovery'],
+    page: 'operating/capacity.md',
+    sentence:
+      'When the memory is nearly full, the daemon refuses writes that make a map larger, with `MEMORY_FULL`.',
+    mutant: 'E11',
+  },
+
+  // Completeness.
+
+  founder: {
+    checkers: ['first sync'],
+    page: 'operating/setup.md',
+    sentence:
+      'Give `--first` to exactly one daemon of a new fleet: the others sync from it, and it has nobody to sync from.',
+  },
+  'full-founder': {
+    checkers: ['first sync'],
+    page: CONSISTENCY,
+    sentence:
+      'The daemon has restarted, is partitioned or is full, so later writes may not be here',
+  },
+  'lone-member': {
+    checkers: ['complete', 'complete-as-of'],
+    page: CONSISTENCY,
+    sentence:
+      'A founder that has met no member yet, or a daemon that was told to forget all others, counts as the only one.',
+  },
+  'leaf-lag': {
+    checkers: ['complete'],
+    page: CONSISTENCY,
+    sentence: 'A confirmation lasts for 15 s by default, and longer on leaves and metered links.',
+    mutant: 'L10 leaf',
+  },
+  'in-transit': {
+    checkers: COMPLETENESS,
+    page: CONSISTENCY,
+    sentence: 'Its age does not include the time that it spent on the network.',
+  },
+  'as-of-clock': {
+    checkers: ['complete-as-of'],
+    page: CONSISTENCY,
+    sentence: 'The time of `complete-as-of` can be too late by as much as a clock was ahead.',
+  },
+
+  // Order.
+
+  'named-writer': {
+    checkers: ['catching-up'],
+    page: ORDER_PAGE,
+    sentence:
+      'It usually names the writers that are out of order, and keeps the order of all others.',
+    mutant: 'O6 covered',
+  },
+  'may-catch-up': {
+    checkers: ['recovery'],
+    page: ORDER_PAGE,
+    sentence:
+      'It says `catching-up` during its first sync, after damage to its store, when it has missed more than 16,384 changes or 32 MiB, while it is full, and after a write has waited too long.',
+    mutant: 'O8 early',
+  },
+  'order-across-restore': {
+    checkers: ['kept', 'catching-up'],
+    page: ORDER_PAGE,
+    sentence: 'Its new writes can show before those that its disk lacked.',
+    mutant: 'O3',
+  },
+  'written-off': {
+    checkers: ORDER,
+    page: ORDER_PAGE,
+    sentence: 'Within some minutes a daemon logs `ORDER_BROKEN`, and all say `kept` again.',
+    mutant: 'O9 time',
+  },
+  'order-presumed': {
+    checkers: [...ORDER, 'alarms'],
+    page: ORDER_PAGE,
+    sentence:
+      'If no peer can vouch for the order of its data, as after an upgrade or after damage to every store, a daemon logs `ORDER_PRESUMED`: `kept` then covers only the writes that arrive later.',
+    mutant: 'O10 unverified',
+  },
+  'order-off': {
+    checkers: ['confirmations'],
+    page: UPGRADE,
+    sentence: 'A confirmation then covers only its own write',
+    mutant: 'O10 confirmation',
+  },
+
+  // Members.
+
+  'silent-member': {
+    checkers: ['alarms', 'format switch'],
+    page: CONSISTENCY,
+    sentence:
+      'Order, garbage collection and upgrades do not wait for a member that a daemon has never heard of, has forgotten, or has not reached for `members.forgetAfter`.',
+    mutant: 'E13',
+  },
+  'unproven-deletes': {
+    checkers: ['alarms', 'recovery'],
+    page: CONSISTENCY,
+    sentence:
+      'If a peer reports very many deletes that nothing proves, the keys are kept until that is confirmed',
+    mutant: 'R13 restart',
+  },
+  'held-after-upgrade': {
+    checkers: ['alarms'],
+    page: UPGRADE,
+    sentence: 'Right after its upgrade, it can hold back real deletes.',
+    mutant: 'R13 hour',
+  },
+  'repeated-comparison': {
+    checkers: ['recovery'],
+    page: CONSISTENCY,
+    sentence:
+      'A daemon that is catching up, or waits for a delete to be confirmed, repeats its requests meanwhile.',
+    mutant: 'repair in vain',
+  },
+  'no-complete-copy': {
+    checkers: ['recovery'],
+    page: 'operating/backup.md',
+    sentence:
+      'A map that was still syncing when it was backed up stays so, until `hearsay map create NAME` declares it complete.',
+  },
+
+  // Readers.
+
+  'reader-diverged': {
+    checkers: ['alarms', 'recovery'],
+    page: TROUBLESHOOTING,
+    sentence: 'If all members are restored from a backup, a reader has changes that they lack.',
+    mutant: 'L8 ahead',
+  },
+  'reader-ahead': {
+    checkers: ['alarms'],
+    page: TROUBLESHOOTING,
+    sentence: 'If members are away, bring them back before you resync: they may have the changes.',
+  },
+  'diverged-traffic': {
+    checkers: ['recovery'],
+    page: TROUBLESHOOTING,
+    sentence: 'Until a resync it fetches the keys that differ once a minute.',
+  },
+  'reader-retains': {
+    checkers: [...ORDER, 'converged'],
+    page: 'concepts/maps.md',
+    sentence:
+      'A reader keeps a TTL or the reset of a counter that its member has freed, for as long as it has values that they hide.',
+    mutant: 'L7',
+  },
+
+  // Clocks and expiry.
+
+  'own-clock': {
+    checkers: [...ORDER, ...HAS_ALL],
+    page: EXPIRY,
+    sentence: 'Each daemon hides the key when its own clock reaches it',
+    mutant: 'O9 clock',
+  },
+  'freed-early': {
+    checkers: [...VERDICTS, 'alarms', 'commits'],
+    page: EXPIRY,
+    sentence:
+      'A daemon that has freed keys by a clock that its peers contradict logs `EXPIRY_REVOKED`, and fetches them again: those that no peer had are lost, and later writes show without them.',
+    mutant: 'E19',
+  },
+  'wrong-clock': {
+    checkers: ['alarms', 'commits', 'Redis replies', 'fast clock', 'recovery'],
+    page: EXPIRY,
+    sentence: 'Wrong clocks can lose an extension or a key without an alarm.',
+    mutant: 'R12 doubt',
+  },
+  evicts: {
+    checkers: ['influence'],
+    page: EXPIRY,
+    sentence: 'Rather than refuse a write, a daemon evicts expired keys without asking anybody',
+    mutant: 'L5',
+  },
+  'extension-lost': {
+    checkers: ['alarms', 'Redis replies'],
+    page: EXPIRY,
+    sentence:
+      'An `EXPIRE` or `PERSIST` that only absent members know is lost when the others free the key without them: after `expiry.hold`, when memory is short, or when these members are forgotten.',
+    mutant: 'E17',
+  },
+  'freed-in-part': {
+    checkers: ['Redis replies'],
+    page: EXPIRY,
+    sentence:
+      "And if a key is freed while an absent member writes to it, only that member's writes survive, so a hash or a counter can return in part.",
+    mutant: 'E8 hold',
+  },
+  'lone-after-damage': {
+    checkers: ['recovery'],
+    page: EXPIRY,
+    sentence:
+      'A lone daemon whose store was damaged may not know that it is alone, and then keeps them until its memory is full.',
+  },
+  'format-1': {
+    checkers: ['alarms', 'Redis replies', 'recovery'],
+    page: UPGRADE,
+    sentence:
+      'A write can be lost when another machine extends its key, or still holds its expired predecessor.',
+    mutant: 'E14',
+  },
+
+  // Merges of concurrent commands.
+
+  'resets-forgotten': {
+    checkers: ['Redis replies'],
+    page: DATA_TYPES,
+    sentence: 'If the log has `RESETS_FORGOTTEN`, tombstones went early',
+    mutant: 'K18 repeat',
+  },
+  'several-ttls': {
+    checkers: ['Redis replies'],
+    page: EXPIRY,
+    sentence:
+      'What two machines create concurrently under one key expires separately until the next `EXPIRE`, so the removal of an element can shorten the TTL.',
+    mutant: 'E3',
+  },
+  'beside-fixed-ttl': {
+    checkers: ['Redis replies'],
+    page: EXPIRY,
+    sentence:
+      'A concurrent value with a fixed TTL outlasts an `EXPIRE` of its key, until `SET … KEEPTTL` replaces both and keeps the TTL of that `EXPIRE`.',
+    mutant: 'E2',
+  },
+  'hidden-type': {
+    checkers: ['Redis replies'],
+    page: DATA_TYPES,
+    sentence: 'Concurrent writes can still give one key two types.',
+  },
+} as const satisfies Record<string, Entry>
+
+export const BLIND_SPOTS = {
+  'after-amnesia': 'what a command has seen is unknown once any replica has lost data',
+  'unknown-outcome': 'a command may be durable although its client got no response',
+  'unordered-scores': 'the timestamps of concurrent ZADDs are known only within bounds',
+  'timer-due': 'any event runs the timers that are due, so its effects may not be its own',
+  'bulk-message': 'a request can be the occasion to send a peer the chunk that it waits for',
+  'small-messages': 'most bytes of very small messages are not data',
+  poison: 'an unreadable item is pulled again and again, so traffic is not idle',
+} as const
+
+export type Excuse = keyof typeof EXCUSES | keyof typeof BLIND_SPOTS

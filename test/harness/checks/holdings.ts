@@ -1,0 +1,106 @@
+/** Judges the claim that a node has all that another one had: every write, its value, and the effect of every delete. */
+import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
+import { isExpiryRecordSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
+import type { ActorId } from '../../../src/core/dots/bytes.ts'
+import * as intervals from '../../../src/core/dots/intervals.ts'
+import type { Intervals } from '../../../src/core/dots/intervals.ts'
+import { dotToLookupKey } from '../../../src/core/map/item.ts'
+import type { Dot, Item } from '../../../src/core/map/item.ts'
+import { Loader } from '../../../src/core/map/records/loader.ts'
+import type { Replica } from '../../../src/core/map/replica.ts'
+import { short } from '../fleet-text.ts'
+import type { SimCluster, SimNode } from '../fleet.ts'
+import { quickHash } from '../quick-hash.ts'
+import type { Excuses } from './audit.ts'
+import { check } from './check-failure.ts'
+import { hasExpired } from './mutations.ts'
+import type { Mutation } from './mutations.ts'
+
+/** What a node had at one moment. */
+export interface Holdings {
+  node: SimNode
+  run: number
+  at: number
+  wall: number
+  context: Map<ActorId, Intervals>
+  held: Set<string>
+  /** The values that it missed itself. */
+  missing: Set<Mutation>
+}
+
+export function holdingsOf(fleet: SimCluster, node: SimNode): Holdings {
+  const { replica } = node.live
+  return {
+    node,
+    run: node.run,
+    at: fleet.time,
+    wall: fleet.now(node).wall,
+    context: new Map(replica.context),
+    held: new Set(Array.from(replica.fromDot('', 0), dotToLookupKey)),
+    missing: new Set(fleet.mutations.missingFrom(node, replica)),
+  }
+}
+
+/** If the process has died since, what its disk has: a verdict is about durable data. */
+function replicaOf(node: SimNode): Replica {
+  if (node.engine !== undefined) return node.live.replica
+  const loader = new Loader(quickHash)
+  loader.add(node.disk.records())
+  return loader.finish().replica
+}
+
+export function checkHasAll(
+  fleet: SimCluster,
+  property: string,
+  node: SimNode,
+  source: Holdings,
+): void {
+  const { audit, mutations } = fleet
+  const replica = replicaOf(node)
+  const had = ({ actor, counter }: Dot): boolean =>
+    intervals.covers(source.context.get(actor) ?? intervals.EMPTY, counter)
+  // Either may have lost its disk after it had answered, or the source before.
+  const ofPair: Excuses = {
+    'lost-disk': Math.max(node.lostDataAt, source.node.lostDataAt) >= source.at,
+    'unsynced-gossip': source.node.run !== source.run || !source.node.isOn,
+  }
+  audit.weaken(ofPair)
+  const fail = (excuses: Excuses, what: string): void =>
+    check(audit.excuses({ ...excuses, ...ofPair }), property, () => {
+      return `${node.id} ${what}, unlike ${source.node.id} at ${source.at}`
+    })
+  for (const [actor, set] of source.context) {
+    const lacking = intervals.subtract(set, replica.context.get(actor))
+    if (lacking.length === 0) continue
+    const lacked = mutations.of(actor).filter(({ counter }) => intervals.covers(lacking, counter))
+    for (const one of lacked) fail(mutations.excusesOf(one), `lacks ${short(one)}`)
+    if (lacked.length < intervals.count(lacking))
+      fail(
+        mutations.excusesOfActor(actor),
+        `lacks dots from ${short({ actor, counter: lacking[0]! })}`,
+      )
+  }
+  const missing = mutations.missingFrom(node, replica)
+  for (const one of missing.filter((value) => had(value) && !source.missing.has(value)))
+    fail(
+      mutations.excusesOfMissing(one),
+      `lacks ${short(one)} of ${one.item!.key} and its successors`,
+    )
+  const { wall } = fleet.now(node)
+  for (const item of replica.fromDot('', 0)) {
+    if (!had(item) || source.held.has(dotToLookupKey(item)) || hasExpired(item, wall)) continue
+    const mutation = mutations.get(item)
+    const isDeleted = mutation?.supersededBy.some((by) => !by.isFreeing && had(by)) === true
+    const excuses: Excuses = {
+      ...mutations.excusesOfRemoval(item),
+      'own-clock': !isDeleted && hasExpired(item, source.wall),
+      'reader-retains': mayBeRetained(node, item),
+    }
+    fail(excuses, `holds ${short(item)} of ${item.key}`)
+  }
+}
+
+/** A reader defers the removal of an expiry record or a tombstone (L7). */
+export function mayBeRetained({ role }: SimNode, item: Item): boolean {
+  return role === 'reader' && (isExpiryRecordSubkey(item.key) || isTombstone(item))
+}

@@ -1,0 +1,183 @@
+/**
+ * Every mutation of a fleet, recorded where it is made, and which items faults have touched. Verdicts are judged against it, so
+ * that they are about keys and values: a context alone cannot tell a deleted value from a lost one.
+ */
+import type { ActorId } from '../../../src/core/dots/bytes.ts'
+import type { Delta } from '../../../src/core/map/delta.ts'
+import type { Dot, Item } from '../../../src/core/map/item.ts'
+import type { Replica } from '../../../src/core/map/replica.ts'
+import type { Observer } from '../fleet-options.ts'
+import type { SimCluster } from '../fleet.ts'
+import { START_WALL_MS } from '../sim-node.ts'
+import type { SimNode } from '../sim-node.ts'
+import type { Excuses } from './audit.ts'
+import { isUpkeep } from './recorder.ts'
+
+export interface Mutation extends Dot {
+  writer: SimNode
+  /** Absent for a delete. */
+  item: Item | undefined
+  endsWrite: boolean
+  /** A delete by garbage collection or eviction, for which no client has asked. */
+  isFreeing: boolean
+  /** The clock of its writer. */
+  wall: number
+  supersedes: readonly Mutation[]
+  supersededBy: Mutation[]
+}
+
+export class Mutations implements Observer {
+  /** The oldest first, so each comes before its successors. */
+  readonly all: Mutation[] = []
+  readonly #fleet: SimCluster
+  readonly #byActor = new Map<ActorId, Mutation[]>()
+  readonly #lostInMemory = new Set<Mutation>()
+  readonly #falseActors = new Map<ActorId, 'bad-memory' | 'reused-dots'>()
+  /** By how much the clock of each node has been ahead at most, and any clock behind. */
+  readonly #aheadMs = new Map<SimNode, number>()
+  #behindMs = 0
+  /** The latest time that a fast clock has shown. */
+  #fastWall = 0
+
+  constructor(fleet: SimCluster) {
+    this.#fleet = fleet
+  }
+
+  get actors(): Iterable<ActorId> {
+    return this.#byActor.keys()
+  }
+
+  /** Indexed by counter, from 1. */
+  of(actor: ActorId): readonly Mutation[] {
+    return this.#byActor.get(actor) ?? []
+  }
+
+  get({ actor, counter }: Dot): Mutation | undefined {
+    return this.#byActor.get(actor)?.[counter]
+  }
+
+  aheadMs(node: SimNode): number {
+    return this.#aheadMs.get(node) ?? 0
+  }
+
+  before(node: SimNode): void {
+    const { wall } = this.#fleet.now(node)
+    const error = wall - START_WALL_MS - this.#fleet.time
+    if (error < 0) this.#behindMs = Math.max(this.#behindMs, -error)
+    if (error <= 0) return
+    this.#aheadMs.set(node, Math.max(this.aheadMs(node), error))
+    this.#fastWall = Math.max(this.#fastWall, wall)
+  }
+
+  wrote(writer: SimNode, deltas: readonly Delta[]): void {
+    const { wall } = this.#fleet.now(writer)
+    for (const delta of deltas) {
+      const { actor, counter } = delta.dot
+      const mutation: Mutation = {
+        actor,
+        counter,
+        writer,
+        item: delta.item,
+        endsWrite: delta === deltas.at(-1),
+        isFreeing: delta.item === undefined && isUpkeep(deltas),
+        wall,
+        supersedes: delta.supersedes.flatMap((dot) => this.get(dot) ?? []),
+        supersededBy: [],
+      }
+      if (!this.#byActor.has(actor)) this.#byActor.set(actor, [])
+      this.#byActor.get(actor)![counter] = mutation
+      this.all.push(mutation)
+      for (const gone of mutation.supersedes) gone.supersededBy.push(mutation)
+    }
+  }
+
+  /** A replica has lost these items from its memory, and kept their dots. */
+  lostInMemory(dots: readonly Dot[]): void {
+    for (const mutation of dots.flatMap((dot) => this.get(dot) ?? []))
+      this.#lostInMemory.add(mutation)
+  }
+
+  /** Some replica claims dots that the actor has not made, or has other contents under them. */
+  falsify(actor: ActorId, cause: 'bad-memory' | 'reused-dots'): void {
+    this.#falseActors.set(actor, cause)
+  }
+
+  excusesOfActor(actor: ActorId): Excuses {
+    const cause = this.#falseActors.get(actor)
+    return cause === undefined ? {} : { [cause]: true }
+  }
+
+  /** Why a replica may lack the item or the effect of one of some mutations, whatever it says. */
+  excusesOf(...some: Mutation[]): Excuses {
+    for (const mutation of some) {
+      const { actor, item, supersededBy } = mutation
+      const cause = this.#falseActors.get(actor)
+      if (cause !== undefined) return { [cause]: true }
+      if (this.#lostInMemory.has(mutation)) return { 'bad-memory': true }
+      const isFreedEarly =
+        (item !== undefined && hasExpired(item, this.#fastWall)) ||
+        [mutation, ...supersededBy].some((one) => this.#mayBeRevoked(one))
+      if (isFreedEarly) return { 'freed-early': true }
+    }
+    return {}
+  }
+
+  /** The same for an item that is missing: the cause may also have struck what replaced it. */
+  excusesOfMissing(mutation: Mutation): Excuses {
+    const chain = new Set([mutation])
+    for (const one of chain) for (const next of one.supersededBy) chain.add(next)
+    return this.excusesOf(...chain)
+  }
+
+  /** Why a replica may hold an item that another one has removed. */
+  excusesOfRemoval(dot: Dot): Excuses {
+    const mutation = this.get(dot)
+    const removers = mutation?.supersededBy ?? []
+    return {
+      'bad-memory': mutation !== undefined && this.#lostInMemory.has(mutation),
+      'freed-early': removers.some((one) => this.#mayBeRevoked(one)),
+      ...Object.assign({}, ...[dot, ...removers].map(({ actor }) => this.excusesOfActor(actor))),
+    }
+  }
+
+  /** An eviction is revoked only if two clocks differ by more than `expiry.skew` (E19). */
+  #mayBeRevoked({ isFreeing, writer }: Mutation): boolean {
+    return isFreeing && this.aheadMs(writer) + this.#behindMs > this.#fleet.settings.expiry.skew
+  }
+
+  /**
+   * The values among `candidates` that a client misses without a reason. The replica covers the dot, and shows neither the value nor
+   * a transitive successor, and none of these is a delete or has expired.
+   */
+  missingFrom(
+    node: SimNode,
+    replica: Replica,
+    candidates: readonly Mutation[] = this.all,
+  ): Mutation[] {
+    const wall = Math.max(this.#fleet.now(node).wall, START_WALL_MS + this.#fleet.time)
+    const explained = new Map<Mutation, boolean>()
+    const isExplained = (mutation: Mutation): boolean => {
+      const { item, supersededBy } = mutation
+      if (item === undefined || hasExpired(item, wall)) return true
+      const is = explained.get(mutation) ?? (shows(replica, item) || supersededBy.some(isExplained))
+      explained.set(mutation, is)
+      return is
+    }
+    // The latest first, so that the recursion stays shallow.
+    return candidates
+      .toReversed()
+      .filter((one) => replica.context.covers(one.actor, one.counter) && !isExplained(one))
+  }
+}
+
+/** By an expiry of its own. The TTL of an incarnation ends with a delete. */
+export function hasExpired({ expiry }: Item, wall: number): boolean {
+  return expiry > 0 && expiry <= wall
+}
+
+/** Reads by key, as a client does, and compares the hash of the content. */
+function shows(replica: Replica, { key, actor, counter, lane0 }: Item): boolean {
+  return replica
+    .siblings(key)
+    .some((one) => one.counter === counter && one.actor === actor && one.lane0 === lane0)
+}
