@@ -51,14 +51,21 @@ export const EXCUSES = {
   // Disks and memory.
 
   'bad-memory': {
-    checkers: [...VERDICTS, 'alarms', 'commits', 'counts and watchers', 'recovery'],
+    checkers: [
+      ...VERDICTS,
+      'alarms',
+      'commits',
+      'Redis replies',
+      'counts and watchers',
+      'recovery',
+    ],
     page: CONSISTENCY,
     sentence:
       'Faulty RAM can drop values or invent changes, and no verdict about those can be trusted, also on the peers that have believed it.',
     mutant: 'R13',
   },
   'reused-dots': {
-    checkers: [...VERDICTS, 'alarms', 'commits', 'counts and watchers', 'recovery'],
+    checkers: [...VERDICTS, 'alarms', 'commits', 'Redis replies', 'recovery'],
     page: 'operating/storage.md',
     sentence:
       'Never start a daemon on a copy of a data directory, and never replace one by an older copy: two daemons with the same identity can lose writes.',
@@ -144,7 +151,8 @@ export const EXCUSES = {
   'as-of-clock': {
     checkers: ['complete-as-of'],
     page: CONSISTENCY,
-    sentence: 'The time of `complete-as-of` can be too late by as much as a clock was ahead.',
+    sentence:
+      'The time of `complete-as-of` can be too late by as much as the clock was ahead, or on a leaf that of its member was wrong.',
   },
 
   // Order.
@@ -336,7 +344,7 @@ export const EXCUSES = {
 } as const satisfies Record<string, Entry>
 
 export const BLIND_SPOTS = {
-  'after-amnesia': 'what a command has seen is unknown once any replica has lost data',
+  'after-amnesia': 'what a replica knows after it has lost data is unknown until it equals another',
   'unknown-outcome': 'a command may be durable although its client got no response',
   'unordered-scores': 'the timestamps of concurrent ZADDs are known only within bounds',
   'timer-due': 'any event runs the timers that are due, so its effects may not be its own',

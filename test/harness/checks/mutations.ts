@@ -60,6 +60,10 @@ export class Mutations implements Observer {
     return this.#aheadMs.get(node) ?? 0
   }
 
+  get behindMs(): number {
+    return this.#behindMs
+  }
+
   before(node: SimNode): void {
     const { wall } = this.#fleet.now(node)
     const error = wall - START_WALL_MS - this.#fleet.time

@@ -113,18 +113,19 @@ export class CompletenessChecker implements Observer {
     if (verdict.state === 'complete') audit.judge('complete', () => this.#checkComplete(node))
     else {
       const asOf = verdict.asOf - START_WALL_MS
-      const aheadMs = this.#aheadMs(node)
+      const errorMs = this.#clockErrorMs(node)
       const checkAsOf = (): void =>
-        this.#checkAsOf(node, verdict.state, asOf, { 'as-of-clock': aheadMs > 0 }, aheadMs)
+        this.#checkAsOf(node, verdict.state, asOf, { 'as-of-clock': errorMs > 0 }, errorMs)
       audit.judge('complete-as-of', checkAsOf)
     }
   }
 
-  /** A leaf takes its time from members, and a cloned disk from its original. */
-  #aheadMs(node: SimNode): number {
+  /** A cloned disk has the time of its original. A leaf takes an age from its member, which a clock that stands still makes too small. */
+  #clockErrorMs(node: SimNode): number {
     const { peers, mutations } = this.#fleet
     const clocks = [node, ...(isLeaf(node) ? peers : this.#causes.cloned)]
-    return Math.max(...clocks.map((one) => mutations.aheadMs(one)))
+    const aheadMs = Math.max(...clocks.map((one) => mutations.aheadMs(one)))
+    return isLeaf(node) ? aheadMs + mutations.behindMs : aheadMs
   }
 
   #isAlone(node: SimNode): boolean {
