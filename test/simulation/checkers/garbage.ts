@@ -75,7 +75,10 @@ export class GarbageChecker {
     // A node notices with its next event that its clock was set.
     for (const node of this.#fleet.running) this.#fleet.dispatch(node, { type: 'tick' })
     const isQuiet =
-      commands.isExact && scenario.world.format === 'format 2' && this.#fleet.time < 5 * DAY_MS
+      commands.isExact &&
+      !causes.hasAmnesia &&
+      scenario.world.format === 'format 2' &&
+      this.#fleet.time < 5 * DAY_MS
     commands.watchers.isQuiet = isQuiet
     this.#freed('expired items', (node) => this.#expired(node))
     commands.watchers.isQuiet = false

@@ -39,15 +39,15 @@ export function mayKnow({ maybe }: Known, { node, count }: Stamp): boolean {
 }
 
 export class Knowledge {
-  readonly #nodes: readonly SimNode[]
   readonly #known: Known[]
   /** For each node, what it was sure of at each number of batches on its disk. */
   readonly #saved: { batches: number; sure: Vector }[][]
   readonly #commands: (Stamp & FirstDot)[][]
+  /** How many commands each node had run when it last lost data. */
+  readonly #forgotten = new Map<SimNode, number>()
 
   constructor(nodes: readonly SimNode[]) {
     const none = nodes.map(() => 0)
-    this.#nodes = nodes
     this.#known = nodes.map(() => ({ sure: none, maybe: none }))
     this.#saved = nodes.map(() => [{ batches: 0, sure: none }])
     this.#commands = nodes.map(() => [])
@@ -82,8 +82,8 @@ export class Knowledge {
   }
 
   /** Raises `sure`. */
-  compare(node: SimNode): void {
-    for (const other of this.#nodes) {
+  compare(node: SimNode, others: readonly SimNode[]): void {
+    for (const other of others) {
       const [own, theirs] = [this.of(node).sure, this.of(other).sure]
       if (own.every((count, at) => count === theirs[at])) continue
       if (!other.isOn || !holdTheSame(node, other)) continue
@@ -98,6 +98,20 @@ export class Knowledge {
     const { sure } = saved.at(-1)!
     for (const stamp of this.#commands[node.index]!.slice(sure[node.index])) stamp.isLost = true
     this.#known[node.index] = { ...this.of(node), sure }
+  }
+
+  /** The node has lost its disk, or a part of it. */
+  forgot(node: SimNode): void {
+    const { sure, maybe } = this.of(node)
+    const none = sure.map(() => 0)
+    this.#forgotten.set(node, this.#commands[node.index]!.length)
+    this.#known[node.index] = { sure: none, maybe }
+    this.#saved[node.index] = [{ batches: 0, sure: none }]
+  }
+
+  /** A version vector cannot say that a node knows its next command without its earlier ones. */
+  knowsOwnCommands(node: SimNode): boolean {
+    return this.of(node).sure[node.index]! >= (this.#forgotten.get(node) ?? 0)
   }
 
   #learn(node: SimNode, sure: Vector): void {

@@ -69,6 +69,10 @@ export class CommandClients implements Observer {
   #hasUnknownOutcome = false
   /** Nodes that have had a failed commit since their start. */
   readonly #failedStores = new Set<SimNode>()
+  /** A node has run a command before it had got back its earlier ones, which it had lost with its disk. */
+  #hasWrittenBlindly = false
+  /** When each node had last lost data, as of its latest start. */
+  readonly #lostDataAt = new Map<SimNode, number>()
   #hasSwitched = false
   readonly #wallMax = new Map<SimNode, number>()
   #commands = 0
@@ -92,14 +96,19 @@ export class CommandClients implements Observer {
     return this.#keys.size > 0 && firstOf(this.#waivers) === undefined
   }
 
-  /** The same, and counts the check that `checker` leaves out. */
+  /** Whether it can also tell what must be freed. Counts the check that `checker` leaves out otherwise. */
   mayJudge(checker: Checker): boolean {
-    return this.#keys.size > 0 && !this.#fleet.audit.skips(checker, this.#waivers)
+    const waivers = { ...this.#waivers, 'after-amnesia': this.#causes.hasAmnesia }
+    return this.#keys.size > 0 && !this.#fleet.audit.skips(checker, waivers)
   }
 
   get #waivers(): Excuses {
+    const { hasBadMemory, hasReusedDots, lostDisks } = this.#causes
     return {
-      'after-amnesia': this.#causes.hasAmnesia,
+      // Nobody pulls from a reader.
+      'bad-memory': hasBadMemory && this.#fleet.peers.some((one) => lostDisks.has(one)),
+      'reused-dots': hasReusedDots,
+      'after-amnesia': this.#hasWrittenBlindly,
       'unknown-outcome': this.#hasUnknownOutcome,
       'wrong-clock': this.#causes.clockErrorMs > DAY_MS,
     }
@@ -199,7 +208,11 @@ export class CommandClients implements Observer {
     const hasChanged = effects.some(({ type }) => type === 'changed')
     if (isCommit) this.judge([node])
     const { audit } = this.#fleet
-    if ((isCommit || hasChanged) && audit.skips('counts and watchers', this.#causes.falseClaims))
+    const mayBeBroken = this.#causes.hasBadMemory && this.#causes.lostDisks.has(node)
+    if (
+      (isCommit || hasChanged) &&
+      audit.skips('counts and watchers', { 'bad-memory': mayBeBroken })
+    )
       return
     const { replica } = node.live
     const { wall } = this.#fleet.now(node)
@@ -215,6 +228,8 @@ export class CommandClients implements Observer {
 
   started(node: SimNode): void {
     this.#failedStores.delete(node)
+    if (node.lostDataAt > (this.#lostDataAt.get(node) ?? -Infinity)) this.#knowledge.forgot(node)
+    this.#lostDataAt.set(node, node.lostDataAt)
     this.watchers.crashed(node)
   }
 
@@ -244,6 +259,7 @@ export class CommandClients implements Observer {
         this.#fleet.roster.removed.size + this.#causes.forgetting.size > 0,
       'format-1': all.some(({ isOld }) => isOld),
       ...this.#waivers,
+      'after-amnesia': this.#causes.hasAmnesia,
       'wrong-clock': this.#causes.hadWrongClock,
     })
     check(hasCause, 'false EXTENSION_LOST', () => `${node.id} names ${keys.join(' ')}`)
@@ -253,6 +269,7 @@ export class CommandClients implements Observer {
   /** The commands of the node's client are durable, and the client has their answers. */
   #acknowledged(node: SimNode, { exchanges, first }: Running): void {
     this.allowCollection()
+    this.#hasWrittenBlindly ||= !this.#knowledge.knowsOwnCommands(node)
     for (const exchange of exchanges) {
       const { words, answer, before, after } = exchange
       const label = `#${++this.#commands} ${words.join(' ')}`
@@ -329,13 +346,18 @@ export class CommandClients implements Observer {
   judge(nodes: readonly SimNode[] = this.#fleet.running): void {
     const { audit } = this.#fleet
     const waivers = this.#waivers
+    // A resync drops what a reader knew at a moment of its own.
+    const known = this.#fleet.nodes.filter(
+      (one) => one.role !== 'reader' || !this.#causes.lostDisks.has(one),
+    )
     this.allowCollection()
     for (const node of this.#keys.size > 0 ? nodes : []) {
-      if (this.isExact) this.#knowledge.compare(node)
+      if (this.isExact && known.includes(node)) this.#knowledge.compare(node, known)
       const reader = this.#reader(node)
       for (const [name, key] of this.#keys) {
         const isInFlight = (): boolean => key.stamps.some((one) => !surelyKnows(reader.known, one))
         if (audit.skips('Redis replies', waivers)) continue
+        if (audit.skips('Redis replies', { 'after-amnesia': !known.includes(node) })) continue
         const mayRace = this.#hasOldRaces(key) || (key.isOld && key.hasTtl && isInFlight())
         if (audit.skips('Redis replies', { 'format-1': mayRace })) continue
         audit.judge('Redis replies', () => key.oracle.read(reader, this.#fleet.view(node, name)))
