@@ -89,7 +89,7 @@ export const EXCUSES = {
     checkers: HAS_ALL,
     page: 'operating/storage.md',
     sentence: 'A crash in between takes it back until a peer sends it again.',
-    mutant: 'R18 peers',
+    mutant: 'verdict session',
   },
   'clone-original': {
     checkers: ['alarms'],
@@ -124,6 +124,7 @@ export const EXCUSES = {
     page: 'operating/setup.md',
     sentence:
       'Give `--first` to exactly one daemon of a new fleet: the others sync from it, and it has nobody to sync from.',
+    mutant: 'verdict founder',
   },
   'full-founder': {
     checkers: ['first sync'],
@@ -136,6 +137,7 @@ export const EXCUSES = {
     page: CONSISTENCY,
     sentence:
       'A founder that has met no member yet, or a daemon that was told to forget all others, counts as the only one.',
+    mutant: 'verdict silence',
   },
   'leaf-lag': {
     checkers: ['complete'],
@@ -147,6 +149,7 @@ export const EXCUSES = {
     checkers: COMPLETENESS,
     page: CONSISTENCY,
     sentence: 'Its age does not include the time that it spent on the network.',
+    mutant: 'verdict restart',
   },
   'as-of-clock': {
     checkers: ['complete-as-of'],
@@ -217,7 +220,7 @@ export const EXCUSES = {
     checkers: ['alarms'],
     page: UPGRADE,
     sentence: 'Right after its upgrade, it can hold back real deletes.',
-    mutant: 'R13 hour',
+    mutant: 'verdict full',
   },
   'repeated-comparison': {
     checkers: ['recovery'],

@@ -9,6 +9,16 @@ const SHORT_LOGS = { repair: { removalsMax: 3 }, world: { logBytes: 0 } }
 
 export const VERDICTS: readonly Story[] = [
   {
+    name: 'a read with --max-staleness counts the time that a comparison takes',
+    nodes: 2,
+    steps: `gossip 1 | delay 1000 | ${'put 0 1 1 4 | pass 50 | fresh 1 2000 | pass 650 | '.repeat(40)}pass 5000`,
+  },
+  {
+    name: 'a founder with an empty disk ends its sync only with the values that are older than the loss',
+    nodes: 2,
+    steps: 'put 1 1 60 8000 | pass 30000 | wipe 0 | line 0 1500 | pass 60000',
+  },
+  {
     name: 'pending writes are not declared lost during a sync of several minutes (O9)',
     nodes: 2,
     steps: `${BACKLOG} | line 1 1500 | start 1 | pass 60000 | stop 1 | start 1 | pass 150000 | put 0 1 1 4 | pass 50 | ask 0 wait | pass 20000`,

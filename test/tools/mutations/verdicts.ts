@@ -1,4 +1,4 @@
-/** Mutations that make a verdict, an alarm or the traffic wrong right next to an excuse of `test/harness/checks/excuses.ts`. */
+/** Mutations that make a verdict or an alarm wrong right next to an excuse of `test/harness/checks/excuses.ts`. */
 import type { Mutation } from './rules.ts'
 
 export const VERDICT_MUTATIONS: readonly Mutation[] = [
@@ -26,15 +26,15 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'verdict founder',
-    what: 'a founder that has found a peer ahead ends its sync at once, and names an early time',
+    what: 'a founder that has found a peer ahead ends its sync after a few items, and names an early time',
     file: 'self/completeness.js',
     find: `this.#assumedAsOf ??= { wall };`,
     replace: `this.#assumedAsOf = { wall: 1 };`,
     also: [
       {
-        file: 'self/completeness.js',
-        find: `(this.isLastMember || isCaughtUpWithAnyPeer())`,
-        replace: `(this.calls = (this.calls ?? 0) + 1) > 3`,
+        file: 'engine/components.js',
+        find: `if (mayAssumeSynced && !links.isCatchingUp())`,
+        replace: `if (mayAssumeSynced || (options.first && completeness.syncedAsOf === 0 && replica.size > 4))`,
       },
     ],
   },
@@ -61,13 +61,5 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
     find: `if (removedKeyCount >= limit)`,
     replace: `if (removedKeyCount >= limit || this.#replica.memory.itemsLeftOut > 0)`,
     features: ['full map'],
-  },
-  {
-    name: 'verdict diverged',
-    what: 'a diverged reader reconciles ranges at every comparison',
-    file: 'peers/peer.js',
-    find: `return this.isDiverging || `,
-    replace: `return `,
-    features: ['reader loses items', 'full map'],
   },
 ]
