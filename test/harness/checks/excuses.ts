@@ -197,7 +197,7 @@ export const EXCUSES = {
     checkers: ['confirmations'],
     page: UPGRADE,
     sentence: 'A confirmation then covers only its own write',
-    mutant: 'O10 confirmation',
+    mutant: 'O10 unverified',
   },
 
   // Members.
@@ -214,7 +214,7 @@ export const EXCUSES = {
     page: CONSISTENCY,
     sentence:
       'If a peer reports very many deletes that nothing proves, the keys are kept until that is confirmed',
-    mutant: 'R13 restart',
+    mutant: 'verdict full',
   },
   'held-after-upgrade': {
     checkers: ['alarms'],
