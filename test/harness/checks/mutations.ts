@@ -3,11 +3,12 @@
  * that they are about keys and values: a context alone cannot tell a deleted value from a lost one.
  */
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
+import type { Now } from '../../../src/core/base/now.ts'
+import type { CoreSettings } from '../../../src/core/contract/settings.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import type { Observer } from '../fleet-options.ts'
-import type { SimCluster } from '../fleet.ts'
 import { START_WALL_MS } from '../sim-node.ts'
 import type { SimNode } from '../sim-node.ts'
 import type { Excuses } from './audit.ts'
@@ -26,10 +27,16 @@ export interface Mutation extends Dot {
   supersededBy: Mutation[]
 }
 
+interface Host {
+  readonly time: number
+  readonly settings: CoreSettings
+  now(node: SimNode): Now
+}
+
 export class Mutations implements Observer {
   /** The oldest first, so each comes before its successors. */
   readonly all: Mutation[] = []
-  readonly #fleet: SimCluster
+  readonly #fleet: Host
   readonly #byActor = new Map<ActorId, Mutation[]>()
   readonly #lostInMemory = new Set<Mutation>()
   readonly #falseActors = new Map<ActorId, 'bad-memory' | 'reused-dots'>()
@@ -39,7 +46,7 @@ export class Mutations implements Observer {
   /** The latest time that a fast clock has shown. */
   #fastWall = 0
 
-  constructor(fleet: SimCluster) {
+  constructor(fleet: Host) {
     this.#fleet = fleet
   }
 
