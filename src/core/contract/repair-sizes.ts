@@ -1,6 +1,8 @@
 /**
  * Batch sizes of anti-entropy. The sender chooses them, well within the receiver's limits. Daemons
  * use `SIZES`. Simulations use small values, so that small maps also fill their messages.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
  */
 export interface RepairSizes {
   /**

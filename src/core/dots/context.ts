@@ -14,6 +14,8 @@
  * sum, taken as four 32-bit words, each modulo 2^32. So the hash depends only on the set of dots,
  * not on their arrival order. It is updated incrementally: subtract the actor's old hash, add the
  * new one. Actors are partitioned into buckets by id, and each bucket has its own sum too.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { invariant } from '../base/invariant.ts'
 import { fromBinaryString } from './bytes.ts'

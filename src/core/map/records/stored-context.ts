@@ -14,7 +14,6 @@ import { intervalsOfActor } from '../../dots/context.ts'
 import type { CausalContext, DotsByActor } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
-import type { Change } from '../change.ts'
 import type { RawBatch } from './raw-batch.ts'
 import {
   addHashToChecksum,
@@ -26,6 +25,13 @@ import type { Checksum } from './record-layout.ts'
 
 /** A record with up to this many intervals takes about 2 kB, and never lags. */
 const EXACT_INTERVALS_MAX = 1024
+
+/** The members of `Change` that `StoredContext` uses. */
+interface ContextChange {
+  readonly contextUpdates: DotsByActor
+  readonly forgetsDots: boolean
+  findDeadDots(): DotsByActor
+}
 
 interface Lag {
   /** The dots in each record that lags. */
@@ -65,7 +71,7 @@ export class StoredContext {
   }
 
   /** Adds the records that a change rewrites to its batch. Returns the checksum of all records. */
-  addRecordsToBatch(batch: RawBatch, change: Change, mayLag: boolean): Checksum {
+  addRecordsToBatch(batch: RawBatch, change: ContextChange, mayLag: boolean): Checksum {
     const { checksum } = this
     const { contextUpdates } = change
     const lagging = new Map<ActorId, Intervals>()
