@@ -3,7 +3,6 @@
  * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
  */
 import { PULL_REQUEST, RANGE_STEP } from '../harness/faulty-peer.ts'
-import { isExpiryRecord } from '../../src/core/data-types/hooks/item-rules.ts'
 import { isTombstone } from '../../src/core/data-types/counter/item-state.ts'
 import { estimateItemBytes } from '../../src/core/map/item.ts'
 import { SIZES } from '../../src/core/contract/repair-sizes.ts'
@@ -158,10 +157,6 @@ export class Recovery {
         ])
         this.#fleet.pass(random.int(1, 200))
       }
-      // Only a complete copy can verify another, and a named map may have none until `#refound`.
-      const isUnfounded =
-        this.#fleet.roster.isNamed && peers.every((node) => this.#stateOf(node) === 'syncing')
-      if (isUnfounded) return undefined
       return peers.find(({ live }) => !live.replica.watermarks.isOrderGuaranteed)?.id
     })
   }
@@ -283,13 +278,8 @@ export class Recovery {
     this.#sim.eventually(property, SETTLE_MS, () => {
       const [before, dotsBefore] = [network.bytes, countDots()]
       const ofDiverged = this.#passCountingRangeStepsOfDivergedReaders(ms)
-      // Beside a full node, an expiry record may be deleted every ten minutes, and each peer may rewrite it (E11).
-      const records = running.flatMap(({ live }) =>
-        [...live.replica.fromKey('')].filter(isExpiryRecord),
-      )
-      const isFull = running.some(({ live }) => live.replica.memory.isSkippingItems)
       const dots = countDots() - dotsBefore
-      if (dots > (isFull ? 2 * records.length : 0)) return `${dots} new dots`
+      if (dots > 0) return `${dots} new dots`
       const directions = running.reduce((sum, node) => sum + network.peersOf(node).length, 0)
       const rateOf = (total: number): number => Math.round(total / intervals / directions)
       const bytes = rateOf(network.bytes - before)

@@ -1,5 +1,4 @@
 /** What a replica counts without reading must be what a reader finds. */
-import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
 import { PART_TAGS } from '../../../src/api/data-types.ts'
 import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import {
@@ -31,14 +30,6 @@ export function checkCounts(replica: Replica, keys: Iterable<string>, wall: numb
       same(`the size of ${key}`, countVisibleElements(replica, key, tag, wall), length)
     }
   }
-}
-
-/** Whether the clock was set back to before a tombstone's expiry. Its key may still be counted. */
-export function hasRevivedTombstone(replica: Replica, wall: number, wallMax: number): boolean {
-  if (wallMax === wall) return false
-  return [...replica.fromKey('')].some(
-    (item) => isTombstone(item) && wall < item.expiry && item.expiry <= wallMax,
-  )
 }
 
 /** The keys of which a replica holds an item, visible or not. */

@@ -17,7 +17,7 @@ import type { Exchange } from '../../harness/redis-fleet.ts'
 import { elementsText, typeFor } from '../../harness/redis-model.ts'
 import type { Words } from '../../harness/redis-model.ts'
 import type { Causes } from '../causes.ts'
-import { checkCounts, hasRevivedTombstone, keysIn } from '../checkers/counts.ts'
+import { checkCounts, keysIn } from '../checkers/counts.ts'
 import { KeyOracle, viewText } from '../checkers/key-oracle.ts'
 import type { Member, Reader } from '../checkers/key-oracle.ts'
 import { Knowledge, surelyKnows, mayKnow } from '../checkers/knowledge.ts'
@@ -74,7 +74,6 @@ export class CommandClients implements Observer {
   /** When each node had last lost data, as of its latest start. */
   readonly #lostDataAt = new Map<SimNode, number>()
   #hasSwitched = false
-  readonly #wallMax = new Map<SimNode, number>()
   #commands = 0
 
   constructor(fleet: RedisFleet, causes: Causes) {
@@ -216,10 +215,7 @@ export class CommandClients implements Observer {
       return
     const { replica } = node.live
     const { wall } = this.#fleet.now(node)
-    const wallMax = Math.max(wall, this.#wallMax.get(node) ?? 0)
-    this.#wallMax.set(node, wallMax)
-    if (hasChanged && !this.#busy.has(node) && !hasRevivedTombstone(replica, wall, wallMax))
-      checkCounts(replica, keysIn(replica), wall)
+    if (hasChanged && !this.#busy.has(node)) checkCounts(replica, keysIn(replica), wall)
     if (!isCommit && !hasChanged) return
     const keys = [...this.#keys].flatMap(([name, { isOld }]) => (isOld ? [] : [name]))
     audit.excuses({ 'format-1': keys.length < this.#keys.size })
