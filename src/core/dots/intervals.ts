@@ -78,9 +78,13 @@ export function countWithin(set: Intervals, from: number, to: number): number {
 
 /** The size of `subtract(a, b)`, without building that list. */
 export function countMissing(a: Intervals, b: Intervals): number {
-  let total = 0
-  for (let i = 0; i < a.length; i += 2)
-    total += a[i + 1]! - a[i]! + 1 - countWithin(b, a[i]!, a[i + 1]!)
+  let total = count(a)
+  let [i, j] = [0, 2 * lowerBoundByEnd(b, a[0] ?? Infinity)]
+  while (i < a.length && j < b.length) {
+    total -= Math.max(0, Math.min(a[i + 1]!, b[j + 1]!) - Math.max(a[i]!, b[j]!) + 1)
+    if (a[i + 1]! < b[j + 1]!) i += 2
+    else j += 2
+  }
   return total
 }
 

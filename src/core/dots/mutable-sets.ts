@@ -1,31 +1,39 @@
 /**
  * A set of positive integers optimized for many small inserts. Inserting into one immutable
  * interval list would copy the whole list, so inserts go to a small buffer that is merged into the
- * main list when it is full.
+ * main list when it is full. Ascending inserts, as in a pull or a load, are appended without a copy.
  */
 import type { ActorId } from './bytes.ts'
 import * as intervals from './intervals.ts'
 import type { Intervals } from './intervals.ts'
 
 /**
- * The capacity of the insert buffer, in interval endpoints. Each insert copies the whole buffer. At
- * this size, the copy costs less than the other work done for each dot.
+ * The capacity of the insert buffer, in interval endpoints. Any other insert copies the whole buffer.
+ * At this size, the copy costs less than the other work done for each dot.
  */
 const INSERT_BUFFER_MAX = 1024
 
 export class MutableIntervalSet {
   #merged = intervals.EMPTY
-  #insertBuffer = intervals.EMPTY
+  #insertBuffer: number[] = []
 
   /** Adds the inclusive range `from`..`to`. An empty range is ignored. */
   addRange(from: number, to: number): void {
-    this.#insertBuffer = intervals.addRange(this.#insertBuffer, from, to)
-    if (this.#insertBuffer.length > INSERT_BUFFER_MAX) this.#mergeInsertBuffer()
+    if (from > to) return
+    const buffer = this.#insertBuffer
+    const end = buffer.at(-1) ?? -1
+    if (from > end + 1) buffer.push(from, to)
+    else if (from === end + 1) buffer[buffer.length - 1] = to
+    else {
+      // The result is the buffer itself or a new list, so nobody else holds it.
+      this.#insertBuffer = intervals.addRange(buffer, from, to) as number[]
+      if (this.#insertBuffer.length > INSERT_BUFFER_MAX) this.#mergeInsertBuffer()
+    }
   }
 
   add(set: Intervals): void {
-    this.#insertBuffer = intervals.union(this.#insertBuffer, set)
-    if (this.#insertBuffer.length > INSERT_BUFFER_MAX) this.#mergeInsertBuffer()
+    if (set.length > INSERT_BUFFER_MAX) this.#merged = intervals.union(this.#merged, set)
+    else for (let i = 0; i < set.length; i += 2) this.addRange(set[i]!, set[i + 1]!)
   }
 
   covers(n: number): boolean {
@@ -49,7 +57,7 @@ export class MutableIntervalSet {
 
   #mergeInsertBuffer(): void {
     this.#merged = intervals.union(this.#merged, this.#insertBuffer)
-    this.#insertBuffer = intervals.EMPTY
+    this.#insertBuffer = []
   }
 }
 
