@@ -93,7 +93,7 @@ describe('a responder that may lack the replacement of a dead dot (R5)', () => {
       fleet.write(a, [{ op, key }])
       fleet.pass(1_000)
     }
-    Object.defineProperty(replica.hearsay, 'hasUnproven', { get: () => true, set: () => undefined })
+    Object.defineProperty(replica.hearsay, 'hasUnproven', { get: () => true, set: () => {} })
     Object.defineProperty(replica.memory, 'isSkippingItems', { value: true })
     fleet.connect(a, b)
     assert.ok(fleet.until(() => b.live.replica.context.includes(replica.context), 60_000))
