@@ -153,7 +153,12 @@ export class LeafMessageGuard {
     // item is not sent must stay out of the causal context, or it would count as removed. That can
     // split an interval: 1-9 without 5 is 1-4 and 6-9.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
-    const intervals = items + ranges + splits
+    // The dots of logged deletes enter the context at once, also if no range has them.
+    const logged = body.keys.reduce(
+      (sum, { mutations, proved }) => sum + ((mutations?.length ?? 0) + (proved?.length ?? 0)) / 2,
+      0,
+    )
+    const intervals = items + ranges + splits + logged
     const actors =
       ACTOR_ENTRY_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinaryString))
     return Math.ceil(INTERVAL_BYTES * intervals + actors)

@@ -6,6 +6,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { PeerReportChecks } from '../anti-entropy/session-host.ts'
+import { evictOldest } from '../base/evict-oldest.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import { toHex } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
@@ -20,6 +21,9 @@ import type { ReportedRemoval, QuarantinedKey } from './removal-guard.ts'
 
 /** Rate-limits the log, so that a lasting problem is not reported at every comparison. */
 const LOG_INTERVAL_MS = 10 * 60_000
+
+/** The dead dots of further actors raise the mass-deletion limit again with each pull. */
+const COUNTED_ACTORS_MAX = 16_384
 
 export interface UnconfirmedReportCounts {
   /**
@@ -138,6 +142,7 @@ export class PeerReportGuard {
       count += intervals.countWithin(dots, counted + 1, Infinity)
       if (areTaken) this.#countedUpTo.delete(actor)
       else this.#countedUpTo.set(actor, Math.max(counted, intervals.maxCounter(dots)))
+      evictOldest(this.#countedUpTo, COUNTED_ACTORS_MAX)
     }
     this.adjustMassDeletionLimit(count)
     return count

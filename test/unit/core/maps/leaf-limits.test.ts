@@ -5,6 +5,7 @@ import type { Delta } from '../../../../src/core/map/delta.ts'
 import { KIND_EXPIRY_RECORD, KIND_REGISTER, makeItem } from '../../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../../src/core/map/item.ts'
 import { encodeKeyState } from '../../../../src/core/anti-entropy/key-state.ts'
+import type { LoggedRemoval } from '../../../../src/core/anti-entropy/key-state.ts'
 import { packSingleValueKeys } from '../../../../src/core/anti-entropy/pull/single-value-keys.ts'
 import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LinkBodies, LinkType } from '../../../../src/core/wire/link.ts'
@@ -43,7 +44,7 @@ function sent<T extends LinkType>(
 function offer(
   world: WritingLeafFixture,
   ranges: readonly DotRange[],
-): (ranges: readonly DotRange[], items?: Item[]) => void {
+): (ranges: readonly DotRange[], items?: Item[], logged?: LoggedRemoval[]) => void {
   const { fleet, member, leaf } = world
   fleet.stop(leaf)
   fleet.repair(member, leaf)
@@ -52,11 +53,13 @@ function offer(
   world.say('digestAnswer', { ...digest, dots: digest.dots + 1 })
   const context = new Map(ranges.map(({ actor, from, to }) => [actor, [from, to]]))
   world.say('pullOpen', { session, context: encodeContext(context) })
-  return (some, items = []) => {
+  return (some, items = [], logged = []) => {
     const table = new ActorTable()
     const keys = items.map((item) =>
       encodeKeyState({ key: item.key, held: [item], items: [item] }, table),
     )
+    if (logged.length > 0)
+      keys.push(encodeKeyState({ key: 'k', held: [], items: [], logged }, table))
     const parts = { ranges: encodeRanges(some, table), keys, ...packSingleValueKeys([], table) }
     world.say('chunk', { session, ...parts, actors: table.actors })
   }
@@ -110,12 +113,32 @@ describe('a misbehaving leaf node with write access (N4)', () => {
     assert.ok(warnings.length > 0 && warnings.length <= 10, `${warnings.length} warnings`)
   })
 
-  it('cannot grow the causal context without bound by a pull with many gaps', () => {
+  it('cannot pile up dead dots with many gaps in a pull that never ends', () => {
     const world = new WritingLeafFixture()
     const actor = actorOf(1)
     const chunk = offer(world, [{ actor, from: 1, to: 1_000_000 }])
     for (let at = 1; at < 200_000; at += 8_000) {
       chunk(Array.from({ length: 4_000 }, (_, n) => ({ actor, from: at + 2 * n, to: at + 2 * n })))
+      world.fleet.pass(10)
+    }
+    const { replica, links } = world.member.live
+    assert.deepEqual(replica.context.get(actor), [])
+    assert.equal(
+      links.peers.get(world.leaf.id)?.lastReceipt?.reason,
+      'it brings more than the map can hold',
+    )
+  })
+
+  it('cannot grow the causal context without bound by logged deletes with many gaps', () => {
+    const world = new WritingLeafFixture()
+    const actor = actorOf(1)
+    const chunk = offer(world, [{ actor, from: 1, to: 1_000_000 }])
+    for (let at = 1; at < 400_000; at += 8_000) {
+      const logged = Array.from({ length: 2_000 }, (_, n) => ({
+        removed: { actor, counter: at + 4 * n },
+        mutation: { actor, counter: at + 4 * n + 2 },
+      }))
+      chunk([], [], logged)
       world.fleet.pass(10)
     }
     const { bytes } = world.member.live.replica.context
@@ -197,6 +220,8 @@ describe('a misbehaving leaf node with write access (N4)', () => {
     world.gossip(ranges.map(({ actor }) => deltaOf({ actor, counter: to })))
     fleet.pass(10)
     offer(world, ranges)(ranges)
+    const { session } = sent(world, world.leaf.id, 'pullRequest').at(-1)!
+    world.say('pullEnd', { session, complete: false })
     fleet.pass(10)
     assert.ok(member.live.replica.context.dots > Number.MAX_SAFE_INTEGER)
     assert.ok(fleet.until(() => summaryOf(member) === summaryOf(other), 20 * MINUTE_MS))
