@@ -67,7 +67,7 @@ export const link: Check = {
 export function adviseDifferingReader(map: string, { memory }: Status): string {
   return memory.nearlyFull === true
     ? 'The map is full here, and may have skipped values.'
-    : `If the members were restored from a backup, "hearsay map resync ${map}" saves what differs, and copies them.`
+    : `If a member is away, bring it back first. If the members were restored from a backup, "hearsay map resync ${map}" saves what differs, and copies them.`
 }
 
 /** Only for a leaf, in place of the check of a member. */
