@@ -383,7 +383,7 @@ export class Responder {
     const { replica, sizes } = this.#host
     const removalTracker =
       this.#removalTracker?.session === wire.session ? this.#removalTracker : undefined
-    const asOfPull = wire.asOfPull && removalTracker?.isOrdered === true
+    const asOfPull = wire.asOfPull && removalTracker !== undefined
     const response = buildKeyStateResponse(replica, wire, {
       wasRemovedAfterPull: (dot) => asOfPull && removalTracker.wasRemoved(dot),
       skippedDots: this.#skipped?.session === wire.session ? this.#skipped.dots : NO_DOTS,

@@ -25,7 +25,7 @@ export class KeyReconciliationPhase {
   readonly #progress: SessionProgress
   readonly #onDone: () => void
   #pull: PullPhase | undefined
-  #requested: { keys: string[]; dots: Dot[] } = { keys: [], dots: [] }
+  #requested: { keys: string[]; dots: Dot[]; asOfPull?: boolean } = { keys: [], dots: [] }
 
   constructor(
     channel: SessionChannel,
@@ -49,9 +49,9 @@ export class KeyReconciliationPhase {
     if (keys.size + dots.length === 0) return this.#onDone()
     const { id, host } = this.#channel
     const count = host.sizes.candidates
-    this.#requested = { keys: [...keys].slice(0, count), dots: dots.slice(0, count) }
+    const asOfPull = pull?.isAnyDotStillMissing === false
+    this.#requested = { keys: [...keys].slice(0, count), dots: dots.slice(0, count), asOfPull }
     const { keys: named, dots: unknown } = this.#requested
-    const asOfPull = this.#pull?.hasAllPeerDots === true
     this.#channel.sendRequest(
       'resolve',
       encodeKeyStateRequest(host.replica, id, named, unknown, asOfPull),
@@ -84,8 +84,9 @@ export class KeyReconciliationPhase {
       pull?.peerWatermarks?.tryUpdateExposedWatermarks(wire.exposure) === true
         ? pull.peerWatermarks
         : undefined
+    // A responder that has hidden its later removals always sends `exposure`.
     const accepted =
-      pull?.hasAllPeerDots === true && peerWatermarks
+      requested.asOfPull === true && wire.exposure !== undefined
         ? states.flatMap((one) => this.#excludeWritesAfterPull(one, peerWatermarks))
         : states
     this.#channel.commit(0, (change) => {
@@ -103,13 +104,13 @@ export class KeyReconciliationPhase {
    * only a part of a multi-key write, or depend on writes that are missing here
    * (O7 search-as-of-pull).
    */
-  #excludeWritesAfterPull(state: KeyState, peerWatermarks: PeerWatermarks): KeyState[] {
+  #excludeWritesAfterPull(state: KeyState, peerWatermarks: PeerWatermarks | undefined): KeyState[] {
     const predatesPull = (dot: Dot): boolean => this.#peerView.hasSeen(dot) === true
     // Suppose item B overwrote item A. A peer that applies writes out of order may have removed A
     // before this session's pull, and received B after it. The filter below would drop B but keep
     // A's removal, so leave the key to the next session (R5 atomic-replacement).
     const isDoubtful =
-      !(peerWatermarks.isVerified && peerWatermarks.areAllWritesInOrder) &&
+      !(peerWatermarks?.isVerified === true && peerWatermarks.areAllWritesInOrder) &&
       state.removed.some(predatesPull)
     if (isDoubtful && !state.held.every(predatesPull)) {
       this.#progress.hasUnresolvedDifference = true
