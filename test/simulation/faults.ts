@@ -131,6 +131,8 @@ export class FaultInjector implements Observer {
       case 'dropItems':
       case 'resync':
       case 'copyDisk':
+        this.#parts.commands.copied(this.#fleet.nodes[step.node]!)
+        return this.#damage.inject(step)
       case 'restoreDisk':
       case 'wipeDisk':
       case 'putBack':

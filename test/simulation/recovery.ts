@@ -157,7 +157,7 @@ export class Recovery {
 
   #checkAgreement(): void {
     const { checks } = this.#sim
-    const cost = new RepairCostWatch(this.#fleet, checks)
+    const cost = new RepairCostWatch(this.#fleet, checks, this.#sim.sessions)
     const agree = (): void =>
       this.#sim.eventually('agreement', this.#agreeMs, () => checks.agreement.difference())
     const [begin, promptMs] = [this.#fleet.time, this.#agreeMs - this.#holdMs]

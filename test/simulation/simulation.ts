@@ -54,7 +54,7 @@ export class Simulation {
     this.registers = new RegisterClients(fleet, this.causes)
     this.commands = new CommandClients(fleet, this.causes)
     this.probes = new Probes(fleet)
-    this.sessions = new Sessions(fleet)
+    this.sessions = new Sessions(fleet, this.causes)
     this.faults = new FaultInjector(this)
     fleet.observers.push(
       this.faults,

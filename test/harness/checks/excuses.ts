@@ -226,6 +226,19 @@ export const EXCUSES = {
       'A session whose writes are lost, or whose last daemon has been removed, can be refused for good.',
     mutant: 'S3',
   },
+  'forgotten-holder': {
+    checkers: ['sessions'],
+    page: 'concepts/sessions.md',
+    sentence:
+      'or if the daemon that made that write was removed or forgotten before it had spread. The same holds if that daemon has lost the write, and only one that is away still has it.',
+    mutant: 'S3 writers',
+  },
+  'session-fetches': {
+    checkers: ['recovery'],
+    page: 'concepts/sessions.md',
+    sentence: 'it asks all members, and can fetch the same changes from each of them.',
+    mutant: 'repair in vain',
+  },
 
   // Readers.
 

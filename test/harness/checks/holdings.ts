@@ -47,9 +47,9 @@ function replicaOf(node: SimNode): Replica {
   return loader.finish().replica
 }
 
-/** Whether no remaining member or writing leaf has this write. */
-export function isLost(fleet: SimCluster, dot: Dot): boolean {
-  return fleet.nodes.every(
+/** Whether no remaining member or writing leaf among `nodes` has this write. */
+export function isLost(nodes: readonly SimNode[], dot: Dot): boolean {
+  return nodes.every(
     (node) =>
       node.role === 'reader' ||
       node.gone ||

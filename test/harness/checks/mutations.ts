@@ -118,13 +118,18 @@ export class Mutations implements Observer {
     return cause === undefined ? {} : { [cause]: true }
   }
 
+  /** The fault that has made some replica's claim about a mutation false. */
+  falseClaimOf(mutation: Mutation): 'bad-memory' | 'reused-dots' | undefined {
+    const cause = this.#falseActors.get(mutation.actor)
+    return cause ?? (this.#lostInMemory.has(mutation) ? 'bad-memory' : undefined)
+  }
+
   /** Why a replica may lack the item or the effect of one of some mutations, whatever it says. */
   excusesOf(...some: Mutation[]): Excuses {
     for (const mutation of some) {
-      const { actor, item, supersededBy } = mutation
-      const cause = this.#falseActors.get(actor)
+      const { item, supersededBy } = mutation
+      const cause = this.falseClaimOf(mutation)
       if (cause !== undefined) return { [cause]: true }
-      if (this.#lostInMemory.has(mutation)) return { 'bad-memory': true }
       const isFreedEarly =
         (item !== undefined && hasExpired(item, this.#fastWall)) ||
         [mutation, ...supersededBy].some((one) => this.#mayBeRevoked(one))
@@ -152,8 +157,12 @@ export class Mutations implements Observer {
   }
 
   /** An eviction is revoked only if two clocks differ by more than `expiry.skew` (E19). */
+  mayEvictEarly(node: SimNode): boolean {
+    return this.aheadMs(node) + this.#behindMs > this.#fleet.settings.expiry.skew
+  }
+
   #mayBeRevoked({ isFreeing, writer }: Mutation): boolean {
-    return isFreeing && this.aheadMs(writer) + this.#behindMs > this.#fleet.settings.expiry.skew
+    return isFreeing && this.mayEvictEarly(writer)
   }
 
   /**

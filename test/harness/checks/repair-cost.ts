@@ -53,8 +53,13 @@ export class RepairCostWatch implements Observer {
   /** What each replica had seen when it began to catch up. */
   readonly #seen: ReadonlyMap<string, Intervals>[] = []
 
+  /** The bytes of catch-up checks while a session waits. */
+  #bytesForSessions = 0
+  readonly #sessions: { readonly isWaiting: boolean }
+
   /** From now on. */
-  constructor(fleet: SimCluster, checks: FleetChecks) {
+  constructor(fleet: SimCluster, checks: FleetChecks, sessions: { readonly isWaiting: boolean }) {
+    this.#sessions = sessions
     this.#fleet = fleet
     this.#checks = checks
     this.#since = fleet.time
@@ -79,7 +84,17 @@ export class RepairCostWatch implements Observer {
         this.#bytesToGone += length
       else if (RANGE_STEP.has(effect.bytes[0]!))
         this.#noteRangeStep(node, effect.peer, effect.bytes)
+      else if (this.#sessions.isWaiting && this.#isChecked(node, effect.peer))
+        this.#bytesForSessions += length
     }
+  }
+
+  /** Whether a catch-up check runs between the two, in either direction. */
+  #isChecked(node: SimNode, id: string): boolean {
+    const other = this.#fleet.nodes.find((one) => one.id === id)!
+    const checks = (from: SimNode, to: SimNode): number =>
+      from.engine?.links.peers.get(to.id)?.runningChecks.length ?? 0
+    return checks(node, other) + checks(other, node) > 0
   }
 
   /** Withholding earns a step only on its own link, at the pace of range steps, and while a replacement may be under way. */
@@ -118,6 +133,7 @@ export class RepairCostWatch implements Observer {
       sent <= bound ||
       audit.excuses({
         'repeated-comparison': all - repeated <= bound,
+        'session-fetches': sent - this.#bytesForSessions <= bound,
         'small-messages': this.#fleet.sizes !== SIZES && all - repeated <= SMALL_TIMES * bound,
         'reused-dots': this.#checks.hasTwins,
       })

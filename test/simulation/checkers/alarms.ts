@@ -69,11 +69,15 @@ export class AlarmChecker implements Observer {
     return hasAmnesia || wasUnverified || this.#fleet.sizes.actorsPerPull < SIZES.actorsPerPull
   }
 
+  #actorOf(hex: unknown): string {
+    return Buffer.from(String(hex), 'hex').toString('latin1')
+  }
+
   /** The writes that it names must be of a writer that a fault has struck. */
   #causesOfBrokenOrder(node: SimNode, { actor: hex, from, to }: Record<string, unknown>): Excuses {
     const { mutations, peers, roster } = this.#fleet
     const writer = peers.find((one) => String(hex).endsWith(toHex(this.#fleet.peerHashOf(one))))
-    const actor = [...mutations.actors].find((one) => toHex(one) === hex) ?? ''
+    const actor = this.#actorOf(hex)
     const entry = writer && roster.lists.of(node).get(writer.id)
     const named = mutations.of(actor).slice(Number(from), Number(to) + 1)
     return {
@@ -87,7 +91,8 @@ export class AlarmChecker implements Observer {
 
   /** Undefined for a code that is no alarm. */
   #causesOf(node: SimNode, fields: Record<string, unknown>): Excuses | undefined {
-    const { lostDisks, hasAmnesia, falseClaims } = this.#causes
+    const { lostDisks, hasAmnesia } = this.#causes
+    const { mutations } = this.#fleet
     switch (fields['code']) {
       case 'ORDER_BROKEN':
         return this.#causesOfBrokenOrder(node, fields)
@@ -102,10 +107,14 @@ export class AlarmChecker implements Observer {
         }
       case 'RANGE_DOUBTED':
       case 'RANGE_BELIEVED':
+        return mutations.excusesOfActor(this.#actorOf(fields['actor']))
       case 'DOT_CONFLICT':
-        return falseClaims
-      case 'STORE_ROLLED_BACK':
-        return { 'lost-disk': lostDisks.has(node), ...falseClaims }
+        return mutations.excusesOfActor(this.#actorOf(String(fields['dot']).split(':')[0]))
+      case 'STORE_ROLLED_BACK': {
+        const own = [...mutations.actors].filter((one) => mutations.of(one)[1]?.writer === node)
+        const claims = own.map((actor) => mutations.excusesOfActor(actor))
+        return Object.assign({ 'lost-disk': lostDisks.has(node) }, ...claims)
+      }
       case 'DIVERGED':
         return {
           'reader-diverged': lostDisks.size > 0,
@@ -113,7 +122,7 @@ export class AlarmChecker implements Observer {
           'freed-early': this.#hasRevoked,
         }
       case 'EXPIRY_REVOKED':
-        return { 'freed-early': this.#causes.hadWrongClock }
+        return { 'freed-early': mutations.mayEvictEarly(node) }
       default:
         return undefined
     }

@@ -3,7 +3,8 @@
  * version vectors over the commands of each node:
  *
  * - `sure`: its own commands, and those of a node that held exactly the same at some moment.
- * - `maybe`: every command of which it can have heard, by the dots in its context.
+ * - `maybe`: every command of which it can have heard, by the dots in its context. A rewrite, as of a counter's shard, carries
+ *   the effect of commands whose own dots may arrive later.
  */
 import type { SimNode } from '../../harness/fleet.ts'
 import { holdTheSame } from '../../harness/redis-fleet.ts'
@@ -43,6 +44,8 @@ export class Knowledge {
   /** For each node, what it was sure of at each number of batches on its disk. */
   readonly #saved: { batches: number; sure: Vector }[][]
   readonly #commands: (Stamp & FirstDot)[][]
+  /** By actor: what its node may have known at its writes, whenever that had grown. */
+  readonly #writes = new Map<string, { counter: number; maybe: Vector }[]>()
   /** How many commands each node had run when it last lost data. */
   readonly #forgotten = new Map<SimNode, number>()
 
@@ -67,6 +70,14 @@ export class Knowledge {
     return stamp
   }
 
+  /** The node writes this dot, for a client or by itself. */
+  wrote(node: SimNode, { actor, counter }: FirstDot): void {
+    this.readContext(node)
+    const { maybe } = this.of(node)
+    const writes = this.#writes.get(actor) ?? []
+    if (writes.at(-1)?.maybe !== maybe) this.#writes.set(actor, [...writes, { counter, maybe }])
+  }
+
   /** Raises `maybe`. */
   readContext(node: SimNode): void {
     const { context } = node.live.replica
@@ -77,6 +88,11 @@ export class Knowledge {
         .slice(maybe[author])
         .findLast(({ actor, counter }) => (context.get(actor).at(-1) ?? 0) >= counter)
       if (latest !== undefined) maybe = joined(maybe, latest.knew.maybe.with(author, latest.count))
+    }
+    for (const [actor, writes] of this.#writes) {
+      const head = context.get(actor).at(-1) ?? 0
+      const theirs = writes.findLast(({ counter }) => counter <= head)?.maybe ?? []
+      if (theirs.some((count, at) => count > maybe[at]!)) maybe = joined(maybe, theirs)
     }
     if (maybe !== before) this.#known[node.index] = { sure, maybe }
   }
@@ -109,9 +125,10 @@ export class Knowledge {
     this.#saved[node.index] = [{ batches: 0, sure: none }]
   }
 
-  /** A version vector cannot say that a node knows its next command without its earlier ones. */
-  knowsOwnCommands(node: SimNode): boolean {
-    return this.of(node).sure[node.index]! >= (this.#forgotten.get(node) ?? 0)
+  /** Its own commands that it has lost with its disk, and may not have got back. */
+  forgottenBy(node: SimNode): Stamp[] {
+    const sure = this.of(node).sure[node.index]
+    return this.#commands[node.index]!.slice(sure, this.#forgotten.get(node) ?? 0)
   }
 
   #learn(node: SimNode, sure: Vector): void {

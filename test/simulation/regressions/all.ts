@@ -1,5 +1,6 @@
 /** Every fixed scenario. They do not change with the generator. */
 import { DISKS_AND_CLOCKS } from './disks-and-clocks.ts'
+import { EDGES_OF_CHECKS } from './edges-of-checks.ts'
 import { FALSE_CLAIMS } from './false-claims.ts'
 import { FULL_AND_IDLE } from './full-and-idle.ts'
 import { HEARSAY } from './hearsay.ts'
@@ -18,6 +19,7 @@ export const REGRESSIONS: readonly Regression[] = [
     scenarioOf(story),
   ]),
   ...DISKS_AND_CLOCKS,
+  ...EDGES_OF_CHECKS,
   ...FALSE_CLAIMS,
   ...HEARSAY,
   ...ALARMS,

@@ -5,11 +5,14 @@
  * that the key has not had, perhaps with a fraction as in `*.25`, and `#` for a new list element.
  */
 import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/contract/events.ts'
+import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
+import type { Delta } from '../../../src/core/map/delta.ts'
 import { firstOf } from '../../harness/checks/audit.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Checker } from '../../harness/checks/excuses.ts'
 import { isLost } from '../../harness/checks/holdings.ts'
+import type { Mutation } from '../../harness/checks/mutations.ts'
 import { SETTINGS } from '../../harness/fleet-options.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimNode } from '../../harness/fleet.ts'
@@ -37,6 +40,12 @@ interface Key {
   values: Map<string, number>
   elements: number
   stamps: (Stamp & FirstDot)[]
+  mutations: Mutation[]
+  /** A command of it may be durable although its client got no response. */
+  isInDoubt: boolean
+  /** A node has written while it lacked its own commands of this key, which a version vector cannot express. */
+  isForgotten: boolean
+  hasIncrement: boolean
   /** It was touched before the last node switched to format 2. */
   isOld: boolean
   hasTtl: boolean
@@ -53,6 +62,8 @@ interface Running {
   exchanges: Exchange[]
   batch: number
   first: FirstDot
+  /** A copy of the disk has the batch, so it may return after a crash. */
+  isCopied?: boolean
 }
 
 export class CommandClients implements Observer {
@@ -66,12 +77,8 @@ export class CommandClients implements Observer {
   /** The clients that wait for a response. */
   readonly #busy = new Map<SimNode, Running | undefined>()
   readonly #confirmed = new Map<SimNode, number>()
-  /** The keys of commands that may be durable although their clients got no response. */
-  readonly #keysInDoubt = new Set<string>()
   /** Nodes that have had a failed commit since their start. */
   readonly #failedStores = new Set<SimNode>()
-  /** A node has run a command before it had got back its earlier ones, which it had lost with its disk. */
-  #hasWrittenBlindly = false
   /** When each node had last lost data, as of its latest start. */
   readonly #lostDataAt = new Map<SimNode, number>()
   #hasSwitched = false
@@ -88,46 +95,54 @@ export class CommandClients implements Observer {
     return [...this.#keys.keys()]
   }
 
-  /**
-   * Whether the oracle applies. It needs to know what each command has seen, and counters are exact
-   * only while clocks are wrong by less than their tombstones last. The other checkers go on.
-   */
-  get #applies(): boolean {
-    return this.#keys.size > 0 && firstOf(this.#waivers) === undefined
-  }
-
-  /** Whether it applies to every key. */
+  /** Whether the oracle applies to every key, and no false claim can have touched another item. */
   get isExact(): boolean {
-    return this.#applies && this.#keysInDoubt.size === 0
+    return this.#keys.size > 0 && firstOf(this.#waiversOfAny) === undefined
   }
 
   /** Whether it can also tell what must be freed. Counts the check that `checker` leaves out otherwise. */
   mayJudge(checker: Checker): boolean {
-    const waivers = {
-      ...this.#waivers,
-      'after-amnesia': this.#causes.hasAmnesia,
-      'unknown-outcome': this.#keysInDoubt.size > 0,
-    }
+    const waivers = { ...this.#waiversOfAny, 'after-amnesia': this.#causes.hasAmnesia }
     return this.#keys.size > 0 && !this.#fleet.audit.skips(checker, waivers)
   }
 
-  get #waivers(): Excuses {
-    const { hasBadMemory, hasReusedDots, lostDisks } = this.#causes
+  /** For checks of garbage collection, whose rounds and marks are one for all keys. */
+  get #waiversOfAny(): Excuses {
+    const keys = [...this.#keys.values()]
     return {
-      // Nobody pulls from a reader.
-      'bad-memory': hasBadMemory && this.#fleet.peers.some((one) => lostDisks.has(one)),
-      'reused-dots': hasReusedDots,
-      'after-amnesia': this.#hasWrittenBlindly,
+      'bad-memory': this.#hasSpreadBadMemory,
+      'reused-dots': this.#causes.hasReusedDots,
+      'after-amnesia': keys.some(({ isForgotten }) => isForgotten),
       'wrong-clock': this.#causes.clockErrorMs > DAY_MS,
+      'unknown-outcome': keys.some(({ isInDoubt }) => isInDoubt),
     }
   }
 
-  #waiversOf(key: string): Excuses {
-    return { ...this.#waivers, 'unknown-outcome': this.#keysInDoubt.has(key) }
+  /** Nobody pulls from a reader. */
+  get #hasSpreadBadMemory(): boolean {
+    const { hasBadMemory, lostDisks } = this.#causes
+    return hasBadMemory && this.#fleet.peers.some((one) => lostDisks.has(one))
+  }
+
+  /**
+   * The oracle needs to know what each command has seen. TTLs and counters are exact only while
+   * clocks are wrong by less than tombstones last.
+   */
+  #waiversOf(key: Key): Excuses {
+    const has = (cause: 'bad-memory' | 'reused-dots'): boolean =>
+      key.mutations.some((one) => this.#fleet.mutations.falseClaimOf(one) === cause)
+    return {
+      'bad-memory': this.#hasSpreadBadMemory && has('bad-memory'),
+      'reused-dots': this.#causes.hasReusedDots && has('reused-dots'),
+      'after-amnesia': key.isForgotten,
+      'wrong-clock': this.#causes.clockErrorMs > DAY_MS && (key.hasTtl || key.hasIncrement),
+      'unknown-outcome': key.isInDoubt,
+    }
   }
 
   #doubtCommandsOf(node: SimNode): void {
-    for (const { words } of this.#busy.get(node)?.exchanges ?? []) this.#keysInDoubt.add(words[1]!)
+    for (const { words } of this.#busy.get(node)?.exchanges ?? [])
+      this.#key(words[1]!).isInDoubt = true
   }
 
   awaitResponses(): void {
@@ -140,9 +155,15 @@ export class CommandClients implements Observer {
     return running && Math.max(running.batch - 1, node.disk.durable)
   }
 
+  copied(node: SimNode): void {
+    const running = this.#busy.get(node)
+    if (running !== undefined && running.batch <= node.disk.batches) running.isCopied = true
+  }
+
   /** Call it when the disk has what the node's next run will find. */
   crashed(node: SimNode): void {
-    if ((this.#busy.get(node)?.batch ?? Infinity) <= node.disk.batches) this.#doubtCommandsOf(node)
+    const { batch = Infinity, isCopied = false } = this.#busy.get(node) ?? {}
+    if (isCopied || batch <= node.disk.batches) this.#doubtCommandsOf(node)
     this.#busy.delete(node)
     this.#knowledge.crashed(node)
     this.watchers.crashed(node)
@@ -197,6 +218,10 @@ export class CommandClients implements Observer {
         values: new Map(),
         elements: 0,
         stamps: [],
+        mutations: [],
+        isInDoubt: false,
+        isForgotten: false,
+        hasIncrement: false,
         isOld,
         hasTtl: false,
         hasFormat2Ttl: false,
@@ -206,6 +231,15 @@ export class CommandClients implements Observer {
       this.#keys.set(name, key)
     }
     return key
+  }
+
+  wrote(node: SimNode, deltas: readonly Delta[]): void {
+    if (this.#keys.size === 0) return
+    this.#knowledge.wrote(node, deltas[0]!.dot)
+    for (const mutation of deltas.map(({ dot }) => this.#fleet.mutations.get(dot)!)) {
+      const item = mutation.item ?? mutation.supersedes[0]?.item
+      if (item !== undefined) this.#keys.get(userKeyOf(item.key))?.mutations.push(mutation)
+    }
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
@@ -272,8 +306,7 @@ export class CommandClients implements Observer {
         this.#causes.firstLeaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
         this.#fleet.roster.removed.size + this.#causes.forgetting.size > 0,
       'format-1': all.some(({ isOld }) => isOld),
-      ...this.#waivers,
-      'unknown-outcome': this.#keysInDoubt.size > 0,
+      ...this.#waiversOfAny,
       'after-amnesia': this.#causes.hasAmnesia,
       'wrong-clock': this.#causes.hadWrongClock,
     })
@@ -284,7 +317,9 @@ export class CommandClients implements Observer {
   /** The commands of the node's client are durable, and the client has their answers. */
   #acknowledged(node: SimNode, { exchanges, first }: Running): void {
     this.allowCollection()
-    this.#hasWrittenBlindly ||= !this.#knowledge.knowsOwnCommands(node)
+    const forgotten = this.#knowledge.forgottenBy(node)
+    for (const key of this.#keys.values())
+      key.isForgotten ||= key.stamps.some((stamp) => forgotten.includes(stamp))
     for (const exchange of exchanges) {
       const { words, answer, before, after } = exchange
       const label = `#${++this.#commands} ${words.join(' ')}`
@@ -293,6 +328,7 @@ export class CommandClients implements Observer {
       )
       const key = this.#key(words[1]!)
       key.isOld ||= exchange.format === 1
+      key.hasIncrement ||= /INCR|DECR/.test(words.join())
       const stamp = this.#knowledge.stamp(node, first)
       // In format 1 a write also races with the purge of its key, which each node does by itself.
       if (key.hasTtl && before.subkeys.size === 0) key.isSerial = false
@@ -305,7 +341,7 @@ export class CommandClients implements Observer {
       key.stamps.push(stamp)
       key.latest.set(node, { stamp, exchange })
       const { audit } = this.#fleet
-      const waivers = { ...this.#waiversOf(words[1]!), 'format-1': this.#hasOldRaces(key) }
+      const waivers = { ...this.#waiversOf(key), 'format-1': this.#hasOldRaces(key) }
       if (audit.skips('Redis replies', waivers)) continue
       audit.judge('Redis replies', () => key.oracle.acknowledged(node.id, stamp, label, exchange))
     }
@@ -324,7 +360,7 @@ export class CommandClients implements Observer {
 
   /** Before any node is sure of more, and before a clock is set: until then a round may have run with less. */
   allowCollection(): void {
-    if (!this.#applies) return
+    if (this.#keys.size === 0) return
     const fleet = this.#fleet
     for (const node of fleet.running) this.#knowledge.readContext(node)
     const members = fleet.peers.filter((node) => !this.#fleet.roster.removed.has(node))
@@ -366,11 +402,11 @@ export class CommandClients implements Observer {
     )
     this.allowCollection()
     for (const node of this.#keys.size > 0 ? nodes : []) {
-      if (this.#applies && known.includes(node)) this.#knowledge.compare(node, known)
+      if (known.includes(node)) this.#knowledge.compare(node, known)
       const reader = this.#reader(node)
       for (const [name, key] of this.#keys) {
         const isInFlight = (): boolean => key.stamps.some((one) => !surelyKnows(reader.known, one))
-        if (audit.skips('Redis replies', this.#waiversOf(name))) continue
+        if (audit.skips('Redis replies', this.#waiversOf(key))) continue
         if (audit.skips('Redis replies', { 'after-amnesia': !known.includes(node) })) continue
         const mayRace = this.#hasOldRaces(key) || (key.isOld && key.hasTtl && isInFlight())
         if (audit.skips('Redis replies', { 'format-1': mayRace })) continue
@@ -384,7 +420,7 @@ export class CommandClients implements Observer {
   #hasLostWriteOf(node: SimNode, { stamps }: Key): boolean {
     if (node.role !== 'reader' || this.#causes.lostDisks.size === 0) return false
     const known = this.#knowledge.of(node)
-    return stamps.some((one) => mayKnow(known, one) && isLost(this.#fleet, one))
+    return stamps.some((one) => mayKnow(known, one) && isLost(this.#fleet.nodes, one))
   }
 
   expect(key: string, value: string): void {

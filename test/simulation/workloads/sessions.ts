@@ -10,6 +10,7 @@ import type { Holdings } from '../../harness/checks/holdings.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
+import type { Causes } from '../causes.ts'
 
 const WITHIN_MS = 5_000
 /** While faults last, an application then begins a new session. */
@@ -23,12 +24,15 @@ interface Session {
 
 export class Sessions implements Observer {
   readonly #fleet: SimCluster
+  readonly #causes: Causes
   readonly #sessions = new Map<number, Session>()
   /** By request id. */
   readonly #requests = new Map<number, { name: number; session: Session }>()
+  #askedAt = -Infinity
 
-  constructor(fleet: SimCluster) {
+  constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
+    this.#causes = causes
   }
 
   /** `isAtLimit`: the token has only the run of its position. */
@@ -39,6 +43,7 @@ export class Sessions implements Observer {
     const token = isAtLimit ? session.token.subarray(0, SHORT_POSITION_BYTES) : session.token
     const position = node.live.decodeSessionPosition(token)
     check(position !== undefined, 'session token', () => `${node.id} cannot read one`)
+    this.#askedAt = this.#fleet.time
     const id = this.#fleet.ask(node, (id) => {
       this.#requests.set(id, { name, session })
       return { type: 'session', id, position, withinMs: WITHIN_MS }
@@ -55,6 +60,10 @@ export class Sessions implements Observer {
       'session waits',
       () => `on ${node.id}, which it has not left`,
     )
+  }
+
+  get isWaiting(): boolean {
+    return this.#fleet.time < this.#askedAt + WITHIN_MS && this.#requests.size > 0
   }
 
   /** The daemon that has served the session last. */
@@ -89,8 +98,11 @@ export class Sessions implements Observer {
   #judge(node: SimNode, seen: Holdings): void {
     const fleet = this.#fleet
     const { role, gone } = seen.node
+    const remembered = fleet.nodes.filter((one) => !this.#causes.forgotten.has(one))
     const ofWrite = (dot: Dot): Excuses =>
-      isLost(fleet, dot) ? { 'lost-disk': gone, 'reader-diverged': role === 'reader' } : {}
+      isLost(fleet.nodes, dot)
+        ? { 'lost-disk': gone, 'reader-diverged': role === 'reader' }
+        : { 'forgotten-holder': isLost(remembered, dot) }
     fleet.audit.judge('sessions', () =>
       checkHasAll(fleet, 'session sees its past', node, seen, ofWrite),
     )
