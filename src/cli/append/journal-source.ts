@@ -122,8 +122,12 @@ class JournalSource {
       printToStderr(
         'it sees only a part of the journal, or several journals: a gap may go unreported',
       )
-    if (this.#isFirstRun) await this.#begin()
     const selection = selectionArguments(this.#filters, this.#currentBoot)
+    if (this.#isFirstRun) {
+      // The position of a mistyped filter would be reported as stalled for ever.
+      await this.#journalctl.checkSelection(selection)
+      await this.#begin()
+    }
     const follower = new JournalFollower(this.#journalctl, selection)
     try {
       for (;;) {

@@ -12,6 +12,7 @@ import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 
 import { HearsayError } from '../../errors.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 import { printToStderr } from '../output/output.ts'
 import { readLineBatches } from './input-lines.ts'
 import type { Flush } from './journal-continuity.ts'
@@ -38,6 +39,8 @@ const DAMAGE = /: (?:Bad message|Cannot assign requested address)$/
 const NO_SUCH_UNIT = /^Failed to add filter for units: No data available/
 /** Each listing would repeat the same warnings. */
 const WARNINGS_REMEMBERED = 100
+/** A journalctl that prints no line for so long hangs. The log then says so before the daemon calls `append` stalled. */
+const SILENCE_MS = 4 * 60_000
 
 export interface JournalEntry {
   line: Buffer
@@ -57,13 +60,15 @@ export class Journalctl {
   readonly storedFields: string[]
   readonly #namespace: string[]
   readonly #stop: AbortSignal
+  readonly #silenceMs: number
   readonly #warnings = new Set<string>()
 
-  constructor({ journal, fields }: JournalFilters, stop: AbortSignal) {
+  constructor({ journal, fields }: JournalFilters, stop: AbortSignal, silenceMs = SILENCE_MS) {
     const chosen = `--output-fields=${[...fields, ...NEEDED_FIELDS].join(',')}`
     this.storedFields = ['--all', ...(fields.length > 0 ? [chosen] : [])]
     this.#namespace = journal.filter(isNamespace)
     this.#stop = stop
+    this.#silenceMs = silenceMs
   }
 
   /** The value of --namespace. */
@@ -76,6 +81,11 @@ export class Journalctl {
     const version = Number(/^systemd (\d+)/.exec((await this.#lines(['--version']))[0] ?? '')?.[1])
     if (version < SYSTEMD_MIN)
       throw failure(`is of systemd ${version}, and --journal needs ${SYSTEMD_MIN} or later`)
+  }
+
+  /** Throws JOURNAL_FAILED if journalctl refuses the arguments. */
+  async checkSelection(selection: string[]): Promise<void> {
+    await this.#lines([...selection, '--lines=0', '--quiet'])
   }
 
   /** The ids of the boots that have entries, in no order. Damage may hide one from the index, but not from its header. */
@@ -205,13 +215,20 @@ export class Journalctl {
         resolve(isExpected ? undefined : `has ended with ${signal ?? `code ${code}`}`)
       })
     })
+    const silence = setTimeout(() => {
+      child.stdout.destroy(failure(`has printed nothing for ${formatTimeSpan(this.#silenceMs)}`))
+    }, this.#silenceMs)
     try {
-      const isWhole = await this.#feed(child.stdout, take)
+      const isWhole = await this.#feed(child.stdout, (line) => {
+        silence.refresh()
+        return take(line)
+      })
       if (!isWhole) child.kill('SIGKILL')
       const found = await problem
       if (isWhole && found !== undefined) throw failure(found)
       return outcome
     } finally {
+      clearTimeout(silence)
       child.kill('SIGKILL')
     }
   }

@@ -159,9 +159,10 @@ describe('append --journal', () => {
     assert.deepEqual([identifiers.has('own'), identifiers.has('hearsay-append')], [false, false])
   })
 
-  it('exits with 1 and the words of journalctl if that fails', async () => {
+  it('exits with 1 and the words of journalctl if that fails, and leaves no position', async () => {
     const run = rig.start('--priority loud')
     assert.equal(await run.code, 1)
     assert.match(run.err, /loud[^]*journalctl has ended with code 1 \(JOURNAL_FAILED\)/)
+    assert.deepEqual((await rig.map.status()).appenders ?? [], [])
   })
 })
