@@ -21,6 +21,8 @@ import type { Exchange } from '../../harness/redis-fleet.ts'
 import { elementsText, typeFor } from '../../harness/redis-model.ts'
 import type { Words } from '../../harness/redis-model.ts'
 import type { Causes } from '../causes.ts'
+import { changeOf, race } from '../checkers/format1-races.ts'
+import type { Change } from '../checkers/format1-races.ts'
 import { checkCounts, keysIn } from '../checkers/counts.ts'
 import { KeyOracle, viewText } from '../checkers/key-oracle.ts'
 import type { Member, Reader } from '../checkers/key-oracle.ts'
@@ -51,8 +53,10 @@ interface Key {
   hasTtl: boolean
   /** A command in format 2 has left it with a TTL. */
   hasFormat2Ttl: boolean
-  /** Every command knew all earlier ones, and all clocks were right. */
-  isSerial: boolean
+  /** The commands that had an effect. */
+  changes: Change[]
+  /** Two of them race in format 1. */
+  hasRace: boolean
   /** The latest command of each node. */
   latest: Map<SimNode, { stamp: Stamp; exchange: Exchange }>
 }
@@ -225,7 +229,8 @@ export class CommandClients implements Observer {
         isOld,
         hasTtl: false,
         hasFormat2Ttl: false,
-        isSerial: true,
+        changes: [],
+        hasRace: false,
         latest: new Map(),
       }
       this.#keys.set(name, key)
@@ -330,14 +335,16 @@ export class CommandClients implements Observer {
       key.isOld ||= exchange.format === 1
       key.hasIncrement ||= /INCR|DECR/.test(words.join())
       const stamp = this.#knowledge.stamp(node, first)
-      // In format 1 a write also races with the purge of its key, which each node does by itself.
-      if (key.hasTtl && before.subkeys.size === 0) key.isSerial = false
+      const change = changeOf(stamp, exchange)
+      if (change !== undefined) {
+        key.hasRace ||= key.changes.some((earlier) => race(earlier, change))
+        key.changes.push(change)
+      }
       if (after.deadline !== Infinity) {
         key.hasTtl = true
         key.hasFormat2Ttl ||= exchange.format === 2
         this.lastDeadline = Math.max(this.lastDeadline, after.deadline)
       }
-      key.isSerial &&= key.stamps.every((one) => surelyKnows(stamp.knew, one))
       key.stamps.push(stamp)
       key.latest.set(node, { stamp, exchange })
       const { audit } = this.#fleet
@@ -349,9 +356,8 @@ export class CommandClients implements Observer {
 
   // The oracle.
 
-  /** Format 1 keeps the promises for keys without a TTL, and for keys without concurrency. */
-  #hasOldRaces({ isOld, hasTtl, isSerial }: Key): boolean {
-    return isOld && hasTtl && (!isSerial || this.#causes.hadWrongClock)
+  #hasOldRaces({ isOld, hasTtl, hasRace }: Key): boolean {
+    return isOld && hasTtl && (hasRace || this.#causes.hadWrongClock)
   }
 
   #reader(node: SimNode): Reader {
@@ -405,7 +411,8 @@ export class CommandClients implements Observer {
       if (known.includes(node)) this.#knowledge.compare(node, known)
       const reader = this.#reader(node)
       for (const [name, key] of this.#keys) {
-        const isInFlight = (): boolean => key.stamps.some((one) => !surelyKnows(reader.known, one))
+        const isInFlight = (): boolean =>
+          key.changes.some(({ stamp, rewrites }) => rewrites && !surelyKnows(reader.known, stamp))
         if (audit.skips('Redis replies', this.#waiversOf(key))) continue
         if (audit.skips('Redis replies', { 'after-amnesia': !known.includes(node) })) continue
         const mayRace = this.#hasOldRaces(key) || (key.isOld && key.hasTtl && isInFlight())
