@@ -15,6 +15,7 @@ import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Writable } from 'node:stream'
 
+import { loadProgress } from '../../daemon/base/load-progress.ts'
 import type { Log } from '../../log.ts'
 
 /**
@@ -28,6 +29,8 @@ done`
 const PINGS_PER_DEADLINE = 3
 /** How often the line for `systemctl status` is renewed if there is no watchdog. */
 const STATUS_INTERVAL_MS = 60_000
+/** The unit's `TimeoutStartSec` once more, because indexing follows the last record. */
+const EXTEND_START = 'EXTEND_TIMEOUT_USEC=900000000'
 
 export class ServiceManager {
   readonly #log: Log
@@ -38,6 +41,7 @@ export class ServiceManager {
   #gone = false
   #timer: NodeJS.Timeout | undefined
   #warned = false
+  #extendedAt = performance.now()
 
   private constructor(env: NodeJS.ProcessEnv, log: Log) {
     this.#log = log
@@ -57,6 +61,14 @@ export class ServiceManager {
     createInterface({ input: child.stdout }).on('line', (code) =>
       this.#pending.shift()?.(code === '0'),
     )
+    loadProgress.subscribe(this.#extendStart)
+  }
+
+  /** A store can be larger than memory, so no fixed timeout fits every start. A start that reads nothing still times out. */
+  readonly #extendStart = (): void => {
+    if (performance.now() - this.#extendedAt < STATUS_INTERVAL_MS) return
+    this.#extendedAt = performance.now()
+    void this.#notify('reading the store', EXTEND_START)
   }
 
   /** Undefined if no service manager waits for messages. Called before the program grows: see above. */
@@ -67,6 +79,7 @@ export class ServiceManager {
 
   /** Reports that the daemon is ready, and from then on its state in one line. */
   async notifyReady(summary: () => string): Promise<void> {
+    loadProgress.unsubscribe(this.#extendStart)
     await this.#notify(summary(), 'READY=1')
     const every =
       this.#watchdogMs === undefined ? STATUS_INTERVAL_MS : this.#watchdogMs / PINGS_PER_DEADLINE
@@ -89,7 +102,7 @@ export class ServiceManager {
   /** Never fails: a lost message to the service manager must not stop the daemon. */
   async #notify(
     status: string,
-    state: '' | 'READY=1' | 'STOPPING=1' | 'WATCHDOG=1',
+    state: '' | 'READY=1' | 'STOPPING=1' | 'WATCHDOG=1' | typeof EXTEND_START,
   ): Promise<void> {
     const isDelivered = await new Promise<boolean>((resolve) => {
       if (this.#gone) return resolve(false)

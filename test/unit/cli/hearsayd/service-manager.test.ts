@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 
 import { ServiceManager } from '../../../../src/cli/hearsayd/service-manager.ts'
+import { loadProgress } from '../../../../src/daemon/base/load-progress.ts'
 import { CollectedLog } from '../../../harness/collected-log.ts'
 import { NotifyShell } from '../../../harness/notify-shell.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
@@ -81,6 +82,20 @@ describe('systemd notifications', () => {
     assert.deepEqual(await heardIn(1_000), ['disk full | WATCHDOG=1'])
     ailment = undefined
     assert.deepEqual(await heardIn(1_000), [ALIVE])
+  })
+
+  it('extend the start timeout once a minute while a store is read, and only then', async () => {
+    const manager = ServiceManager.fromEnvironment({ NOTIFY_SOCKET: 'notify' }, log.logger)!
+    for (let round = 0; round < 2; round++) {
+      assert.deepEqual(await heardIn(60_000), [])
+      loadProgress.publish(undefined)
+      loadProgress.publish(undefined)
+      assert.deepEqual(await heardIn(0), ['reading the store | EXTEND_TIMEOUT_USEC=900000000'])
+    }
+    await manager.notifyReady(() => 'well')
+    await heardIn(60_000)
+    loadProgress.publish(undefined)
+    assert.deepEqual(await heardIn(0), [])
   })
 
   it('end when the daemon stops', async () => {
