@@ -12,6 +12,7 @@ import { choicesOf, program } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { built } from './upgrade/builds.ts'
 import { arm64 } from './vm/arm64.ts'
+import { beyondMemory, prepareDocuments } from './vm/beyond-memory.ts'
 import { forward } from './vm/forward.ts'
 import { image, prepareImage } from './vm/image.ts'
 import { journal } from './vm/journal.ts'
@@ -29,6 +30,8 @@ interface Guest {
   required: number
   /** Adds files to the guest's /mnt, which has `new.deb`. */
   prepare?: (dir: string) => void
+  /** A larger size for the root disk. */
+  diskSize?: string
 }
 
 const PREVIOUS = VERSIONS.findLast((version) => version !== VERSION)!
@@ -56,6 +59,12 @@ const GUESTS: Guest[] = [
     },
     required: 2,
     prepare: prepareMemory,
+  },
+  {
+    steps: { 'beyond-memory': beyondMemory },
+    required: 0,
+    prepare: prepareDocuments,
+    diskSize: '8G',
   },
 ]
 const STEPS = ['arm64', 'readme', ...GUESTS.flatMap(({ steps }) => Object.keys(steps))]
@@ -101,16 +110,17 @@ async function timed(name: string, run: () => Promise<void>): Promise<void> {
 function createMachine(
   fleet: ProcessCluster,
   name: string,
-  { prepare, network }: Pick<Guest, 'prepare'> & { network?: string },
+  { prepare, diskSize, network }: Pick<Guest, 'prepare' | 'diskSize'> & { network?: string },
 ): Machine {
   const dir = path.join(fleet.dir, name)
   const files = path.join(dir, 'files')
   mkdirSync(files, { recursive: true })
   copyFileSync(packageFile('x64', `hearsay_${VERSION}_amd64.deb`), path.join(files, 'new.deb'))
   prepare?.(files)
-  writeDisk(files, path.join(dir, 'files.img'), '1G')
+  writeDisk(files, path.join(dir, 'files.img'), '2G')
   rmSync(files, { recursive: true })
   const vm = new Machine(dir, rootDisk(cache), 'files.img', network)
+  if (diskSize !== undefined) vm.growDisk(diskSize)
   fleet.onClose(() => vm.cutPower())
   return vm
 }

@@ -7,12 +7,14 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { until, within } from '../../../harness/waits.ts'
+import { until, WAIT_MS, within } from '../../../harness/waits.ts'
 import { tool } from './root-disk.ts'
 import type { RootDisk } from './root-disk.ts'
 
 /** The host's loopback interface, as the guest sees it. */
 export const HOST_ADDRESS = '10.0.2.2'
+/** For a command that reads a whole large store. */
+export const LONG_WAIT_MS = 6 * WAIT_MS
 const POLL_MS = 2_000
 const KERNEL_ARGUMENTS =
   'root=/dev/nvme0n1 rw console=ttyS0 quiet norandmaps mitigations=off no_timer_check tsc=reliable'
@@ -40,6 +42,16 @@ export class Machine {
     this.#arguments = [...words.split(/\s+/), '-kernel', kernel, '-append', KERNEL_ARGUMENTS]
   }
 
+  /** Only while the guest is off. */
+  growDisk(size: string): void {
+    tool(this.#dir, 'resize2fs', 'disk.img', size)
+  }
+
+  /** Copies a directory of the guest into one of the host. Only after `shutDown`, because it ignores the journal. */
+  copyOut(from: string, into: string): void {
+    tool(into, 'debugfs', '-R', `rdump ${from} .`, path.join(this.#dir, 'disk.img'))
+  }
+
   async boot(): Promise<void> {
     const qemu = spawn('qemu-system-x86_64', this.#arguments, {
       cwd: this.#dir,
@@ -50,10 +62,16 @@ export class Machine {
     await this.#reply('the boot')
   }
 
-  async reboot(): Promise<void> {
+  /** qemu exits instead of rebooting. */
+  async shutDown(): Promise<void> {
     const { qemu, exit } = this.#run!
     qemu.stdin!.write(`${btoa('systemctl reboot')}\n`)
     await within('the shutdown', exit)
+    this.#run = undefined
+  }
+
+  async reboot(): Promise<void> {
+    await this.shutDown()
     await this.boot()
   }
 
@@ -69,14 +87,14 @@ export class Machine {
     return readFileSync(path.join(this.#dir, 'ttyS2.log'), 'utf8')
   }
 
-  attempt(script: string): Promise<{ code: number; output: string }> {
+  async attempt(script: string, waitMs?: number): Promise<{ code: number; output: string }> {
     this.#run!.qemu.stdin!.write(`${Buffer.from(script).toString('base64')}\n`)
-    return this.#reply(script)
+    return this.#reply(script, waitMs)
   }
 
   /** Returns the output of a script that must succeed. */
-  async run(script: string): Promise<string> {
-    const { code, output } = await this.attempt(script)
+  async run(script: string, waitMs?: number): Promise<string> {
+    const { code, output } = await this.attempt(script, waitMs)
     assert.equal(code, 0, `${script}\nexited with ${code}:\n${output}`)
     return output
   }
@@ -94,8 +112,8 @@ export class Machine {
     return journal?.output ?? readFileSync(path.join(this.#dir, 'console.log'), 'utf8')
   }
 
-  async #reply(what: string): Promise<{ code: number; output: string }> {
-    const { value } = await within(what, this.#run!.replies.next())
+  async #reply(what: string, waitMs?: number): Promise<{ code: number; output: string }> {
+    const { value } = await within(what, this.#run!.replies.next(), waitMs)
     assert.ok(value !== undefined, `qemu has exited during ${what}`)
     const [code, output = ''] = value.split(' ')
     return { code: Number(code), output: Buffer.from(output, 'base64').toString().trim() }

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { copyFileSync } from 'node:fs'
 import path from 'node:path'
-import type { Status } from '../../../../src/api/status.ts'
 import { bytes } from '../../../harness/daemons.ts'
+import type { Machine } from './machine.ts'
 import type { Outcomes } from './memory-load.ts'
 import { DROP_INS } from './service.ts'
-import { CURL, exchange, property, REDIS, untilHubHas, writing } from './site.ts'
+import { exchange, property, REDIS, statusOf, untilHubHas, writing } from './site.ts'
 import type { Site } from './site.ts'
 
 const CGROUP = '/sys/fs/cgroup/system.slice/hearsayd.service'
@@ -20,14 +20,22 @@ export function prepareMemory(dir: string): void {
   copyFileSync(new URL('memory-load.js', import.meta.url), path.join(dir, 'memory-load.mjs'))
 }
 
-export async function memory(site: Site): Promise<void> {
-  const { vm, hub } = site
-  // The load fills the memory with large values, which would otherwise fill the disk.
-  const inMemory = 'Environment=HEARSAY_STORE_VALUES_ON_DISK=false'
-  const unit = `[Service]\nMemoryMax=256M\nMemorySwapMax=0\n${inMemory}`
+/** Restarts the service under `MemoryMax`. `more` is a further line for the unit. */
+export async function limitMemory(vm: Machine, max: string, more = ''): Promise<void> {
+  const unit = `[Service]\nMemoryMax=${max}\nMemorySwapMax=0\n${more}`
   const limit = writing(`${DROP_INS}/memory.conf`, unit)
   await vm.run(`mkdir -p ${DROP_INS}\n${limit}\nsystemctl daemon-reload`)
   await vm.run('systemctl restart hearsayd')
+}
+
+export async function assertNoOomKill(vm: Machine): Promise<void> {
+  assert.match(await vm.run(`cat ${CGROUP}/memory.events`), /^oom_kill 0$/m)
+}
+
+export async function memory(site: Site): Promise<void> {
+  const { vm, hub } = site
+  // The load fills the memory with large values, which would otherwise fill the disk.
+  await limitMemory(vm, '256M', 'Environment=HEARSAY_STORE_VALUES_ON_DISK=false')
   const pid = await property(vm, 'MainPID')
   await exchange(site, 'before-memory')
 
@@ -45,10 +53,9 @@ export async function memory(site: Site): Promise<void> {
       assert.ok(EXPECTED.has(outcome), `${kind}: ${outcome}`)
   for (const kind of ['document', 'fill', 'filter'])
     assert.ok('ok' in outcomes[kind]!, `every ${kind} was refused`)
-  assert.match(await vm.run(`cat ${CGROUP}/memory.events`), /^oom_kill 0$/m)
+  await assertNoOomKill(vm)
   assert.equal(await property(vm, 'MainPID'), pid)
-  const { mapBytes } = (JSON.parse(await vm.run(`${CURL} http://localhost/v1/status`)) as Status)
-    .memory
+  const { mapBytes } = (await statusOf(vm)).memory
   assert.ok(mapBytes! > MAP_BYTES_MIN, `stalled clients have stopped the map at ${mapBytes} bytes`)
 
   for (let key = 0; key < PEER_VALUES; key++) await hub.client.delete(bytes(`peer/${key}`))

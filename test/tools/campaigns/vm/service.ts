@@ -1,6 +1,8 @@
 /** The life of one machine with the .deb. `install` and `join` come first; the others are independent. */
 import assert from 'node:assert/strict'
 import { until } from '../../../harness/daemons.ts'
+import { LONG_WAIT_MS } from './machine.ts'
+import type { Machine } from './machine.ts'
 import {
   addressOf,
   CURL,
@@ -56,20 +58,24 @@ export async function reboot(site: Site): Promise<void> {
   await exchange(site, 'reboot')
 }
 
-export async function powerCut(site: Site): Promise<void> {
-  const { vm } = site
+/** Cuts the power while a client writes, and boots. The hub must be stopped. */
+export async function cutAmidWrites(vm: Machine): Promise<void> {
   const acknowledged = (): number => Number(vm.serialLog.match(/\d+(?=\r?\n)/g)?.at(-1) ?? 0)
-  await withoutHub(site, async () => {
-    await vm.run(`${REDIS} -r -1 RPUSH readings x > /dev/ttyS2 &`)
-    await until('enough writes', () => acknowledged() >= WRITES_BEFORE_CUT)
-    await vm.cutPower()
-    const expected = acknowledged()
-    await vm.boot()
-    await untilActive(vm)
-    const length = Number(await vm.run(`${REDIS} LLEN readings`))
-    assert.ok(length >= expected, `${length} of ${expected} acknowledged writes are left`)
-    assert.equal(await property(vm, 'NRestarts'), '0')
-  })
+  await vm.run(`${REDIS} -r -1 RPUSH readings x > /dev/ttyS2 &`)
+  await until('enough writes', () => acknowledged() >= WRITES_BEFORE_CUT)
+  await vm.cutPower()
+  const expected = acknowledged()
+  await vm.boot()
+  // Polling would take half of the guest's CPU from a long start.
+  await vm.attempt('systemctl is-system-running --wait', LONG_WAIT_MS)
+  await untilActive(vm)
+  const length = Number(await vm.run(`${REDIS} LLEN readings`))
+  assert.ok(length >= expected, `${length} of ${expected} acknowledged writes are left`)
+  assert.equal(await property(vm, 'NRestarts'), '0')
+}
+
+export async function powerCut(site: Site): Promise<void> {
+  await withoutHub(site, () => cutAmidWrites(site.vm))
   await exchange(site, 'power-cut')
 }
 

@@ -1,5 +1,6 @@
 /** What the steps share: a guest, a hub on the host, and the commands of the manual. */
 import assert from 'node:assert/strict'
+import type { Status } from '../../../../src/api/status.ts'
 import { bytes, contents, until } from '../../../harness/daemons.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'
 import { blocksOf } from '../../../harness/terminals.ts'
@@ -37,6 +38,10 @@ export function addressOf(hub: TestDaemon): string {
 
 export function property(vm: Machine, name: string): Promise<string> {
   return vm.run(`systemctl show --property ${name} --value hearsayd`)
+}
+
+export async function statusOf(vm: Machine): Promise<Status> {
+  return JSON.parse(await vm.run(`${CURL} http://localhost/v1/status`)) as Status
 }
 
 export async function untilActive(vm: Machine): Promise<void> {
