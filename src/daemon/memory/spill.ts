@@ -22,6 +22,7 @@ const BACKGROUND_BYTES_MAX = 4 * MiB
 const FILE_BYTES_MAX = { factor: 2.25, margin: 16 * MiB }
 
 const UNWRITABLE = 'values cannot be moved to the disk, so they stay in memory. Check the disk'
+const NOT_KEPT = 'the file of values cannot be kept, so the next start takes longer. Check the disk'
 const UNREADABLE =
   'a value that had left memory cannot be read, so the daemon ends. The next start takes it from the store. Check the disk'
 
@@ -37,6 +38,7 @@ export function planFirstSpill(
   }
   const disk = new ValueFile(directory, {
     writeFailed: (err) => log.warn({ err }, UNWRITABLE),
+    keepFailed: (err) => log.warn({ err }, NOT_KEPT),
     readFailed(err) {
       log.error({ code: 'STORE_FAILED', err }, UNREADABLE)
       // An exception could be caught halfway through a commit or a pull (V7 checked-reads).

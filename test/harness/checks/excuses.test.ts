@@ -23,10 +23,10 @@ describe('each excuse of a checker', () => {
     assert.deepEqual(unstated, [])
   })
 
-  it('names only a mutant that exists', () => {
+  it('names a mutant that exists', () => {
     const names = new Set(MUTATIONS.map(({ name }) => name))
     assert.deepEqual(
-      entries.filter(([, entry]) => 'mutant' in entry && !names.has(entry.mutant)),
+      entries.filter(([, { mutant }]) => !names.has(mutant)),
       [],
     )
   })

@@ -33,7 +33,7 @@ interface Entry {
   /** As the page has it, without links and emphasis. */
   sentence: string
   /** A mutant that breaks what lies next to the excuse, and still dies. */
-  mutant?: string
+  mutant: string
 }
 
 const COMPLETENESS = ['complete', 'complete-as-of', 'first sync'] as const
@@ -97,6 +97,7 @@ export const EXCUSES = {
     checkers: ['Redis replies'],
     page: TROUBLESHOOTING,
     sentence: 'more writes wait for the disk than `limits.writeQueueBytes` allows',
+    mutant: 'verdict overloaded',
   },
   'memory-full': {
     checkers: ['Redis replies', 'recovery'],
@@ -139,6 +140,7 @@ export const EXCUSES = {
     page: CONSISTENCY,
     sentence:
       'The time of `complete-as-of` can be too late by as much as the clock was ahead. A leaf also depends on the clock of a member that has reached no other since its start.',
+    mutant: 'verdict as-of',
   },
 
   // Order.
@@ -217,6 +219,7 @@ export const EXCUSES = {
     page: 'operating/backup.md',
     sentence:
       'A map that was still syncing when it was backed up stays so, until `hearsay map create NAME` declares it complete.',
+    mutant: 'verdict stored',
   },
 
   'session-ends': {
@@ -296,6 +299,7 @@ export const EXCUSES = {
     page: EXPIRY,
     sentence:
       'A lone daemon whose store was damaged may not know that it is alone, and then keeps them until its memory is full.',
+    mutant: 'verdict lone',
   },
   'format-1': {
     checkers: ['alarms', 'Redis replies', 'recovery'],
@@ -331,6 +335,7 @@ export const EXCUSES = {
     checkers: ['Redis replies'],
     page: DATA_TYPES,
     sentence: 'Concurrent writes can still give one key two types.',
+    mutant: 'verdict type',
   },
 } as const satisfies Record<string, Entry>
 

@@ -11,8 +11,8 @@ export interface Change {
   rewrites: boolean
   /** It adds to a key that shows nothing, and replaces nothing. */
   creates: boolean
-  /** Of the values that it writes. Absent for a removal. */
-  deadline: number | undefined
+  /** Of what it writes. The reset of a counter has none. */
+  deadline: number
 }
 
 /** Undefined for a command without an effect. */
@@ -25,14 +25,13 @@ export function changeOf(stamp: Stamp, exchange: Exchange): Change | undefined {
     wall,
     rewrites: does === 'expire',
     creates: before.subkeys.size === 0 && does !== 'replace' && does !== 'remove',
-    deadline: does === 'remove' ? undefined : after.deadline,
+    deadline: does === 'remove' ? Infinity : after.deadline,
   }
 }
 
 export function race(earlier: Change, later: Change): boolean {
   // Each node purges by itself, so another one may still hold the expired predecessor.
-  if (later.creates && (earlier.deadline ?? Infinity) <= later.wall) return true
+  if (later.creates && earlier.deadline <= later.wall) return true
   if (surelyKnows(later.stamp.knew, earlier.stamp)) return false
-  const [one, other] = [earlier.deadline, later.deadline]
-  return earlier.rewrites || later.rewrites || (one ?? other) !== (other ?? one)
+  return earlier.rewrites || later.rewrites || earlier.deadline !== later.deadline
 }

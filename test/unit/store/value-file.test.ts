@@ -31,6 +31,7 @@ describe('the value file', () => {
   function open(faults: Partial<typeof fs> = {}, disk = { type: EXT4, bavail: 1024 }): ValueFile {
     const host = {
       writeFailed: (error: unknown) => void writeErrors.push(error),
+      keepFailed: (error: unknown) => void writeErrors.push(error),
       readFailed(error: unknown): never {
         throw error
       },
@@ -163,6 +164,12 @@ describe('the value file', () => {
       await keepOne()
       await inherited().close()
       assert.deepEqual(fs.readdirSync(directory), [])
+    })
+
+    it('reports why it cannot be kept', async () => {
+      fs.mkdirSync(kept())
+      await keepOne()
+      assert.match(String(writeErrors), /EISDIR/)
     })
 
     it('has no log of which the disk has refused a page', async () => {
