@@ -10,7 +10,6 @@ import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
-import type { MassDeletionVerdict } from './apply-key-state.ts'
 import type { PullInitiator } from './pull/pull-initiator.ts'
 import type { SessionHost } from './session-host.ts'
 
@@ -20,8 +19,8 @@ export class PeerView {
   readonly #pulls: PullInitiator[] = []
   /** The peer's highest counter for each actor in which the two contexts differ. */
   readonly #maxCounters = new Map<ActorId, number>()
-  /** Whether the peer reports an implausibly high counter for some actor (R15 far-range). */
-  #hasImplausibleContext = false
+  /** Those of these actors whose counter is not yet known to be plausible (R15 far-range). */
+  readonly #uncheckedActors = new Set<ActorId>()
   /**
    * A snapshot of the local context, taken when the digests showed that both contexts are equal.
    */
@@ -38,6 +37,7 @@ export class PeerView {
 
   recordSeenCounters(actor: ActorId, seen: Intervals): void {
     this.#maxCounters.set(actor, intervals.maxCounter(seen))
+    this.#uncheckedActors.add(actor)
   }
 
   recordFinishedPull(pull: PullInitiator): void {
@@ -76,26 +76,20 @@ export class PeerView {
   isMaxCounterPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#maxCounters.get(actor) ?? 0
     if (to === 0) return true
-    const isPlausible =
-      this.#host.filterImplausibleRange({ actor, from: to, to }, change.maxSeenCounter(actor)) !==
-      undefined
-    if (!isPlausible) this.#hasImplausibleContext = true
-    return isPlausible
+    const range = { actor, from: to, to }
+    return this.#host.filterImplausibleRange(range, change.maxSeenCounter(actor)) !== undefined
   }
 
   /**
-   * Decides whether to remove items that the peer has seen but no longer stores.
-   *
-   * Removes nothing if the peer's context looks corrupt. If that context wrongly covered the dot of
-   * an overwrite, the peer removed the old value without storing the new one.
+   * Whether that holds for every actor. A context that wrongly covers an overwrite has removed the
+   * old value without storing the new one, whichever actors made the two.
    */
-  checkMassDeletionGuard(
-    items: readonly Item[],
-    isFirstHand: (item: Item) => boolean,
-  ): MassDeletionVerdict {
-    return this.#hasImplausibleContext
-      ? 'ask'
-      : this.#host.judgeUnprovenRemovals(items, isFirstHand)
+  isContextPlausible(change: Change): boolean {
+    for (const actor of this.#uncheckedActors) {
+      if (!this.isMaxCounterPlausible(change, actor)) return false
+      this.#uncheckedActors.delete(actor)
+    }
+    return true
   }
 
   /** The peer's wall-clock time. */

@@ -136,12 +136,12 @@ export class SessionProgress {
 
   /**
    * Wraps `checks` so that no item is removed if the peer reports an implausibly high dot counter
-   * for the item's actor (R15 far-range).
+   * for any actor (R15 far-range).
    */
   addDotPlausibilityCheck(change: Change, checks: RemovalChecks): RemovalChecks {
     const isDead = (dot: Dot): boolean => {
       if (!checks.isDead(dot)) return false
-      const isPlausible = this.#peerView.isMaxCounterPlausible(change, dot.actor)
+      const isPlausible = this.#peerView.isContextPlausible(change)
       if (!isPlausible) this.hasUnresolvedDifference = true
       return isPlausible
     }

@@ -5,6 +5,18 @@ import type { Regression } from './history.ts'
 
 export const FALSE_CLAIMS: Regression[] = [
   [
+    'a peer whose corrupt context covers an overwrite does not remove the old value beside a later sibling (R15)',
+    scenario(2, { nodes: 3, endMs: 20_000 }, [
+      [0, 0, write(0, put(1, 4))],
+      [1, 100, write(1, put(2, 4))],
+      [2, 3_000, { do: 'only', online: [1, 2] }],
+      [3, 3_100, { do: 'flipContext', node: 2, bit: 40, ms: 60_000 }],
+      [4, 3_200, write(1, put(1, 4))],
+      [5, 3_500, write(2, blind(1, 4))],
+      [6, 4_000, { do: 'only', online: [0, 2] }],
+    ]),
+  ],
+  [
     'a flipped bit in a peer’s causal context does not delete later writes (R15)',
     scenario(562, { nodes: 3, endMs: 40_000 }, [
       [18, 3_069, write(0, put(1, 0))],

@@ -153,7 +153,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'a pull removes what nothing shows to be removed but a context',
     file: 'anti-entropy/pull/pull-phase.js',
     find: `checkMassDeletionGuard: () => 'ask',`,
-    replace: `checkMassDeletionGuard: (items, isFirstHand) => this.#peerView.checkMassDeletionGuard(items, isFirstHand),`,
+    replace: `checkMassDeletionGuard: (items, isFirstHand) => this.#channel.host.judgeUnprovenRemovals(items, isFirstHand),`,
   },
   {
     name: 'R5 shown',
@@ -379,11 +379,9 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R15 word',
     features: ['flipped bit in memory'],
     what: 'what a peer says is removed is believed although it claims more than is',
-    file: 'anti-entropy/peer-view.js',
-    find: `this.#hasImplausibleContext
-            ? 'ask'
-            : `,
-    replace: ``,
+    file: 'anti-entropy/session-progress.js',
+    find: `isContextPlausible(change)`,
+    replace: `isMaxCounterPlausible(change, dot.actor)`,
   },
   {
     name: 'R16',

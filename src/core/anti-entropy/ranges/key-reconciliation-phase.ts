@@ -132,7 +132,7 @@ export class KeyReconciliationPhase {
         isDead: (dot) =>
           removed.has(dotToLookupKey(dot)) && this.#peerView.wasDotInFetchedContext(dot),
         checkMassDeletionGuard: (items, isFirstHand) =>
-          this.#peerView.checkMassDeletionGuard(items, isFirstHand),
+          this.#channel.host.judgeUnprovenRemovals(items, isFirstHand),
         isPeerCatchingUp,
         hasExpired: (item) => this.#peerView.hasExpired(item),
       })
