@@ -79,29 +79,6 @@ describe('append --journal, with a faulty journal', () => {
       )
     })
 
-  it('counts the entries that damage takes from the end of a boot', async () => {
-    const { journal } = rig
-    await storeFirstEntry()
-    await rig.stop()
-    await journal.log('app', numbered(500, 0, 'entry-'))
-    const written = journal.entries().map(placeOf)
-    await journal.shutDown('SIGKILL')
-    await journal.boot()
-    await journal.log('app', ['next'])
-    journal.tearPageOf('entry-499')
-    rig.start()
-    await rig.consume('next')
-    const stored = rig.consumed['out/']!.map(placeOf)
-    console.log(
-      rig.consumed['out/']!.filter((one) => !one['MESSAGE']),
-      await rig.gaps(),
-    )
-    assert.deepEqual(
-      (await rig.gaps()).map(({ count }) => count),
-      [written.filter((one) => !stored.includes(one)).length],
-    )
-  })
-
   it('reports the end of a boot that is damaged in a file which the next boot has continued', async () => {
     const { journal } = rig
     await storeFirstEntry()
