@@ -180,6 +180,8 @@ describe('the position of a session', () => {
     fleet.restart(newcomer)
     fleet.pass(60_000)
     put(newcomer, 'k', a)
+    // Otherwise its smaller number of dots would tell it.
+    put(b, 'own')
     assert.equal(visit(b, a.live.sessionPosition()).isReached, false)
   })
 
