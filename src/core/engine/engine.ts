@@ -285,6 +285,8 @@ export class Engine extends EngineView {
     this.#components.writes.retireActor('a commit failed')
     this.#endCommit(false)
     this.#engine.commits.failWaiting()
+    // No commit will make room for them, and the next engine does not know them. The queue refuses them now.
+    this.#components.writes.resumePausedWrites()
   }
 
   #endCommit(committed: boolean): void {

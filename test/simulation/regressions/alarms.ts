@@ -349,4 +349,39 @@ export const ALARMS: Regression[] = [
       ],
     ),
   ],
+  [
+    'a write that waits for memory is answered when the store fails',
+    formedScenario(
+      780011242,
+      {
+        nodes: 1,
+        format: 'upgrade',
+        applications: ['balance', 'window'],
+        workload: 'leases',
+        kinds: ['full with a fast clock', 'full disk', 'pause'],
+        hidden: 0,
+        endMs: 240000,
+        logBytes: Infinity,
+        repair: { removalsMax: 3 },
+        expiry: { grace: 2000, hold: 15000, fixedPrefixes: ['sensor'] },
+      },
+      [
+        [107, 12, { do: 'upgrade', node: 0 }],
+        [
+          6,
+          4004,
+          {
+            do: 'command',
+            node: 0,
+            line: 'ZADD window * d; ZADD window * e; ZADD window * f; ZADD window * g; ZADD window * h; ZADD window * i; ZADD window * j; ZADD window * k; ZADD window * l; PEXPIRE window 1000',
+          },
+        ],
+        [14, 11778, { do: 'command', node: 0, line: 'INCRBY balance *' }],
+        [103, 16156, { do: 'diskFull', node: 0, ms: 28118 }],
+        [97, 29747, { do: 'restart', node: 0, downMs: 100 }],
+        [99, 29747, { do: 'limitMemory', node: 0, bytes: 600 }],
+        [100, 29947, { do: 'command', node: 0, line: 'SET filler *' }],
+      ],
+    ),
+  ],
 ]
