@@ -247,7 +247,7 @@ export class MemberGossip {
         bytes = 0
       }
       const record = entry.record.bytes as Uint8Array<ArrayBuffer>
-      updates.push({ record, ...this.#list.computeMemberAges(entry, this.#engine.now()) })
+      updates.push({ record, ...this.#list.reportAges(entry, this.#engine.now()) })
       bytes += record.length
     }
     this.#engine.send(peer, 'memberUpdates', { updates, endsSync: isSync })

@@ -144,6 +144,8 @@ interface Entry extends MemberEntry {
   forgottenAt?: number
   /** Whether the member has left the fleet, according to the member list of the map `default`. */
   isGoneElsewhere?: boolean
+  /** Whether a peer was told of a long absence. That stays true when the wall clock is set back. */
+  wasReportedAbsent?: boolean
 }
 
 export class MemberList {
@@ -285,15 +287,15 @@ export class MemberList {
     return changed
   }
 
-  computeMemberAges(
-    { isReachable, firstSeen, lastSeen, seenAt }: MemberEntry,
-    now: Now,
-  ): MemberAges {
-    // Peers need the true time since the member was seen, or they would add a long-dead member to
-    // their lists again. The age by `seenAt` leaves out this daemon's downtime, but the age by the
-    // wall clock includes it, so take the larger.
-    const silentMs = isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
-    return { knownMs: Math.ceil(Math.max(0, now.wall - firstSeen)), silentMs: Math.ceil(silentMs) }
+  /** The ages to send with a member's record. */
+  reportAges(entry: Entry, now: Now): MemberAges {
+    entry.wasReportedAbsent ||= this.#isLongAbsent(entry, now)
+    const knownMs = Math.max(0, now.wall - entry.firstSeen)
+    return { knownMs: Math.ceil(knownMs), silentMs: Math.ceil(silentMsOf(entry, now)) }
+  }
+
+  #isLongAbsent(entry: Entry, now: Now): boolean {
+    return silentMsOf(entry, now) > RESENT_AFTER * this.#options.forgetAfterMs
   }
 
   // Local changes.
@@ -576,8 +578,9 @@ export class MemberList {
     if (entry.isReachable === isReachable) return
     // Peers may have dropped a member that was away for so long. Its record may be unchanged, and
     // then nothing else would send it to them again.
-    if (this.computeMemberAges(entry, now).silentMs > RESENT_AFTER * this.#options.forgetAfterMs)
+    if (entry.wasReportedAbsent === true || this.#isLongAbsent(entry, now))
       this.#changed.add(entry.record.peer)
+    entry.wasReportedAbsent = false
     entry.isReachable = isReachable
     this.revision++
     if (isReachable) {
@@ -702,4 +705,13 @@ export class MemberList {
  */
 export function hasDeparted({ record, isReachable, isForgotten }: MemberEntry): boolean {
   return !isReachable && (record.isGone || isForgotten)
+}
+
+/**
+ * Peers need the true time since the member was seen, or they would add a long-dead member to their
+ * lists again. The age by `seenAt` leaves out this daemon's downtime, but the age by the wall clock
+ * includes it, so take the larger.
+ */
+function silentMsOf({ isReachable, lastSeen, seenAt }: MemberEntry, now: Now): number {
+  return isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
 }

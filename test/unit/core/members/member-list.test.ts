@@ -201,7 +201,7 @@ describe('the member list', () => {
     fleet.pass(600_000)
     const fresh = new MemberList(listOptions('new'), [], fleet.now(c))
     const entry = lists.of(a).get(b.id)!
-    fresh.merge(entry.record, lists.of(a).computeMemberAges(entry, fleet.now(a)), fleet.now(c))
+    fresh.merge(entry.record, lists.of(a).reportAges(entry, fleet.now(a)), fleet.now(c))
     assert.ok(Math.abs(fresh.get(b.id)!.lastSeen - wall) < 5_000)
   })
 
@@ -220,6 +220,26 @@ describe('the member list', () => {
     fleet.pass(10_000)
     assert.deepEqual([lists.of(d).get(a.id), lists.of(c).get(a.id)?.isOverdue], [undefined, false])
     fleet.heal()
+    fleet.pass(10_000)
+    isExact()
+  })
+
+  it('lists a member that a neighbour had reported as long dead before its clock was set back', () => {
+    const { fleet, lists, nodes, isExact } = begin({ nodes: 4, topology: chain })
+    const [a, b, c, d] = nodes
+    fleet.partition(b, c)
+    fleet.partition(c, d)
+    fleet.pass(5_000)
+    fleet.crash(c)
+    fleet.pass(2 * HOUR_MS)
+    fleet.heal()
+    fleet.partition(b, c)
+    fleet.restart(c)
+    fleet.pass(10_000)
+    assert.equal(lists.of(d).get(a.id), undefined)
+    c.wallAhead = -2 * HOUR_MS
+    fleet.network.heal()
+    fleet.connect(b, c)
     fleet.pass(10_000)
     isExact()
   })
@@ -260,7 +280,7 @@ describe('the member list', () => {
     a.merge(open('b', 0).self.record, { knownMs: 0, silentMs: 0 }, at(0))
     assert.deepEqual([a.expire(at(2)), a.expire(at(2)), expected(a)], [['b'], [], []])
     a.dropOverdue()
-    fresh.merge(a.get('b')!.record, a.computeMemberAges(a.get('b')!, at(2)), at(2))
+    fresh.merge(a.get('b')!.record, a.reportAges(a.get('b')!, at(2)), at(2))
     assert.deepEqual([fresh.get('b')?.lastSeen, expected(fresh)], [0, []])
     a.merge(open('b', 3).self.record, { knownMs: 0, silentMs: HOUR_MS / 2 }, at(4))
     assert.deepEqual([a.expire(at(4)), expected(a)], [[], ['b']])
