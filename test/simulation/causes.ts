@@ -15,6 +15,8 @@ export class Causes {
   hasReusedDots = false
   /** A node has been unverified: without its logs, beside an older release, or after a revocation. */
   wasUnverified = false
+  /** Nodes that have started on a store that an older release had written. */
+  readonly lostWatermarks = new Set<SimNode>()
   /** A full node has logged that it has deleted the tombstones of others (K18). */
   hasLostResets = false
   /** The greatest error of a wall clock; infinite if one has run at a wrong rate. */

@@ -89,6 +89,7 @@ export class DamageInjector {
   loseLogs(node: SimNode): void {
     if (!node.isOn) return
     this.#causes.wasUnverified = true
+    this.#causes.lostWatermarks.add(node)
     this.#fleet.order.replaced(node)
     this.#host.crash(node, true)
     this.#fleet.restartWithoutLogs(node)

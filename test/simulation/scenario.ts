@@ -214,6 +214,10 @@ export function remove(key: number): Op {
   return { ...put(key, 0), op: 'delete' }
 }
 
+export function removes(first: number, count: number): Op[] {
+  return Array.from({ length: count }, (_, i) => remove(first + i))
+}
+
 export type Action = Request | Fault | Damage
 
 type Request =

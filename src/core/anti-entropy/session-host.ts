@@ -13,13 +13,11 @@ import type { StagingMemory } from './staging.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import type { MutableDotSet } from '../dots/mutable-sets.ts'
 import type { Dot } from '../dots/dot.ts'
+import type { ReportedRemoval } from '../trust/removal-guard.ts'
 
 /** The checks that an anti-entropy session applies to its peer's reports. */
 export interface PeerReportChecks {
-  judgeUnprovenRemovals(
-    items: readonly Item[],
-    isFirstHand: (item: Item) => boolean,
-  ): 'hold' | 'heard' | 'confirmed'
+  judgeUnprovenRemovals(report: Omit<ReportedRemoval, 'peer'>): 'hold' | 'heard' | 'confirmed'
   /**
    * Checks a range of dots that the peer reports as removed. Returns the range, or undefined if it
    * ends implausibly far beyond `localMaxCounter` and must be ignored for now (R15 far-range).

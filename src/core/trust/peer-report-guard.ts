@@ -39,13 +39,15 @@ export class PeerReportGuard {
   readonly #removalGuard: RemovalGuard
   readonly #rangeGuard = new DotRangeGuard()
   readonly #loggedAtByCode = new Map<string, number>()
-  #isLimitRaisedByInitialSync = false
+  /** Whether the limit is raised by an upper bound, which must not outlast the catch-up. */
+  #isRaiseLoose: boolean
   /** By actor, the highest dead dot that has raised the mass-deletion limit, and is still unseen. */
   readonly #countedUpTo = new Map<ActorId, number>()
 
   constructor(engine: EngineContext) {
     this.#engine = engine
     this.#removalGuard = new RemovalGuard(engine.replica, engine.settings.repair, engine.now().mono)
+    this.#isRaiseLoose = !engine.replica.watermarks.state.isVerified
   }
 
   countUnconfirmedReports(): UnconfirmedReportCounts {
@@ -62,18 +64,18 @@ export class PeerReportGuard {
 
   onCommitted({ removed }: Change): void {
     this.#removalGuard.onItemsRemoved(removed)
-    if (this.#engine.replica.watermarks.isOrderGuaranteed) this.#endRaiseByInitialSync()
+    if (this.#engine.replica.watermarks.isOrderGuaranteed) this.#endLooseRaise()
   }
 
   /** Called when a digest comparison shows that the peer and this replica have identical items. */
   onPeerInSync(peer: string): void {
     this.#removalGuard.discardRemovalsReportedBy(peer)
-    if (this.#engine.replica.watermarks.isOrderingOff) this.#endRaiseByInitialSync()
+    if (this.#engine.replica.watermarks.isOrderingOff) this.#endLooseRaise()
   }
 
-  #endRaiseByInitialSync(): void {
-    if (!this.#isLimitRaisedByInitialSync) return
-    this.#isLimitRaisedByInitialSync = false
+  #endLooseRaise(): void {
+    if (!this.#isRaiseLoose) return
+    this.#isRaiseLoose = false
     this.#removalGuard.resetRemovalLimit()
   }
 
@@ -88,8 +90,7 @@ export class PeerReportGuard {
 
   createReportChecksForPeer(peer: string): PeerReportChecks {
     return {
-      judgeUnprovenRemovals: (items, isFirstHand) =>
-        this.#decideWhetherToApplyRemoval({ peer, items, isFirstHand }),
+      judgeUnprovenRemovals: (report) => this.#decideWhetherToApplyRemoval({ peer, ...report }),
       filterImplausibleRange: (range, localMaxCounter) =>
         this.#filterImplausibleRange(peer, range, localMaxCounter),
       reportDotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
@@ -131,7 +132,7 @@ export class PeerReportGuard {
    * deletion pass. So the limit is reset once the removals of that sync are applied.
    */
   adjustMassDeletionLimit(mutationCount: number): void {
-    if (!this.#engine.completeness.hasFinishedInitialSync) this.#isLimitRaisedByInitialSync = true
+    if (!this.#engine.completeness.hasFinishedInitialSync) this.#isRaiseLoose = true
     this.#removalGuard.adjustMassDeletionLimit(mutationCount, this.#engine.now().mono)
   }
 

@@ -102,6 +102,8 @@ export interface ReportedRemoval {
   items: readonly Item[]
   /** Whether the peer knows of the item's removal first-hand. */
   isFirstHand(item: Item): boolean
+  /** Mutations that the peer may have applied, and of which not even the dot has arrived here. */
+  possibleDeletes: number
 }
 
 interface QuarantineEntry {
@@ -246,7 +248,7 @@ export class RemovalGuard {
     const { items } = report
     const verdicts = items.map((item) => this.#judgeItemRemoval(report, item, mono))
     const isUnconfirmed = verdicts.includes('hold')
-    if (isUnconfirmed && mono >= this.#approvedUntil && !this.#tryConsumeRemovalQuota(mono))
+    if (isUnconfirmed && mono >= this.#approvedUntil && !this.#tryConsumeRemovalQuota(report, mono))
       return 'hold'
     for (const item of items) this.#removeFromQuarantine(item)
     if (mono < this.#approvedUntil) return 'confirmed'
@@ -304,13 +306,14 @@ export class RemovalGuard {
   /**
    * Counts one more key against the hourly removal limit. Returns false if the limit is reached.
    */
-  #tryConsumeRemovalQuota(mono: number): boolean {
+  #tryConsumeRemovalQuota({ possibleDeletes }: ReportedRemoval, mono: number): boolean {
     const slot = this.#advanceWindow(mono)
     const removedKeyCount = sum(this.#removedKeyCounts)
     const fractionLimit = Math.floor((this.#replica.keys + removedKeyCount) * KEYS_FRACTION)
     const limit =
       Math.max(this.#settings.removalsMax, fractionLimit) +
-      Math.max(0, sum(this.#possibleDeleteCounts))
+      Math.max(0, sum(this.#possibleDeleteCounts)) +
+      possibleDeletes
     if (removedKeyCount >= limit) return false
     this.#removedKeyCounts[slot]!++
     return true
@@ -339,9 +342,12 @@ export class RemovalGuard {
 /**
  * Recounts the possible deletes (see the file header) if the daemon stopped during a catch-up. They
  * are the dots above an actor's `applied` watermark that are in the causal context and have no
- * stored item: their removals may not have been applied yet.
+ * stored item: their removals may not have been applied yet. An unverified replica knows only the
+ * number of such dots, so it gets an upper bound.
  */
 function countPossibleDeletesAtStartup(replica: Replica): number {
+  if (!replica.watermarks.state.isVerified)
+    return replica.context.dots - Math.max(replica.watermarks.appliedDots, replica.size)
   let dots = 0
   for (const actor of replica.watermarks.outOfOrderActors) {
     const { applied, exposed } = replica.watermarks.forActor(actor)

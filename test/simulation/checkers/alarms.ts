@@ -100,10 +100,10 @@ export class AlarmChecker implements Observer {
         return { 'order-presumed': this.#mayBeUnverified }
       case 'REMOVALS_HELD':
       case 'REMOVALS_APPLIED':
-        // Without watermarks, a restart does not know how many mutations it has missed.
+        // Without a record of its watermarks, a start does not know how many mutations it has missed.
         return {
           'unproven-deletes': hasAmnesia,
-          'held-after-upgrade': node.run > 1 && this.#causes.wasUnverified,
+          'held-after-upgrade': this.#causes.lostWatermarks.has(node),
         }
       case 'RANGE_DOUBTED':
       case 'RANGE_BELIEVED':

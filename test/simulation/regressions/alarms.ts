@@ -1,6 +1,6 @@
 /** Wrong verdicts and alarms that the simulator found in fleets with member lists. */
 import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
-import { DAY_MS, put, puts, remove } from '../scenario.ts'
+import { DAY_MS, put, puts, remove, removes } from '../scenario.ts'
 import type { Action } from '../scenario.ts'
 import { blind, formedScenario, lease, write } from './history.ts'
 import type { Regression } from './history.ts'
@@ -200,7 +200,7 @@ export const ALARMS: Regression[] = [
       [11, 907, write(1, put(6, 17_000))],
       [29, 1_649, write(1, ...puts(10_000, 30, 4))],
       [30, 3_649, { do: 'restart', node: 0, downMs: 6_000 }],
-      [31, 4_649, write(1, ...puts(10_000, 30, 0).map(({ key }) => remove(key)))],
+      [31, 4_649, write(1, ...removes(10_000, 30))],
       [32, 5_649, write(1, ...puts(10_030, 5, 8_000))],
       [35, 5_799, write(1, ...puts(10_045, 5, 8_000))],
       [36, 5_849, write(1, ...puts(10_050, 5, 8_000))],
@@ -240,7 +240,7 @@ export const ALARMS: Regression[] = [
     ]),
   ],
   [
-    'a member without watermarks may hold back the deletes that it has missed before a restart (R13)',
+    'a member beside an older release counts the deletes that it has missed before a restart (R13)',
     formedScenario(
       760001138,
       {

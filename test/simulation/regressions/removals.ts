@@ -1,6 +1,7 @@
 /** A pull removes only what is known to be replaced or deleted (R5). */
-import { put, puts, remove } from '../scenario.ts'
-import { blind, scenario, write } from './history.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
+import { put, puts, remove, removes } from '../scenario.ts'
+import { blind, formedScenario, scenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
 export const REMOVALS: Regression[] = [
@@ -135,6 +136,112 @@ export const REMOVALS: Regression[] = [
         [23, 705, write(0, put(2, 33_000, 21))],
         [24, 744, write(5, put(1, 70_000))],
         [29, 1_065, write(4, put(2, 4))],
+      ],
+    ),
+  ],
+  [
+    'an unverified replica still counts its missed deletes after its store is reopened (R13)',
+    formedScenario(
+      780_001_049,
+      {
+        format: 'upgrade',
+        isFormed: false,
+        sizes: {
+          ...SIZES,
+          chunkBytes: 100,
+          chunkRanges: 2,
+          actorsInline: 1,
+          actorsPerPull: 1,
+          listed: 2,
+          fill: 8,
+          candidates: 2,
+          resolvedBytes: 1,
+        },
+        logBytes: 0,
+        endMs: 31_293,
+        faults: { gossipDelay: [1, 400], commitTime: [0, 10], commitFailure: 0.2 },
+        repair: { removalsMax: 3 },
+        expiry: { hold: 15_000, fixedPrefixes: ['sensor'] },
+      },
+      [
+        [2, 3, write(1, put(1, 15_000))],
+        [30, 3, { do: 'upgrade', node: 1 }],
+        [13, 11, write(1, { op: 'put', key: 1, bytes: 30, ttl: 0, blind: true })],
+        [14, 293, write(1, ...puts(10_000, 30, 4))],
+        [16, 3_293, write(1, ...removes(10_000, 30))],
+      ],
+    ),
+  ],
+  [
+    'a replica that a pull in parts has left unverified counts its missed deletes after a restart (R13)',
+    formedScenario(
+      780_002_206,
+      {
+        nodes: 6,
+        isFormed: false,
+        joiners: 1,
+        forgetAfterMs: 10_000,
+        sizes: {
+          ...SIZES,
+          actorsInline: 1,
+          actorsPerPull: 1,
+          listed: 1,
+          compared: 4,
+          fill: 8,
+          candidates: 2,
+        },
+        logBytes: 0,
+        endMs: 60_300,
+        faults: { gossipDelay: [1, 1_000], commitTime: [0, 0] },
+        repair: { interval: 30_000, sessionsMax: 1, removalsMax: 3, removalHold: 30_000 },
+        expiry: { grace: 2_000, purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        orderWait: 120_000,
+      },
+      [
+        [0, 0, { do: 'command', node: 5, line: 'PEXPIRE lease 2000' }],
+        [37, 0, { do: 'limitMemory', node: 5, bytes: 20_000 }],
+        [39, 0, { do: 'restartInPull', chunks: 2, isClean: true, downMs: 293 }],
+        [1, 5, { do: 'command', node: 5, line: 'SET lease * NX PX 116000' }],
+        [38, 4_191, { do: 'churn', node: 0, counters: 60 }],
+        [2, 4_196, { do: 'command', node: 4, line: 'SET lease * NX PX 8000' }],
+        [40, 45_810, { do: 'join', node: 5 }],
+        [42, 53_131, { do: 'probe', probe: 'after', node: 4, other: 3 }],
+        [41, 60_056, { do: 'probe', probe: 'wait', node: 3, other: 1 }],
+      ],
+    ),
+  ],
+  [
+    'deletes whose effect a full peer shows raise the limit, although it lacks their dots (R13)',
+    formedScenario(
+      780_008_778,
+      {
+        nodes: 7,
+        topology: 'star',
+        readers: 1,
+        writers: 1,
+        sizes: {
+          ...SIZES,
+          chunkRanges: 2,
+          listed: 1,
+          fill: 8,
+          atomic: { items: 1, bytes: 50_000 },
+        },
+        endMs: 305_866,
+        faults: { linkDelay: [1, 20], gossipDelay: [1, 100], commitTime: [0, 0] },
+        repair: { interval: 30_000, removalsMax: 10, removalHold: 60_000 },
+        expiry: { fixedPrefixes: ['sensor'] },
+        orderWait: 120_000,
+      },
+      [
+        [44, 26_744, { do: 'probe', probe: 'repair', node: 1, other: 0 }],
+        [24, 26_746, write(0, ...puts(10_000, 30, 4))],
+        [25, 28_746, { do: 'partition', side: [1], ms: 6_000 }],
+        [26, 29_746, write(0, ...removes(10_000, 30))],
+        [20, 30_018, { do: 'command', node: 1, line: 'PEXPIRE lease 2000' }],
+        [23, 30_018, { do: 'limitMemory', node: 1, bytes: 1_500 }],
+        [28, 30_796, write(0, ...puts(10_035, 5, 8_000))],
+        [72, 31_094, { do: 'session', session: 3, node: 5 }],
+        [33, 31_246, { do: 'restart', node: 0, downMs: 1 }],
       ],
     ),
   ],

@@ -220,6 +220,19 @@ export class PeerWatermarks {
     }
   }
 
+  /**
+   * The number of mutations whose effect the responder may show, and whose dots are missing here. A
+   * full responder applies deletes without taking their dots (R3 removals-last).
+   */
+  countExposedUnseenDots(change: Change): number {
+    let count = 0
+    for (const [actor, { applied, exposed }] of this.#marks) {
+      if (applied < exposed && this.#peerView.isMaxCounterPlausible(change, actor))
+        count += intervals.count(change.findUnseenDots(actor, [applied + 1, exposed]))
+    }
+    return count
+  }
+
   /** Returns the responder's `applied` watermarks that are higher than the local ones. */
   findWatermarksAheadOf(local: Change | Replica): Map<ActorId, number> {
     const { watermarks } = local

@@ -233,6 +233,7 @@ export class PendingWatermarks {
       isVerified,
       isDamaged,
       lastRun: this.#lastLocalActor,
+      ...(!isVerified && { verifiedDots: this.#before.appliedDots }),
     })
   }
 

@@ -68,6 +68,11 @@ export interface WatermarkState {
    * identifies the last run that wrote anything.
    */
   lastRun: ActorId | undefined
+  /**
+   * Only while unverified: `appliedDots` when the replica was last verified. Later dots may be
+   * deletes whose effect is still missing (R13 removal-guard).
+   */
+  verifiedDots?: number
 }
 
 export class WriteOrderWatermarks {
@@ -113,6 +118,18 @@ export class WriteOrderWatermarks {
   /** Whether write order is guaranteed (`kept`), being restored (`catching-up`), or disabled. */
   get verdict(): OrderGuarantee {
     return this.isOrderGuaranteed ? 'kept' : this.isOrderingOff ? 'off' : 'catching-up'
+  }
+
+  /** The number of dots whose mutations are known to be fully applied. */
+  get appliedDots(): number {
+    const { isVerified, verifiedDots = Infinity } = this.#state
+    let { dots } = this.#context
+    if (!isVerified) return Math.min(dots, verifiedDots)
+    for (const actor of this.#outOfOrderActors) {
+      const { applied } = this.forActor(actor)
+      dots -= intervals.countWithin(this.#context.get(actor), applied + 1, Infinity)
+    }
+    return dots
   }
 
   forActor(actor: ActorId): ActorWatermarks {
@@ -174,8 +191,7 @@ export class WriteOrderWatermarks {
     }
     const lastRun =
       record.lastRun?.length === ACTOR_BYTES ? toBinaryString(record.lastRun) : undefined
-    const { isVerified = false, isDamaged } = record
-    this.setState({ marks: stored, isVerified, isDamaged, lastRun })
+    this.setState({ ...record, marks: stored, isVerified: record.isVerified === true, lastRun })
   }
 
   /**

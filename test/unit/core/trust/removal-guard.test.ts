@@ -10,7 +10,7 @@ import { item } from '../../../harness/wary-fleet.ts'
 const HOUR_MS = 3_600_000
 
 function claim(peer: string, items: readonly Item[], vouches = true): ReportedRemoval {
-  return { peer, items, isFirstHand: () => vouches }
+  return { peer, items, isFirstHand: () => vouches, possibleDeletes: 0 }
 }
 
 describe('the guard against mass removals (R13)', () => {
@@ -23,6 +23,7 @@ describe('the guard against mass removals (R13)', () => {
     if (isVerified) replica.watermarks.initializeAtStartup(true)
     const items = Array.from({ length: keys }, (_, i) => item(i + 1))
     for (const one of items) replica.insert(one)
+    replica.context.add(items[0]!.actor, [1, keys])
     return { guard: new RemovalGuard(replica, { removalsMax, removalHold: 6 * HOUR_MS }, 0), items }
   }
 
