@@ -71,8 +71,8 @@ export interface ResponderHost {
   isFullySynced(): boolean
   /** Whether a dot may be dead here although its replacement is still to come (R5 atomic-replacement). */
   mayLackReplacements(): boolean
-  /** Lets the `PullScheduler` send a chunk to the peer whose turn it is. */
-  sendNextChunk(): void
+  /** Tells the `PullScheduler`, which may send a chunk at once. */
+  onPullOpened(responder: Responder): void
   /** Closes the link because the peer has sent a malformed `what`. */
   violation(what: string): void
 }
@@ -275,7 +275,7 @@ export class Responder {
     this.#endPullIfDone()
     // Most pulls have one chunk. Send it at once: an item that is overwritten while the chunk waits
     // may have to be left to the next pull.
-    this.#host.sendNextChunk()
+    this.#host.onPullOpened(this)
   }
 
   /**

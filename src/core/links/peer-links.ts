@@ -408,7 +408,7 @@ export class PeerLinks implements Component {
       isFullySynced: () => this.#engine.completeness.hasFinishedInitialSync,
       mayLackReplacements: () =>
         this.#catchUp.mayLackReplacements(this.#engine.replica, this.#engine.now().mono),
-      sendNextChunk: () => this.pulls.sendNextChunk(this.#engine.now().mono),
+      onPullOpened: (responder) => this.pulls.onPullOpened(responder, this.#engine.now().mono),
     }
   }
 }

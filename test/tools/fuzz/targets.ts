@@ -159,7 +159,7 @@ class LinkUse {
     isBeingSentToNeighbour: () => false,
     isFullySynced: () => true,
     mayLackReplacements: () => false,
-    sendNextChunk: () => undefined,
+    onPullOpened: () => undefined,
     violation: () => this.#violations++,
   })
 

@@ -87,6 +87,15 @@ export class PullScheduler {
     this.#lastClientRequestAt = mono
   }
 
+  /**
+   * Under the rate limit, a new pull waits behind those that are running. Otherwise peers with short
+   * pulls, taking turns, would overtake a long one until it times out.
+   */
+  onPullOpened(responder: Responder, mono: number): void {
+    if (this.#rateLimit.hasTokens(mono)) this.sendNextChunk(mono)
+    else responder.lastTurn = ++this.#turnCount
+  }
+
   /** Sends the next chunk, if a peer is waiting for one and the rate limit allows it. */
   sendNextChunk(mono: number): void {
     const next = this.#rateLimit.hasTokens(mono) ? this.#nextReadyResponder() : undefined

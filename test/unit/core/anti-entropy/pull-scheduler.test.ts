@@ -43,6 +43,22 @@ describe('core: the pull scheduler', () => {
     assert.equal(served.join(''), 'abcabcabc')
   })
 
+  it('lets short pulls of other peers not overtake a long one under the rate limit (seed 800000101)', () => {
+    const served: string[] = []
+    const responders = [newResponder('a', served)]
+    const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => responders)
+    scheduler.onPullOpened(responders[0]!, 0)
+    const waiting = ['b', 'c', 'd']
+    for (let mono = 0; served.length < 7;) {
+      if (responders[1]?.isReadyToSend !== true && waiting.length > 0) {
+        responders[1] = newResponder(waiting.shift()!, served, 1)
+        scheduler.onPullOpened(responders[1], mono)
+      }
+      scheduler.onTick({ mono: (mono = scheduler.nextWakeupAt()), wall: 0 })
+    }
+    assert.equal(served.join(''), 'aabacad')
+  })
+
   it('sends one chunk per call, and schedules the next immediately', () => {
     const served: string[] = []
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [

@@ -42,7 +42,7 @@ class Side {
     isBeingSentToNeighbour: () => false,
     isFullySynced: () => true,
     mayLackReplacements: () => false,
-    sendNextChunk: () => undefined,
+    onPullOpened: () => undefined,
     violation: (what) => assert.fail(what),
   })
 
