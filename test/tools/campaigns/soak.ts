@@ -9,8 +9,9 @@
  * that has little to do, and what grows until then says nothing. Two of them are interpreted (interpreted.ts), and the claim is
  * about these. The third runs as everywhere: the code that V8 compiles for it is shown beside them, and not judged.
  *
- * Before all this one daemon writes and deletes more keys than a daemon's log of removals remembers: while it fills, memory grows
- * as it should. The first fifth is warming up: caches fill, the collector finds its size. Exit code 0 says that nothing is shown to
+ * Bounded logs must not look like growth. So the removal log and the change log are filled first, and batches of deletes keep the
+ * removal log, which evicts a sixteenth at once, turning over. The first fifth is warming up: caches fill, the collector finds its size.
+ * Exit code 0 says that nothing is shown to
  * grow through the rest. The plot is an SVG file.
  */
 import { writeFileSync } from 'node:fs'
@@ -37,6 +38,9 @@ const SLOWDOWN = { write: 3, read: 10, watch: 10, question: 2 }
 const WARM_UP_PART = 0.2
 /** More than the removal log has room for (`src/core/map/removal-log.ts`). */
 const REMOVALS = 70_000
+/** More than the change log has room for (`src/core/map/change-log/change-log.ts`). */
+const COMMITS = 17_000
+const TURNOVER = { keys: 200, pauseMs: 4_000 }
 const INTERPRETED = new URL('growth/interpreted.js', import.meta.url).href
 const COLLECTOR = new URL('growth/collector.js', import.meta.url).href
 
@@ -67,20 +71,29 @@ function optionsFor(index: number): DaemonOptions {
   return { wrap: ['env', `NODE_OPTIONS=${loaded.map((file) => `--import=${file}`).join(' ')}`] }
 }
 
-function* fillers(op: Mutation['op']): Generator<Mutation> {
-  for (let i = 0; i < REMOVALS; i++) {
+function* fillers(op: Mutation['op'], count: number): Generator<Mutation> {
+  for (let i = 0; i < count; i++) {
     const key = Buffer.from(`filler-${i}`)
     yield op === 'put' ? { op, key, value: key } : { op, key }
   }
 }
 
-async function fillRemovalLogs(cluster: PlainCluster, one: TestDaemon): Promise<void> {
+async function putAndDelete({ client }: TestDaemon, count: number): Promise<void> {
   for (const op of ['put', 'delete'] as const) {
-    for await (const answer of one.client.write(fillers(op))) {
+    for await (const answer of client.write(fillers(op, count))) {
       if ('error' in answer) throw answer.error
     }
   }
-  await cluster.untilYes(one, 'fleet')
+}
+
+async function fillLogs(cluster: PlainCluster, judged: readonly TestDaemon[]): Promise<void> {
+  await putAndDelete(judged[0]!, REMOVALS)
+  // A peer can take several writes in one commit, so each daemon makes its own.
+  const commitOneByOne = async ({ client, name }: TestDaemon): Promise<void> => {
+    for (let i = 0; i < COMMITS; i++) await client.put(bytes(`filler-of-${name}`), bytes(`${i}`))
+  }
+  await Promise.all(judged.map(commitOneByOne))
+  await cluster.untilYes(judged[0]!, 'fleet')
 }
 
 /** Any daemon writes or deletes one of a fixed number of keys. */
@@ -109,7 +122,7 @@ async function churn(cluster: PlainCluster, staying: readonly TestDaemon[]): Pro
 async function soak(cluster: PlainCluster, title: string): Promise<void> {
   const staying = (await cluster.form(optionsFor, STAYING)).slice(0, STAYING)
   const growth = new Growth(staying, JUDGED)
-  await fillRemovalLogs(cluster, staying[0]!)
+  await fillLogs(cluster, staying.slice(0, JUDGED))
   const begun = performance.now()
   const isOver = (): boolean => performance.now() - begun > minutes * 60_000
   const sampling = async (): Promise<void> => {
@@ -122,6 +135,7 @@ async function soak(cluster: PlainCluster, title: string): Promise<void> {
   }
   const overwrites = new Loops()
   overwrites.add(() => overwrite(cluster))
+  overwrites.add(() => putAndDelete(staying[0]!, TURNOVER.keys).then(() => TURNOVER.pauseMs))
   cluster.fleet.onClose(() => overwrites.stop())
   await Promise.all([sampling(), churning()])
   await overwrites.stop()
