@@ -171,7 +171,7 @@ export class DivergenceDetector {
       type: 'log',
       level: 'error',
       message:
-        'this copy differs from that of the members, and repair cannot end that: they were restored from a backup, or this store has lost values. "hearsay map resync" makes it equal to theirs',
+        'this copy has differed from that of its member for ten minutes: a member with the changes is away, the members were restored from a backup, or this store has lost values. If no member is away, "hearsay map resync" makes the copies equal',
       fields: { code: 'DIVERGED', ...this.describeIfDiverged() },
     })
   }
