@@ -15,11 +15,11 @@ export class Causes {
   hasReusedDots = false
   /** A node has been unverified: without its logs, beside an older release, or after a revocation. */
   wasUnverified = false
-  /** Nodes that have started on a store that an older release had written. */
+  /** Nodes that have started on a store that an older release had written, and have not been in order since. */
   readonly lostWatermarks = new Set<SimNode>()
   /** A full node has logged that it has deleted the tombstones of others (K18). */
   hasLostResets = false
-  /** The greatest error of a wall clock; infinite if one has run at a wrong rate. */
+  /** A bound on the error of any wall clock so far. */
   clockErrorMs = 0
   /** The earliest deadline of a register. From then on one may be freed without some member. */
   firstLeaseEnd = Infinity

@@ -120,8 +120,7 @@ export class DamageInjector {
     const { run } = node
     this.#checks.putBack(node)
     const { mutations } = this.#fleet
-    const own = Array.from(mutations.actors).filter((one) => mutations.of(one)[1]?.writer === node)
-    for (const actor of own.slice(-1)) mutations.falsify(actor, 'reused-dots')
+    for (const actor of mutations.actorsOf(node).slice(-1)) mutations.falsify(actor, 'reused-dots')
     this.#host.crash(node)
     this.#fleet.replaceDisk(node, image)
     const { durable } = node.disk

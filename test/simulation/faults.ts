@@ -117,7 +117,7 @@ export class FaultInjector implements Observer {
         this.#noteClockError(Math.abs(node.wallAhead + step.ms))
         return void (node.wallAhead += step.ms)
       case 'clockRate':
-        this.#noteClockError(Infinity)
+        this.#noteClockError(this.#parts.causes.clockErrorMs + Math.abs(step.rate - 1) * step.ms)
         node.clockRate(step.rate, fleet.time)
         return this.#later(step.ms, () => node.clockRate(1, fleet.time))
       case 'diskFull':

@@ -145,13 +145,6 @@ export const EXCUSES = {
 
   // Order.
 
-  'named-writer': {
-    checkers: ['catching-up'],
-    page: ORDER_PAGE,
-    sentence:
-      'It usually names the writers that are out of order, and keeps the order of all others.',
-    mutant: 'O6 covered',
-  },
   'may-catch-up': {
     checkers: ['recovery'],
     page: ORDER_PAGE,
@@ -251,6 +244,12 @@ export const EXCUSES = {
     sentence: 'If all members are restored from a backup, a reader has changes that they lack.',
     mutant: 'L8 ahead',
   },
+  'holder-away': {
+    checkers: ['alarms'],
+    page: TROUBLESHOOTING,
+    sentence: 'If members are away, bring them back before you resync: they may have the changes.',
+    mutant: 'L8 ahead',
+  },
   'reader-retains': {
     checkers: [...ORDER, 'converged', 'sessions'],
     page: 'concepts/maps.md',
@@ -273,12 +272,6 @@ export const EXCUSES = {
     page: EXPIRY,
     sentence: 'Wrong clocks can lose an extension or a key without an alarm.',
     mutant: 'R12 doubt',
-  },
-  evicts: {
-    checkers: ['influence'],
-    page: EXPIRY,
-    sentence: 'Rather than refuse a write, a daemon evicts expired keys without asking anybody',
-    mutant: 'L5',
   },
   'extension-lost': {
     checkers: ['alarms', 'Redis replies'],

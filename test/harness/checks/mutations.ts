@@ -59,6 +59,11 @@ export class Mutations implements Observer {
     return this.#byActor.get(actor) ?? []
   }
 
+  /** The runs of a node that have written, the latest last. */
+  actorsOf(node: SimNode): ActorId[] {
+    return [...this.actors].filter((actor) => this.of(actor)[1]?.writer === node)
+  }
+
   get({ actor, counter }: Dot): Mutation | undefined {
     return this.#byActor.get(actor)?.[counter]
   }
@@ -188,6 +193,10 @@ export class Mutations implements Observer {
       .toReversed()
       .filter((one) => replica.context.covers(one.actor, one.counter) && !isExplained(one))
   }
+}
+
+export function covers({ live }: SimNode, { actor, counter }: Dot): boolean {
+  return live.replica.context.covers(actor, counter)
 }
 
 /** By an expiry of its own. The TTL of an incarnation ends with a delete. */

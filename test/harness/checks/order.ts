@@ -1,7 +1,8 @@
 /**
  * The oracle of the order of writes. After each commit of a node that says `kept`, its items are exactly those of whole writes, and
  * of each daemon these are a prefix. While it names the writers that are out of order, the same holds for the writes of all others,
- * except that those writers may have removed some of their items.
+ * except that those writers may have removed some of their items, and each of those writers has made a write that the node has not had
+ * in order.
  *
  * A confirmation, `after=`, and the delivery of a Pub/Sub message on a node that says `kept`, cover all earlier writes of their daemon.
  *
@@ -23,7 +24,7 @@ import type { Excuses } from './audit.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
 import { mayBeRetained } from './holdings.ts'
-import { hasExpired } from './mutations.ts'
+import { covers, hasExpired } from './mutations.ts'
 import type { Mutation } from './mutations.ts'
 
 interface Run {
@@ -165,10 +166,24 @@ export class OrderOracle implements Observer {
         this.#checkAbsent(node, pending)
       })
     }
-    for (const actor of pending.grown) {
-      if (!audit.skips('catching-up', { 'named-writer': named.includes(peerHashOfActor(actor)) }))
-        audit.judge('catching-up', () => checkWriter(actor))
-    }
+    audit.judge('catching-up', () => {
+      for (const actor of pending.grown)
+        if (!named.includes(peerHashOfActor(actor))) checkWriter(actor)
+      for (const writer of named) this.#checkNamed(node, writer, pending)
+    })
+  }
+
+  /** A writer can be out of order only by a write after those that the node had in order. */
+  #checkNamed(node: SimNode, writer: string, { checked }: Pending): void {
+    const { audit, mutations } = this.#fleet
+    const actors = [...mutations.actors].filter((actor) => peerHashOfActor(actor) === writer)
+    const hasMore = (actor: ActorId): boolean =>
+      mutations.get({ actor, counter: (checked.get(actor) ?? 0) + 1 }) !== undefined
+    check(
+      actors.some(hasMore) || actors.some((one) => audit.excuses(mutations.excusesOfActor(one))),
+      'false catching-up',
+      () => `${node.id} names ${toHex(writer)}, all of whose writes it has had in order`,
+    )
   }
 
   #checkPrefix(node: SimNode, actor: ActorId, { checked, absent }: Pending): void {
@@ -185,8 +200,10 @@ export class OrderOracle implements Observer {
       })
     const last = mutations.get(dot)
     if (last === undefined) return fail('order', {}, `covers ${short(dot)}, which nobody made`)
-    if (!last.endsWrite)
-      fail('whole writes', this.#excusesOf(last), `has only a part of the write of ${short(last)}`)
+    if (!last.endsWrite) {
+      const excuses = this.#excusesOf(last, mutations.of(actor)[last.counter + 1]!)
+      fail('whole writes', excuses, `has only a part of the write of ${short(last)}`)
+    }
     if (run.previous !== undefined && !covers(node, run.previous)) {
       const first = mutations.of(actor)[1]!
       const excuses = {
@@ -283,8 +300,4 @@ export class OrderOracle implements Observer {
       'order-presumed': some.some((one) => this.#presumed.has(one)),
     }
   }
-}
-
-function covers({ live }: SimNode, { actor, counter }: Dot): boolean {
-  return live.replica.context.covers(actor, counter)
 }

@@ -2,12 +2,16 @@
 import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import { toHex } from '../../../src/core/dots/bytes.ts'
 import { peerHashOfActor } from '../../../src/core/dots/dot.ts'
+import type { Dot } from '../../../src/core/dots/dot.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
+import { firstOf } from '../../harness/checks/audit.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
+import { covers } from '../../harness/checks/mutations.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
+import { holdTheSame } from '../../harness/redis-fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
@@ -35,6 +39,7 @@ export class AlarmChecker implements Observer {
       const hasCause = audit.excuses(causes ?? {})
       check(hasCause, `false ${String(fields['code'])}`, () => `${node.id} logs: ${message}`)
     }
+    if (node.live.replica.watermarks.isOrderGuaranteed) this.#causes.lostWatermarks.delete(node)
     if (node.live.replica.context.gapCount > 0)
       audit.judge('alarms', () => this.#checkDotsLost(node))
   }
@@ -89,6 +94,30 @@ export class AlarmChecker implements Observer {
     }
   }
 
+  /** Whether the node has lost data, or holds back the removal of an item of which it knows no true delete. */
+  #lacksProof(node: SimNode): boolean {
+    const { mutations } = this.#fleet
+    const isUnproven = (item: Dot): boolean =>
+      firstOf(mutations.excusesOfRemoval(item)) !== undefined ||
+      mutations.get(item)?.supersededBy.some((by) => covers(node, by)) !== true
+    const held = node.live.removalsHeld(Infinity).flatMap(({ items }) => items)
+    return this.#causes.lostDisks.has(node) || held.some(isUnproven)
+  }
+
+  /** Whether a reader has a write that its member lacks, and no path leads from that member to the writer. */
+  #isAheadByAbsentWriter(reader: SimNode): boolean {
+    const { mutations, network } = this.#fleet
+    const reached = new Set([reader.member!])
+    for (const one of reached)
+      for (const peer of network.peersOf(one)) if (peer.role !== 'reader') reached.add(peer)
+    return (
+      reader.member!.isOn &&
+      mutations.all.some(
+        (one) => !reached.has(one.writer) && covers(reader, one) && !covers(reader.member!, one),
+      )
+    )
+  }
+
   /** Undefined for a code that is no alarm. */
   #causesOf(node: SimNode, fields: Record<string, unknown>): Excuses | undefined {
     const { lostDisks, hasAmnesia } = this.#causes
@@ -102,7 +131,8 @@ export class AlarmChecker implements Observer {
       case 'REMOVALS_APPLIED':
         // Without a record of its watermarks, a start does not know how many mutations it has missed.
         return {
-          'unproven-deletes': hasAmnesia,
+          'unproven-deletes':
+            hasAmnesia && (fields['code'] === 'REMOVALS_APPLIED' || this.#lacksProof(node)),
           'held-after-upgrade': this.#causes.lostWatermarks.has(node),
         }
       case 'RANGE_DOUBTED':
@@ -111,15 +141,14 @@ export class AlarmChecker implements Observer {
       case 'DOT_CONFLICT':
         return mutations.excusesOfActor(this.#actorOf(String(fields['dot']).split(':')[0]))
       case 'STORE_ROLLED_BACK': {
-        const own = [...mutations.actors].filter((one) => mutations.of(one)[1]?.writer === node)
-        const claims = own.map((actor) => mutations.excusesOfActor(actor))
+        const claims = mutations.actorsOf(node).map((actor) => mutations.excusesOfActor(actor))
         return Object.assign({ 'lost-disk': lostDisks.has(node) }, ...claims)
       }
       case 'DIVERGED':
         return {
-          'reader-diverged': lostDisks.size > 0,
-          'silent-member': this.#causes.forgetting.size > 0,
-          'freed-early': this.#hasRevoked,
+          'holder-away': this.#isAheadByAbsentWriter(node),
+          'reader-diverged': lostDisks.size > 0 && differsFromMember(node),
+          'freed-early': this.#hasRevoked && differsFromMember(node),
         }
       case 'EXPIRY_REVOKED':
         return { 'freed-early': mutations.mayEvictEarly(node) }
@@ -127,4 +156,8 @@ export class AlarmChecker implements Observer {
         return undefined
     }
   }
+}
+
+function differsFromMember(reader: SimNode): boolean {
+  return !reader.member!.isOn || !holdTheSame(reader, reader.member!)
 }

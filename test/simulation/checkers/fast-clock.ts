@@ -4,7 +4,7 @@ import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts
 import { keyIncarnationIdOf } from '../../../src/core/data-types/incarnations/key-incarnation.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { dotToLookupKey } from '../../../src/core/map/item.ts'
-import type { Item } from '../../../src/core/map/item.ts'
+import type { Dot, Item } from '../../../src/core/map/item.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'
 import { check } from '../../harness/checks/check-failure.ts'
@@ -18,7 +18,8 @@ import type { Causes } from '../causes.ts'
 export class FastClockChecker implements Observer {
   readonly #fleet: SimCluster
   readonly #causes: Causes
-  readonly #fast = new Set<SimNode>()
+  /** The latest time that each clock has shown while it was ahead. */
+  readonly #fastWalls = new Map<SimNode, number>()
   /** The deadlines of the items that were collected too early, by their dots. */
   readonly #early = new Map<string, number>()
 
@@ -33,7 +34,9 @@ export class FastClockChecker implements Observer {
   }
 
   before(node: SimNode): void {
-    if (this.#fleet.now(node).wall > START_WALL_MS + this.#fleet.time) this.#fast.add(node)
+    const { wall } = this.#fleet.now(node)
+    if (wall > Math.max(START_WALL_MS + this.#fleet.time, this.#fastWalls.get(node) ?? 0))
+      this.#fastWalls.set(node, wall)
   }
 
   wrote(node: SimNode, deltas: readonly Delta[]): void {
@@ -53,15 +56,27 @@ export class FastClockChecker implements Observer {
   }
 
   after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
-    if (this.#fast.size === 0 || this.#fast.has(node) || node.role === 'reader') return
-    const waivers = { 'wrong-clock': this.#fast.size > 1, 'after-amnesia': this.#causes.hasAmnesia }
+    if (this.#fastWalls.size === 0 || node.role === 'reader') return
     for (const effect of effects) {
-      for (const dot of effect.type === 'commit' ? readBatch(effect.batch, 0).deletes : []) {
-        const isLive = this.#isFuture(this.#early.get(dotToLookupKey(dot)) ?? 0)
-        const message = (): string => `${node.id} removes ${short(dot)}, which has not expired`
-        this.#fleet.audit.judge('fast clock', () => check(!isLive, 'fast clock', message), waivers)
-      }
+      for (const dot of effect.type === 'commit' ? readBatch(effect.batch, 0).deletes : [])
+        this.#checkRemoval(node, dot)
     }
+  }
+
+  #checkRemoval(node: SimNode, dot: Dot): void {
+    const { audit, settings } = this.#fleet
+    const deadline = this.#early.get(dotToLookupKey(dot)) ?? 0
+    const isLive = this.#isFuture(deadline)
+    const hasReached = (one: SimNode): boolean =>
+      (this.#fastWalls.get(one) ?? 0) >= deadline - settings.expiry.skew
+    if (isLive && hasReached(node)) return
+    const mayRemove = (): boolean =>
+      audit.excuses({
+        'wrong-clock': [...this.#fastWalls.keys()].filter(hasReached).length > 1,
+        'after-amnesia': this.#causes.hasAmnesia,
+      })
+    const message = (): string => `${node.id} removes ${short(dot)}, which has not expired`
+    audit.judge('fast clock', () => check(!isLive || mayRemove(), 'fast clock', message))
   }
 }
 

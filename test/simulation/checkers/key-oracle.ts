@@ -186,9 +186,9 @@ export class KeyOracle {
     }
   }
 
-  /** Checks a read. */
-  read(reader: Reader, view: View): void {
-    this.#check(reader.name, reader.wall, view, this.#verdicts(reader))
+  /** Checks a read. `mayLackTtl`: in format 1, the write that set a TTL may not have arrived. */
+  read(reader: Reader, view: View, mayLackTtl: boolean): void {
+    this.#check(reader.name, reader.wall, view, this.#verdicts(reader), mayLackTtl)
   }
 
   /**
@@ -315,7 +315,13 @@ export class KeyOracle {
   }
 
   /** Returns the writes that the view is known to show. */
-  #check(who: string, wall: number, view: View, verdicts: Verdict[]): Set<Write> {
+  #check(
+    who: string,
+    wall: number,
+    view: View,
+    verdicts: Verdict[],
+    mayLackTtl = false,
+  ): Set<Write> {
     const at = (): string => `${who} at ${timeText(wall)} has ${this.#key} = ${viewText(view)}`
     const shown: Verdict[] = []
     for (const [subkey, text] of view.subkeys) {
@@ -360,7 +366,10 @@ export class KeyOracle {
       const least = Math.max(wall + 1, ...[...live, ...shown].map(({ earliest }) => earliest))
       const most = Math.max(...verdicts.map(({ ban, latest }) => (ban === undefined ? latest : 0)))
       check(view.deadline >= least, 'TTL too short', () => `${at()}, not ${untilText(least)}`)
-      check(view.deadline <= most, 'TTL too long', () => `${at()}, not ${untilText(most)}`)
+      const isBounded =
+        view.deadline <= most ||
+        this.#audit.excuses({ 'format-1': mayLackTtl && view.deadline === Infinity })
+      check(isBounded, 'TTL too long', () => `${at()}, not ${untilText(most)}`)
     }
     return new Set(shown.map(({ write }) => write))
   }

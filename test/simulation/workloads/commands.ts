@@ -6,12 +6,15 @@
  */
 import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/contract/events.ts'
 import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
+import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
+import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { firstOf } from '../../harness/checks/audit.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Checker } from '../../harness/checks/excuses.ts'
 import { isLost } from '../../harness/checks/holdings.ts'
+import { covers } from '../../harness/checks/mutations.ts'
 import type { Mutation } from '../../harness/checks/mutations.ts'
 import { SETTINGS } from '../../harness/fleet-options.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
@@ -55,8 +58,8 @@ interface Key {
   hasFormat2Ttl: boolean
   /** The commands that had an effect. */
   changes: Change[]
-  /** Two of them race in format 1. */
-  hasRace: boolean
+  /** The pairs of them that race in format 1. */
+  races: Stamp[][]
   /** The latest command of each node. */
   latest: Map<SimNode, { stamp: Stamp; exchange: Exchange }>
 }
@@ -66,6 +69,8 @@ interface Running {
   exchanges: Exchange[]
   batch: number
   first: FirstDot
+  /** The context of the node when they ran, unless it was out of order. */
+  applied: CausalContextSnapshot | undefined
   /** A copy of the disk has the batch, so it may return after a crash. */
   isCopied?: boolean
 }
@@ -129,7 +134,7 @@ export class CommandClients implements Observer {
   }
 
   /**
-   * The oracle needs to know what each command has seen. TTLs and counters are exact only while
+   * The oracle needs to know what each command has seen. Counters are exact only while
    * clocks are wrong by less than tombstones last.
    */
   #waiversOf(key: Key): Excuses {
@@ -139,7 +144,7 @@ export class CommandClients implements Observer {
       'bad-memory': this.#hasSpreadBadMemory && has('bad-memory'),
       'reused-dots': this.#causes.hasReusedDots && has('reused-dots'),
       'after-amnesia': key.isForgotten,
-      'wrong-clock': this.#causes.clockErrorMs > DAY_MS && (key.hasTtl || key.hasIncrement),
+      'wrong-clock': this.#causes.clockErrorMs > DAY_MS && key.hasIncrement,
       'unknown-outcome': key.isInDoubt,
     }
   }
@@ -189,8 +194,10 @@ export class CommandClients implements Observer {
     this.#busy.set(node, undefined)
     this.#fleet.send(node, filled, (exchanges) => {
       const actor = node.live.actor!
-      const counter = (node.live.replica.context.get(actor).at(-1) ?? 0) + 1
-      this.#busy.set(node, { exchanges, batch: node.disk.batches + 1, first: { actor, counter } })
+      const { context, watermarks } = node.live.replica
+      const first = { actor, counter: intervals.maxCounter(context.get(actor)) + 1 }
+      const applied = watermarks.isOrderGuaranteed ? context.snapshot() : undefined
+      this.#busy.set(node, { exchanges, batch: node.disk.batches + 1, first, applied })
     })
   }
 
@@ -230,7 +237,7 @@ export class CommandClients implements Observer {
         hasTtl: false,
         hasFormat2Ttl: false,
         changes: [],
-        hasRace: false,
+        races: [],
         latest: new Map(),
       }
       this.#keys.set(name, key)
@@ -320,7 +327,10 @@ export class CommandClients implements Observer {
   }
 
   /** The commands of the node's client are durable, and the client has their answers. */
-  #acknowledged(node: SimNode, { exchanges, first }: Running): void {
+  #acknowledged(node: SimNode, { exchanges, first, applied }: Running): void {
+    const last = this.#fleet.mutations.of(first.actor).at(-1) ?? first
+    const hadApplied = ({ actor, counter }: FirstDot): boolean =>
+      applied?.covers(actor, counter) === true
     this.allowCollection()
     const forgotten = this.#knowledge.forgottenBy(node)
     for (const key of this.#keys.values())
@@ -335,9 +345,10 @@ export class CommandClients implements Observer {
       key.isOld ||= exchange.format === 1
       key.hasIncrement ||= /INCR|DECR/.test(words.join())
       const stamp = this.#knowledge.stamp(node, first)
-      const change = changeOf(stamp, exchange)
+      const change = changeOf(stamp, last, exchange)
       if (change !== undefined) {
-        key.hasRace ||= key.changes.some((earlier) => race(earlier, change))
+        for (const earlier of key.changes)
+          if (race(earlier, change, hadApplied)) key.races.push([earlier.stamp, stamp])
         key.changes.push(change)
       }
       if (after.deadline !== Infinity) {
@@ -348,7 +359,7 @@ export class CommandClients implements Observer {
       key.stamps.push(stamp)
       key.latest.set(node, { stamp, exchange })
       const { audit } = this.#fleet
-      const waivers = { ...this.#waiversOf(key), 'format-1': this.#hasOldRaces(key) }
+      const waivers = { ...this.#waiversOf(key), 'format-1': this.#mayShowRace(node, key) }
       if (audit.skips('Redis replies', waivers)) continue
       audit.judge('Redis replies', () => key.oracle.acknowledged(node.id, stamp, label, exchange))
     }
@@ -356,8 +367,13 @@ export class CommandClients implements Observer {
 
   // The oracle.
 
-  #hasOldRaces({ isOld, hasTtl, hasRace }: Key): boolean {
-    return isOld && hasTtl && (hasRace || this.#causes.hadWrongClock)
+  /** Whoever has heard of a command that the oracle has left out for this, has also heard of the race. */
+  #mayShowRace(node: SimNode, { isOld, hasTtl, races }: Key): boolean {
+    if (!isOld || !hasTtl) return false
+    const known = this.#knowledge.of(node)
+    return (
+      this.#causes.hadWrongClock || races.some((pair) => pair.every((one) => mayKnow(known, one)))
+    )
   }
 
   #reader(node: SimNode): Reader {
@@ -411,13 +427,17 @@ export class CommandClients implements Observer {
       if (known.includes(node)) this.#knowledge.compare(node, known)
       const reader = this.#reader(node)
       for (const [name, key] of this.#keys) {
-        const isInFlight = (): boolean =>
-          key.changes.some(({ stamp, rewrites }) => rewrites && !surelyKnows(reader.known, stamp))
+        const isInFlight = ({ stamp, last }: Change): boolean =>
+          !surelyKnows(reader.known, stamp) &&
+          mayKnow(reader.known, stamp) &&
+          !hasApplied(node, last)
+        const inFlight = key.isOld && key.hasTtl ? key.changes.filter(isInFlight) : []
         if (audit.skips('Redis replies', this.#waiversOf(key))) continue
         if (audit.skips('Redis replies', { 'after-amnesia': !known.includes(node) })) continue
-        const mayRace = this.#hasOldRaces(key) || (key.isOld && key.hasTtl && isInFlight())
+        const mayRace = this.#mayShowRace(node, key) || inFlight.some(({ rewrites }) => rewrites)
         if (audit.skips('Redis replies', { 'format-1': mayRace })) continue
-        const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name))
+        const mayLackTtl = inFlight.some(({ deadline }) => deadline !== Infinity)
+        const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name), mayLackTtl)
         audit.judge('Redis replies', read, { 'reader-diverged': this.#hasLostWriteOf(node, key) })
       }
     }
@@ -451,7 +471,7 @@ export class CommandClients implements Observer {
       check(views.size === 1, 'convergence', () => `${key} is ${[...views].join(', and ')}`)
     }
     for (const [name, key] of this.#keys)
-      if (this.#hasOldRaces(key)) this.#checkPersisted(name, key)
+      if (this.#mayShowRace(fleet.running[0]!, key)) this.#checkPersisted(name, key)
   }
 
   /** What format 1 promises despite races: a PERSIST that no later command saw keeps its subkeys (K10). */
@@ -477,4 +497,8 @@ export class CommandClients implements Observer {
       )
     }
   }
+}
+
+function hasApplied(node: SimNode, dot: FirstDot): boolean {
+  return node.live.replica.watermarks.isOrderGuaranteed && covers(node, dot)
 }

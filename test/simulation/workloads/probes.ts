@@ -3,7 +3,10 @@
  * confirmation covers. This file adds `--max-staleness`, the readers' convergence, and that a confirmation is durable.
  */
 import type { PeerFreshness, ReaderConvergence } from '../../../src/core/contract/query-results.ts'
+import type { ActorId } from '../../../src/core/dots/bytes.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
+import * as intervals from '../../../src/core/dots/intervals.ts'
+import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { checkHasAll, holdingsOf } from '../../harness/checks/holdings.ts'
@@ -25,6 +28,8 @@ export class Probes implements Observer {
   readonly #writes = new Map<number, { dot: Dot; at: number }>()
   /** By request id: the bound of a read, and what each node had that long before it. */
   readonly #reads = new Map<number, { staleMs: number; sources: Holdings[] }>()
+  /** The sources of all reads, also of those that are not asked yet. */
+  readonly #sources = new Set<Holdings[]>()
   /** By peer id, the ids of the `confirm` requests whose writes it has confirmed. */
   readonly #confirmed = new Map<string, number[]>()
 
@@ -37,8 +42,9 @@ export class Probes implements Observer {
   read(node: SimNode, staleMs: number): void {
     const fleet = this.#fleet
     const sources = fleet.peers.filter(({ isOn }) => isOn).map((one) => holdingsOf(fleet, one))
+    this.#sources.add(sources)
     fleet.schedule(staleMs + 1, () => {
-      if (!node.awake) return
+      if (!node.awake) return void this.#sources.delete(sources)
       fleet.ask(node, (id) => {
         this.#reads.set(id, { staleMs, sources })
         return { type: 'fresh', id, staleMs, withinMs: WITHIN_MS }
@@ -94,6 +100,7 @@ export class Probes implements Observer {
 
   started(node: SimNode): void {
     const { audit } = this.#fleet
+    this.#takeBackUnsynced(node)
     for (const id of this.#confirmed.get(node.id) ?? []) {
       const { dot, at } = this.#writes.get(id)!
       const isDurable = node.live.replica.context.covers(dot.actor, dot.counter)
@@ -103,6 +110,17 @@ export class Probes implements Observer {
           check(isDurable, 'confirmation', () => `${node.id} has lost ${short(dot)} in a crash`),
         { 'lost-disk': node.lostDataAt >= at },
       )
+    }
+  }
+
+  /** A verdict is about durable data, and a crash or a failed commit takes back gossip that was shown before its fsync (R18). */
+  #takeBackUnsynced(node: SimNode): void {
+    const { context } = node.live.replica
+    const isLost = ([actor, dots]: [ActorId, Intervals]): boolean =>
+      intervals.countMissing(dots, context.get(actor)) > 0
+    for (const sources of this.#sources) {
+      const at = sources.findIndex((one) => one.node === node && [...one.context].some(isLost))
+      if (at >= 0) sources[at] = { ...holdingsOf(this.#fleet, node), at: sources[at]!.at }
     }
   }
 
@@ -133,6 +151,7 @@ export class Probes implements Observer {
   #checkFreshness(node: SimNode, id: number, peers: readonly PeerFreshness[]): void {
     const { staleMs, sources } = this.#reads.get(id)!
     this.#reads.delete(id)
+    this.#sources.delete(sources)
     for (const { peer, ageMs = Infinity } of peers) {
       const source = sources.find((one) => one.node.id === peer)
       if (source === undefined || ageMs > staleMs) continue
