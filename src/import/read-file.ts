@@ -93,6 +93,10 @@ export async function readKeys(
   // Only a hint: earlier releases read such a file as other JSON, and a script may rely on that.
   if (options.format === undefined && looksLikeDynamoDb(head.toString('latin1')))
     options.onWarning?.(DYNAMODB_HINT)
+  if (chosen === undefined && /^\[?\s*\{\s*"_id"\s*:/.test(line))
+    options.onWarning?.(
+      'this looks like mongoexport: --key _id --as-json makes a key of each document',
+    )
   if (options.asJson === true && options.key !== undefined)
     return readObjects(jsonText(), options.key, isLines())
   const asJson = async (named?: JsonForm): Promise<FileKeys> => {

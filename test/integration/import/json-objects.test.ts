@@ -72,8 +72,14 @@ describeEachMap('hearsay import with --key or --ttl', (served) => {
   const HOUR = 3_600_000
   const importOf = (content: string, flags: string): string => {
     writeFileSync(file('file'), content)
-    return `import ${file('file')} ${flags}`
+    return `import ${file('file')} ${flags}`.trim()
   }
+
+  it('names the flags that a file of mongoexport needs', async () => {
+    const hint = /warning: .*mongoexport: --key _id --as-json/
+    assert.match((await type(importOf(`${TEA}\n${POT}\n`, ''))).err, hint)
+    assert.doesNotMatch((await type(importOf(TEA, '--key _id --as-json'))).err, hint)
+  })
   const expiryOf = (key: string) => served.map.get(utf8(key))?.siblings[0]?.expiresAt
 
   it('stores objects as JSON values with --as-json, so that "list --where-json" can filter them', async () => {
