@@ -1,7 +1,9 @@
 /** A reader makes no dot (L6), and nothing that it sends makes its member do more than respond, or ask its peers for a session (L5). */
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
+import type { Delta } from '../../../src/core/map/delta.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'
 import { check } from '../../harness/checks/check-failure.ts'
+import { isUpkeep } from '../../harness/checks/recorder.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import { eventText } from '../../harness/fleet-text.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
@@ -12,6 +14,8 @@ export class ReaderChecker implements Observer {
   readonly #readers: ReadonlySet<string>
   /** Nodes that have had no event since their start. */
   readonly #unwoken = new Set<SimNode>()
+  /** Whether the event under way has deleted items for which no client has asked. */
+  #hasEvicted = false
 
   constructor(fleet: SimCluster) {
     this.#fleet = fleet
@@ -20,6 +24,14 @@ export class ReaderChecker implements Observer {
 
   started(node: SimNode): void {
     this.#unwoken.add(node)
+  }
+
+  before(): void {
+    this.#hasEvicted = false
+  }
+
+  wrote(_node: SimNode, deltas: readonly Delta[]): void {
+    this.#hasEvicted ||= isUpkeep(deltas) && deltas.every(({ item }) => item === undefined)
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
@@ -34,6 +46,9 @@ export class ReaderChecker implements Observer {
     const checkEffect = (effect: CoreEffect): void => {
       if (this.#isHarmless(effect) || (isOfSession && effect.type === 'send')) return
       const isExcused = audit.excuses({
+        // A full member looks for something to evict after any event.
+        evicts:
+          effect.type === 'commit' && this.#hasEvicted && node.live.replica.memory.isSkippingItems,
         'bulk-message': effect.type === 'send' && effect.lane === 'bulk',
       })
       check(isExcused, 'influence', () => `${event.peer} makes ${node.id} ${effect.type}`)

@@ -70,7 +70,7 @@ function startKeyIncarnation(txn: WriteTransaction, key: string): void {
   const isUnawareOfTtl = (item: Item): boolean =>
     isVisible(item, txn.wall) && !isInKeyIncarnations(item, incarnationIds) && !isTombstone(item)
   for (const name of iterateKeyAndSubkeys(txn, key, undefined, isUnawareOfTtl)) {
-    for (const item of txn.siblings(name).filter(isUnawareOfTtl)) {
+    for (const item of txn.siblings(name).filter(isUnawareOfTtl).reverse()) {
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
       incarnations.add(expiry)

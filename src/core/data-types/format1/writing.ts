@@ -237,7 +237,7 @@ export function makeExpireCommand(key: string, until: number): Command<boolean> 
       !mayKeep(itemExpiry) && !expiryEncodesAnyIncarnationId(itemExpiry, hidden)
     for (const name of iterateKeyAndSubkeys(txn, key, cursor, shouldRewrite)) {
       const items = excludeItemsOfEndedIncarnations(txn.siblings(name), hidden)
-      for (const item of filterUnexpiredItems(txn, name, items)) {
+      for (const item of filterUnexpiredItems(txn, name, items).toReversed()) {
         if (isTombstone(item) || mayKeep(item.expiry)) continue
         if (txn.step.isFull()) beforeYield?.()
         txn.step.yieldIfFull()
@@ -253,7 +253,7 @@ export function makeExpireCommand(key: string, until: number): Command<boolean> 
     // elapsed since.
     if (visibleKeyType(txn, key, txn.wall) === undefined) return lastExpiry !== undefined
     if (isPlainString(txn, key)) {
-      for (const item of filterUnexpiredItems(txn, key))
+      for (const item of filterUnexpiredItems(txn, key).toReversed())
         if (!item.isFixed) rewriteWithNewDot(txn, key, item, { expiry: until })
       return true
     }

@@ -4,7 +4,12 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { sameBytes } from '../../dots/bytes.ts'
-import { KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.ts'
+import {
+  compareWinnerFirst,
+  KIND_COUNTER,
+  KIND_EXPIRY_RECORD,
+  KIND_REGISTER,
+} from '../../map/item.ts'
 import type { Item, KeyLifetime } from '../../map/item.ts'
 import { includesItem, isSameItem } from '../../map/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
@@ -23,7 +28,8 @@ export const KNOWN_KINDS: ReadonlySet<number> = new Set([
 
 /**
  * Rewrites an item under a new dot. The copy keeps the item's old timestamp, because a new
- * timestamp would make it win over concurrent writes.
+ * timestamp would make it win over concurrent writes. Among equal timestamps the greater dot wins,
+ * so rewrite the siblings of a key with the winner last.
  *
  * If two daemons rewrite the same item concurrently, the key ends up with two identical siblings.
  * So the copy supersedes the item's identical siblings too. Otherwise each daemon would rewrite
@@ -107,11 +113,12 @@ function findDuplicateSiblings(
  * Skips items that were removed in the meantime, and items of a kind unknown to this release.
  */
 export function makeRewriteWithNewDotsCommand(items: readonly Item[]): Command<void> {
+  const winnersLast = items.toSorted(compareWinnerFirst).reverse()
   let at = 0
   return (txn) => {
     for (; at < items.length; at++) {
       txn.step.yieldIfFull()
-      const item = items[at]!
+      const item = winnersLast[at]!
       const isKnown = KNOWN_KINDS.has(item.kind) && item.field === ''
       if (isKnown && includesItem(txn.siblings(item.key), item))
         rewriteWithNewDot(txn, item.key, item, {})
