@@ -273,6 +273,12 @@ export const EXCUSES = {
     sentence: 'Wrong clocks can lose an extension or a key without an alarm.',
     mutant: 'R12 doubt',
   },
+  evicts: {
+    checkers: ['influence'],
+    page: EXPIRY,
+    sentence: 'Rather than refuse a write, a daemon evicts expired keys without asking anybody',
+    mutant: 'L5',
+  },
   'extension-lost': {
     checkers: ['alarms', 'Redis replies'],
     page: EXPIRY,

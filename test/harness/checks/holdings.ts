@@ -13,7 +13,7 @@ import type { SimCluster, SimNode } from '../fleet.ts'
 import { quickHash } from '../quick-hash.ts'
 import type { Excuses } from './audit.ts'
 import { check } from './check-failure.ts'
-import { hasExpired } from './mutations.ts'
+import { hasExpired, hasWrite } from './mutations.ts'
 import type { Mutation } from './mutations.ts'
 
 /** What a node had at one moment. */
@@ -79,11 +79,15 @@ export function checkHasAll(
       property,
       () => `${node.id} ${what}, unlike ${source.node.id} at ${source.at}`,
     )
+  // A resync forgets the dots of removed items (L8). What these have removed is judged below.
+  const isMissed = (one: Mutation): boolean =>
+    node.role !== 'reader' || (source.held.has(dotToLookupKey(one)) && !hasWrite(replica, one))
   for (const [actor, set] of source.context) {
     const lacking = intervals.subtract(set, replica.context.get(actor))
     if (lacking.length === 0) continue
     const lacked = mutations.of(actor).filter(({ counter }) => intervals.covers(lacking, counter))
-    for (const one of lacked) fail(mutations.excusesOf(one), [one], `lacks ${short(one)}`)
+    for (const one of lacked.filter(isMissed))
+      fail(mutations.excusesOf(one), [one], `lacks ${short(one)}`)
     if (lacked.length < intervals.count(lacking))
       fail(
         mutations.excusesOfActor(actor),

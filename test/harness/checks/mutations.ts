@@ -145,9 +145,7 @@ export class Mutations implements Observer {
 
   /** The same for an item that is missing: the cause may also have struck what replaced it. */
   excusesOfMissing(mutation: Mutation): Excuses {
-    const chain = new Set([mutation])
-    for (const one of chain) for (const next of one.supersededBy) chain.add(next)
-    return this.excusesOf(...chain)
+    return this.excusesOf(...withSuccessors(mutation))
   }
 
   /** Why a replica may hold an item that another one has removed. */
@@ -197,6 +195,17 @@ export class Mutations implements Observer {
 
 export function covers({ live }: SimNode, { actor, counter }: Dot): boolean {
   return live.replica.context.covers(actor, counter)
+}
+
+function withSuccessors(mutation: Mutation): Mutation[] {
+  const chain = new Set([mutation])
+  for (const one of chain) for (const next of one.supersededBy) chain.add(next)
+  return [...chain]
+}
+
+/** Whether a read of its key shows the value or a successor, or one of these is a delete. */
+export function hasWrite(replica: Replica, mutation: Mutation): boolean {
+  return withSuccessors(mutation).some(({ item }) => item === undefined || shows(replica, item))
 }
 
 /** By an expiry of its own. The TTL of an incarnation ends with a delete. */

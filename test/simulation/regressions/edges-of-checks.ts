@@ -1,5 +1,5 @@
 /** Histories at the edge of what a checker knows or excuses. */
-import { puts } from '../scenario.ts'
+import { put, puts, remove } from '../scenario.ts'
 import { formedScenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
@@ -38,6 +38,95 @@ export const EDGES_OF_CHECKS: Regression[] = [
         ],
         [9, 1711, { do: 'copyDisk', node: 0 }],
         [10, 2395, { do: 'restoreDisk', node: 0, copy: 9, downMs: 500 }],
+      ],
+    ),
+  ],
+  [
+    'PEXPIRE in format 1 keeps the winner of two values with one timestamp',
+    formedScenario(
+      810_002_696,
+      {
+        format: 'format 1',
+        endMs: 480_712,
+        logBytes: Infinity,
+        repair: { removalsMax: 3 },
+        expiry: { hold: 15_000, fixedPrefixes: ['sensor'] },
+      },
+      [
+        [3, 697, { do: 'command', node: 0, line: 'SET sensor *' }],
+        [4, 697, { do: 'command', node: 1, line: 'SET sensor *' }],
+        [15, 708, { do: 'command', node: 1, line: 'PEXPIRE sensor 2000' }],
+      ],
+    ),
+  ],
+  [
+    'a resync forgets the dots of overwritten values, and a session sees nothing older',
+    formedScenario(
+      810_001_345,
+      {
+        nodes: 3,
+        readers: 2,
+        isFormed: false,
+        endMs: 2_000,
+        faults: { gossipDuplicate: 0.1, commitTime: [0, 0] },
+        repair: { sessionsMax: 1, removalHold: 60_000 },
+        expiry: { fixedPrefixes: ['sensor'] },
+        orderWait: 0,
+      },
+      [
+        [204, 66, { do: 'session', session: 2, node: 0 }],
+        [
+          6,
+          68,
+          write(
+            2,
+            { op: 'put', key: 3, bytes: 0, ttl: 0, blind: true },
+            put(2, 15_000),
+            put(4, 0),
+            put(3, 20_000),
+            put(3, 8),
+            put(2, 30),
+          ),
+        ],
+        [7, 69, write(2, remove(1))],
+        [205, 88, { do: 'session', session: 2, node: 3 }],
+        [8, 90, write(0, put(3, 20_000), put(0, 0))],
+        [198, 100, { do: 'resync', node: 4 }],
+        [
+          9,
+          106,
+          write(
+            1,
+            put(0, 8),
+            { op: 'put', key: 3, bytes: 8, ttl: 0, blind: true },
+            put(1, 30),
+            put(1, 8),
+            remove(1),
+          ),
+        ],
+        [10, 119, write(2, put(3, 8), put(0, 8), put(4, 20_000))],
+        [210, 179, { do: 'session', session: 1, node: 3 }],
+        [212, 181, { do: 'session', session: 3, node: 0 }],
+        [211, 212, { do: 'session', session: 1, node: 0 }],
+        [213, 213, { do: 'session', session: 3, node: 2 }],
+        [196, 420, { do: 'resync', node: 3 }],
+        [224, 485, { do: 'session', session: 3, node: 3 }],
+        [
+          109,
+          502,
+          write(0, put(4, 4), put(3, 8), put(4, 15_000), put(0, 15_000), put(4, 8), {
+            op: 'put',
+            key: 2,
+            bytes: 8,
+            ttl: 0,
+            token: 95,
+          }),
+        ],
+        [123, 671, write(2, put(4, 8), put(2, 15_000))],
+        [221, 673, { do: 'session', session: 1, node: 2, isAtLimit: true }],
+        [247, 756, { do: 'session', session: 1, node: 3 }],
+        [130, 760, { do: 'read', node: 1, key: 2 }],
+        [131, 760, write(0, remove(1))],
       ],
     ),
   ],
