@@ -13,11 +13,22 @@ import type { StagingMemory } from './staging.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import type { MutableDotSet } from '../dots/mutable-sets.ts'
 import type { Dot } from '../dots/dot.ts'
-import type { ReportedRemoval } from '../trust/removal-guard.ts'
+
+/**
+ * A peer's claim that these items of one key are gone. The peer names no delete or overwrite that
+ * removed them, so it may simply have lost them.
+ */
+export interface UnprovenRemoval {
+  items: readonly Item[]
+  /** Whether the peer knows of the item's removal first-hand. */
+  isFirstHand(item: Item): boolean
+  /** Mutations that the peer may have applied, and of which not even the dot has arrived here. */
+  possibleDeletes: number
+}
 
 /** The checks that an anti-entropy session applies to its peer's reports. */
 export interface PeerReportChecks {
-  judgeUnprovenRemovals(report: Omit<ReportedRemoval, 'peer'>): 'hold' | 'heard' | 'confirmed'
+  judgeUnprovenRemovals(report: UnprovenRemoval): 'hold' | 'heard' | 'confirmed'
   /**
    * Checks a range of dots that the peer reports as removed. Returns the range, or undefined if it
    * ends implausibly far beyond `localMaxCounter` and must be ignored for now (R15 far-range).

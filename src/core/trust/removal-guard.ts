@@ -47,6 +47,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { UnprovenRemoval } from '../anti-entropy/session-host.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Item } from '../map/item.ts'
 import { isSameItem, ItemMap } from '../map/item-identity.ts'
@@ -93,17 +94,8 @@ export interface QuarantinedKey {
   items: readonly Item[]
 }
 
-/**
- * A peer's claim that these items of one key are gone. The peer names no delete or overwrite that
- * removed them, so it may simply have lost them.
- */
-export interface ReportedRemoval {
+export interface ReportedRemoval extends UnprovenRemoval {
   peer: string
-  items: readonly Item[]
-  /** Whether the peer knows of the item's removal first-hand. */
-  isFirstHand(item: Item): boolean
-  /** Mutations that the peer may have applied, and of which not even the dot has arrived here. */
-  possibleDeletes: number
 }
 
 interface QuarantineEntry {

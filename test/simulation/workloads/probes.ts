@@ -44,7 +44,10 @@ export class Probes implements Observer {
     const sources = fleet.peers.filter(({ isOn }) => isOn).map((one) => holdingsOf(fleet, one))
     this.#sources.add(sources)
     fleet.schedule(staleMs + 1, () => {
-      if (!node.awake) return void this.#sources.delete(sources)
+      if (!node.awake) {
+        this.#sources.delete(sources)
+        return
+      }
       fleet.ask(node, (id) => {
         this.#reads.set(id, { staleMs, sources })
         return { type: 'fresh', id, staleMs, withinMs: WITHIN_MS }
