@@ -9,9 +9,8 @@
  * that has little to do, and what grows until then says nothing. Two of them are interpreted (interpreted.ts), and the claim is
  * about these. The third runs as everywhere: the code that V8 compiles for it is shown beside them, and not judged.
  *
- * Bounded logs must not look like growth. So the removal log and the change log are filled first, and batches of deletes keep the
- * removal log, which evicts a sixteenth at once, turning over. The first fifth is warming up: caches fill, the collector finds its size.
- * Exit code 0 says that nothing is shown to
+ * Bounded logs must not look like growth. The removal log is filled first, and batches of deletes keep it turning over, since it
+ * evicts a sixteenth at once. The first half is warming up: the change log takes up to half an hour to fill. Exit code 0 says that nothing is shown to
  * grow through the rest. The plot is an SVG file.
  */
 import { writeFileSync } from 'node:fs'
@@ -35,11 +34,9 @@ const CHURN_MS = 15_000
 const OVERWRITES = { keys: 150, pauseMs: 50, largeBytes: 40_000 }
 /** The history of an hour must stay small enough to be checked. */
 const SLOWDOWN = { write: 3, read: 10, watch: 10, question: 2 }
-const WARM_UP_PART = 0.2
+const WARM_UP_PART = 0.5
 /** More than the removal log has room for (`src/core/map/removal-log.ts`). */
 const REMOVALS = 70_000
-/** More than the change log has room for (`src/core/map/change-log/change-log.ts`). */
-const COMMITS = 17_000
 const TURNOVER = { keys: 200, pauseMs: 4_000 }
 const INTERPRETED = new URL('growth/interpreted.js', import.meta.url).href
 const COLLECTOR = new URL('growth/collector.js', import.meta.url).href
@@ -86,16 +83,6 @@ async function putAndDelete({ client }: TestDaemon, count: number): Promise<void
   }
 }
 
-async function fillLogs(cluster: PlainCluster, judged: readonly TestDaemon[]): Promise<void> {
-  await putAndDelete(judged[0]!, REMOVALS)
-  // A peer can take several writes in one commit, so each daemon makes its own.
-  const commitOneByOne = async ({ client, name }: TestDaemon): Promise<void> => {
-    for (let i = 0; i < COMMITS; i++) await client.put(bytes(`filler-of-${name}`), bytes(`${i}`))
-  }
-  await Promise.all(judged.map(commitOneByOne))
-  await cluster.untilYes(judged[0]!, 'fleet')
-}
-
 /** Any daemon writes or deletes one of a fixed number of keys. */
 async function overwrite(cluster: PlainCluster): Promise<number> {
   const { random, stage } = cluster
@@ -122,7 +109,8 @@ async function churn(cluster: PlainCluster, staying: readonly TestDaemon[]): Pro
 async function soak(cluster: PlainCluster, title: string): Promise<void> {
   const staying = (await cluster.form(optionsFor, STAYING)).slice(0, STAYING)
   const growth = new Growth(staying, JUDGED)
-  await fillLogs(cluster, staying.slice(0, JUDGED))
+  await putAndDelete(staying[0]!, REMOVALS)
+  await cluster.untilYes(staying[0]!, 'fleet')
   const begun = performance.now()
   const isOver = (): boolean => performance.now() - begun > minutes * 60_000
   const sampling = async (): Promise<void> => {
