@@ -84,8 +84,13 @@ describe('the status of a daemon', () => {
   })
 
   it('reports the details of a connected peer', async () => {
-    await until('b agrees with a', () => b.peers()[0]?.lastDigest?.agreed === true)
-    const [peer, ...others] = (await b.status()).peers
+    // Every periodic comparison counts as a repair while it runs.
+    let { peers } = await b.status()
+    await until('b agrees with a', async () => {
+      peers = (await b.status()).peers
+      return peers[0]?.lastDigest?.agreed === true && !peers[0].repairing
+    })
+    const [peer, ...others] = peers
     assert.ok(peer !== undefined && others.length === 0)
     assert.deepEqual([peer.peer, peer.name, peer.direction], [a.peerId, 'a', 'outbound'])
     assert.deepEqual([peer.complete, peer.repairing, peer.dotsBehind], [true, false, 0])
