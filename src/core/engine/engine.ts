@@ -80,10 +80,13 @@ export class Engine extends EngineView {
   /** Handles a batch of events in order, and returns their effects. Their writes share a commit. */
   handleAll(events: readonly CoreEvent[], now: Now): CoreEffect[] {
     const { clock, completeness } = this.#engine
-    const { lifeCycle, links, convergence, sessions } = this.#components
+    const { lifeCycle, links, convergence, sessions, reportGuard } = this.#components
     const lateMs = now.mono - Math.max(this.#engine.now().mono, this.#timerDueAt)
     this.#engine.setNow(now)
-    if (lateMs >= STALL_MS_MIN) links.restartTimeouts()
+    if (lateMs >= STALL_MS_MIN) {
+      links.restartTimeouts()
+      reportGuard.postponeTimeouts(lateMs)
+    }
     if (clock.detectJumpOrSuspend(now)) {
       completeness.markLastSyncOutdated(now.wall)
       convergence.staleness.invalidateSyncConfirmations()

@@ -88,6 +88,10 @@ export class DotRangeGuard {
     return actors
   }
 
+  postponeTimeouts(ms: number): void {
+    for (const report of this.#pendingReports.values()) report.reportedAt += ms
+  }
+
   /**
    * Decides whether to accept a range of dots that `peer` reports as removed.
    * @param localMaxCounter the highest counter of `range.actor` in this replica's causal context,

@@ -62,6 +62,12 @@ export class PeerReportGuard {
     return this.#removalGuard.listQuarantinedKeys(limit)
   }
 
+  /** While the process stood still, no peer could be asked, and no operator could refuse. */
+  postponeTimeouts(stalledMs: number): void {
+    this.#removalGuard.postponeTimeouts(stalledMs)
+    this.#rangeGuard.postponeTimeouts(stalledMs)
+  }
+
   onCommitted({ removed }: Change): void {
     this.#removalGuard.onItemsRemoved(removed)
     if (this.#engine.replica.watermarks.isOrderGuaranteed) this.#endLooseRaise()

@@ -236,6 +236,10 @@ export class RemovalGuard {
     return keys
   }
 
+  postponeTimeouts(ms: number): void {
+    for (const entry of this.#quarantine.values()) entry.since += ms
+  }
+
   evaluateReportedRemoval(report: ReportedRemoval, mono: number): RemovalVerdict {
     const { items } = report
     const verdicts = items.map((item) => this.#judgeItemRemoval(report, item, mono))

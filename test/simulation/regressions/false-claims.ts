@@ -1,6 +1,6 @@
 /** What a peer claims because of a flipped bit deletes nothing (R15). */
-import { put, remove } from '../scenario.ts'
-import { blind, scenario, write } from './history.ts'
+import { put, puts, remove } from '../scenario.ts'
+import { blind, formedScenario, scenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
 export const FALSE_CLAIMS: Regression[] = [
@@ -147,6 +147,49 @@ export const FALSE_CLAIMS: Regression[] = [
         [35, 144, write(4, put(2, 400))],
         [36, 149, write(1, put(1, 400, 16))],
         [37, 159, write(0, put(1, 400))],
+      ],
+    ),
+  ],
+  [
+    'a pause of all processes does not use up the wait for a doubted range',
+    formedScenario(
+      820_009_557,
+      {
+        nodes: 3,
+        isFormed: false,
+        logBytes: 1_000,
+        endMs: 401_728,
+        faults: { linkDelay: [1, 2_000], bandwidth: 5_000, commitTime: [0, 0] },
+        repair: { interval: 30_000, removalsMax: 10, removalHold: 5_000 },
+        expiry: { grace: 2_000, purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        orderWait: 10_000,
+      },
+      [
+        [0, 0, { do: 'command', node: 0, line: 'SET limiter * NX PX 7000; INCRBY limiter *' }],
+        [1, 16_362, { do: 'command', node: 1, line: 'SET limiter * NX PX 6000; INCRBY limiter *' }],
+        [45, 16_662, { do: 'session', session: 3, node: 1 }],
+        [46, 16_666, { do: 'session', session: 3, node: 1 }],
+        [29, 25_448, { do: 'deafen', from: 1, to: 2 }],
+        [4, 30_822, { do: 'command', node: 0, line: 'PEXPIRE limiter 7000' }],
+        [5, 31_074, { do: 'command', node: 2, line: 'INCRBY limiter *' }],
+        [6, 31_086, { do: 'command', node: 2, line: 'PEXPIRE limiter 1000' }],
+        [7, 31_115, { do: 'command', node: 0, line: 'SADD presence b' }],
+        [47, 31_122, { do: 'session', session: 1, node: 0 }],
+        [48, 31_153, { do: 'session', session: 1, node: 0 }],
+        [49, 31_175, { do: 'session', session: 2, node: 0 }],
+        [50, 31_212, { do: 'session', session: 2, node: 2 }],
+        [30, 32_124, write(2, ...puts(10_000, 30, 4))],
+        [31, 34_124, { do: 'restart', node: 1, downMs: 6_000 }],
+        [11, 38_215, { do: 'command', node: 2, line: 'INCRBY limiter *' }],
+        [12, 38_259, { do: 'command', node: 2, line: 'PERSIST presence' }],
+        [59, 38_271, { do: 'session', session: 2, node: 0 }],
+        [13, 38_689, { do: 'command', node: 1, line: 'SADD presence a' }],
+        [44, 38_692, { do: 'flipContext', node: 0, bit: 22, ms: 77_877 }],
+        [21, 38_702, { do: 'wipeDisk', node: 1, downMs: 500 }],
+        [23, 52_124, { do: 'suspendAll', ms: 172_800_000 }],
+        [24, 76_841, { do: 'heal' }],
+        [25, 76_841, { do: 'start', node: 1 }],
+        [42, 80_575, write(2, put(10_000, 4))],
       ],
     ),
   ],

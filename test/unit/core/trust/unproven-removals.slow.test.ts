@@ -32,6 +32,15 @@ describe('silent data loss on one replica (R13):', () => {
     assert.ok((a.live.counters()['removalsHeldBack'] ?? 0) > 0)
   })
 
+  it('a pause of their processes does not use up the time that an operator has to refuse', () => {
+    const fleet = fleetOf(2)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    holdMost(fleet, a, b)
+    fleet.suspend(2 * fleet.settings.repair.removalHold)
+    fleet.pass(40 * fleet.settings.repair.interval)
+    assert.ok(a.live.replica.keys > 500, `${a.live.replica.keys} keys are left`)
+  })
+
   it('a new daemon that synced from the damaged replica does not pass the loss on', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
