@@ -120,7 +120,7 @@ export const EXCUSES = {
     checkers: ['complete', 'complete-as-of'],
     page: CONSISTENCY,
     sentence:
-      'A founder that has met no member yet, or a daemon that was told to forget all others, counts as the only one.',
+      'A founder that has met no member yet, or a daemon that knows only members that were removed or forgotten, counts as the only one.',
     mutant: 'verdict silence',
   },
   'leaf-lag': {

@@ -80,8 +80,9 @@ export function checkHasAll(
       () => `${node.id} ${what}, unlike ${source.node.id} at ${source.at}`,
     )
   // A resync forgets the dots of removed items (L8). What these have removed is judged below.
+  const hasResynced = node.role === 'reader' && node.lostDataAt > -Infinity
   const isMissed = (one: Mutation): boolean =>
-    node.role !== 'reader' || (source.held.has(dotToLookupKey(one)) && !hasWrite(replica, one))
+    !hasResynced || (source.held.has(dotToLookupKey(one)) && !hasWrite(replica, one))
   for (const [actor, set] of source.context) {
     const lacking = intervals.subtract(set, replica.context.get(actor))
     if (lacking.length === 0) continue

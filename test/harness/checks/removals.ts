@@ -21,7 +21,6 @@ const HOUR_MS = 3_600_000
 
 export class Removals {
   readonly #known: Knowledge
-  #hadPoison = false
 
   constructor(known: Knowledge) {
     this.#known = known
@@ -80,13 +79,13 @@ export class Removals {
     return true
   }
 
-  /** Its own clock says so and is right, or another says so too (R12). */
+  /** Its own clock says so and is not ahead, or another says so too (R12). */
   #mayPurge(node: SimNode, { expiry, isFixed }: Item): boolean {
     const { skew, grace: configured } = this.#known.fleet.settings.expiry
     const grace = isFixed ? Math.min(configured, 60_000) : configured
     if (expiry === 0 || this.#known.fleet.now(node).wall <= expiry + skew + grace) return false
     const trueWall = START_WALL_MS + this.#known.fleet.time
-    if (Math.abs(this.#known.fleet.now(node).wall - trueWall) <= skew) return true
+    if (this.#known.fleet.now(node).wall <= trueWall + skew) return true
     const others = this.#known.fleet.nodes.filter((other) => other !== node && other.run > 0)
     if (others.length === 0) return true
     const due = expiry + grace - skew
@@ -101,7 +100,6 @@ export class Removals {
 
   /** What nothing proves goes within the limit of each hour, and beyond that as often as a mutation was missed (R13). */
   checkUnproven(node: SimNode, account: Account): void {
-    this.#hadPoison ||= this.#known.fleet.poisonedKey !== undefined
     const hours = 1 + Math.ceil(this.#known.fleet.time / HOUR_MS)
     const part = Math.ceil((node.live.replica.keys + account.unproven) / 100)
     const most =
@@ -112,9 +110,8 @@ export class Removals {
     })
   }
 
-  /** The missed mutations of which a node is told that is full or has met an unreadable item, but whose dots it may not take (R3). */
+  /** The missed mutations that a pull or a peer's watermarks can tell a node of before it may take their dots (R3). */
   #countUntaken({ live: { replica } }: SimNode): number {
-    if (replica.memory.itemsLeftOut === 0 && !this.#hadPoison) return 0
     return [...this.#known.facts.all()].filter(
       ({ actor, counter, item, dead }) =>
         (dead || item === undefined) && !replica.context.covers(actor, counter),

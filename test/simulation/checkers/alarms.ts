@@ -120,7 +120,7 @@ export class AlarmChecker implements Observer {
 
   /** Undefined for a code that is no alarm. */
   #causesOf(node: SimNode, fields: Record<string, unknown>): Excuses | undefined {
-    const { lostDisks, hasAmnesia } = this.#causes
+    const { lostDisks, cloned, hasAmnesia } = this.#causes
     const { mutations } = this.#fleet
     switch (fields['code']) {
       case 'ORDER_BROKEN':
@@ -142,7 +142,8 @@ export class AlarmChecker implements Observer {
         return mutations.excusesOfActor(this.#actorOf(String(fields['dot']).split(':')[0]))
       case 'STORE_ROLLED_BACK': {
         const claims = mutations.actorsOf(node).map((actor) => mutations.excusesOfActor(actor))
-        return Object.assign({ 'lost-disk': lostDisks.has(node) }, ...claims)
+        const ofDisk = { 'lost-disk': lostDisks.has(node), 'reused-dots': cloned.has(node) }
+        return Object.assign(ofDisk, ...claims)
       }
       case 'DIVERGED':
         return {

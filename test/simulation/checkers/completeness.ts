@@ -142,7 +142,8 @@ export class CompletenessChecker implements Observer {
   #isAlone(node: SimNode): boolean {
     const { roster, peers } = this.#fleet
     const { forgotten } = this.#causes
-    if (roster.isNamed || isLeaf(node) || (node.index > 0 && forgotten.size === 0)) return false
+    const mayBeAlone = node.index === 0 || forgotten.size + roster.removed.size > 0
+    if (roster.isNamed || isLeaf(node) || !mayBeAlone) return false
     const list = roster.lists.of(node)
     // A removal lists a member also where it was unknown.
     const isExpected = (one: SimNode): boolean => {

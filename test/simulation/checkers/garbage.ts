@@ -66,8 +66,7 @@ export class GarbageChecker {
       return
     const { replica } = peers[0]!.live
     // With gaps, a record without values is kept by its timestamp, which a fast clock may have set (E11).
-    const mayWait = replica.context.gapCount > 0 && Number.isFinite(causes.clockErrorMs)
-    if (audit.excuses({ 'wrong-clock': mayWait && causes.hadWrongClock }))
+    if (audit.excuses({ 'wrong-clock': replica.context.gapCount > 0 && causes.hadWrongClock }))
       this.#wait(causes.clockErrorMs)
     const total = (): number =>
       replica.context.dots + [...replica.fromKey('')].filter(({ expiry }) => expiry === 0).length

@@ -186,9 +186,9 @@ export class KeyOracle {
     }
   }
 
-  /** Checks a read. `mayLackTtl`: in format 1, the write that set a TTL may not have arrived. */
-  read(reader: Reader, view: View, mayLackTtl: boolean): void {
-    this.#check(reader.name, reader.wall, view, this.#verdicts(reader), mayLackTtl)
+  /** Checks a read. `mayOutlast`: whether, in format 1, a write that has arrived in part explains a later deadline. */
+  read(reader: Reader, view: View, mayOutlast: (deadline: number) => boolean): void {
+    this.#check(reader.name, reader.wall, view, this.#verdicts(reader), mayOutlast)
   }
 
   /**
@@ -320,7 +320,7 @@ export class KeyOracle {
     wall: number,
     view: View,
     verdicts: Verdict[],
-    mayLackTtl = false,
+    mayOutlast?: (deadline: number) => boolean,
   ): Set<Write> {
     const at = (): string => `${who} at ${timeText(wall)} has ${this.#key} = ${viewText(view)}`
     const shown: Verdict[] = []
@@ -368,7 +368,7 @@ export class KeyOracle {
       check(view.deadline >= least, 'TTL too short', () => `${at()}, not ${untilText(least)}`)
       const isBounded =
         view.deadline <= most ||
-        this.#audit.excuses({ 'format-1': mayLackTtl && view.deadline === Infinity })
+        this.#audit.excuses({ 'format-1': mayOutlast?.(view.deadline) === true })
       check(isBounded, 'TTL too long', () => `${at()}, not ${untilText(most)}`)
     }
     return new Set(shown.map(({ write }) => write))

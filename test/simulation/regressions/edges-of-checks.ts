@@ -1,5 +1,5 @@
 /** Histories at the edge of what a checker knows or excuses. */
-import { put, puts, remove } from '../scenario.ts'
+import { put, puts, remove, removes } from '../scenario.ts'
 import { formedScenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
@@ -127,6 +127,96 @@ export const EDGES_OF_CHECKS: Regression[] = [
         [247, 756, { do: 'session', session: 1, node: 3 }],
         [130, 760, { do: 'read', node: 1, key: 2 }],
         [131, 760, write(0, remove(1))],
+      ],
+    ),
+  ],
+  [
+    'half of a DEL of format 1 arrives in a first sync',
+    formedScenario(
+      820_001_846,
+      {
+        nodes: 3,
+        isFormed: false,
+        logBytes: 0,
+        endMs: 37_585,
+        faults: { gossipDelay: [1, 400] },
+        repair: { removalsMax: 10 },
+        expiry: { grace: 2_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+      },
+      [
+        [2, 0, { do: 'command', node: 2, line: 'SADD presence b; PEXPIRE presence 3000' }],
+        [36, 41, { do: 'session', session: 3, node: 2 }],
+        [10, 65, { do: 'command', node: 1, line: 'DEL presence' }],
+        [49, 77, { do: 'session', session: 3, node: 1 }],
+      ],
+    ),
+  ],
+  [
+    'a clone has a commit that its original has lost',
+    formedScenario(
+      820_003_636,
+      {
+        nodes: 3,
+        writers: 2,
+        isFormed: false,
+        spillChance: 0.3,
+        endMs: 120_023,
+        logBytes: Infinity,
+        faults: { commitFailure: 0.05 },
+        expiry: { fixedPrefixes: ['sensor'] },
+      },
+      [
+        [0, 38_944, write(0, ...puts(13, 28, 40), ...puts(1, 40, 40), ...puts(1, 40, 40))],
+        [7, 42_359, { do: 'partition', side: [2], ms: Infinity }],
+        [8, 44_954, { do: 'suspendAll', ms: 1_814_400_000 }],
+        [1, 87_708, write(0, put(26, 4))],
+        [13, 87_716, { do: 'copyDisk', node: 0 }],
+        [14, 94_234, { do: 'restoreDisk', node: 2, copy: 13, downMs: 500 }],
+      ],
+    ),
+  ],
+  [
+    'a slow clock purges beside a frozen one',
+    formedScenario(
+      820_005_211,
+      {
+        format: 'format 1',
+        forgetAfterMs: 10_000,
+        endMs: 120_000,
+        logBytes: Infinity,
+        repair: { interval: 30_000, removalsMax: 10, removalHold: 5_000 },
+        expiry: { grace: 2_000, purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        orderWait: 10_000,
+      },
+      [
+        [6, 22_381, { do: 'command', node: 0, line: 'INCRBY limiter *; PEXPIRE limiter 6000 NX' }],
+        [25, 22_660, { do: 'clockRate', node: 1, rate: 0, ms: 26_407 }],
+        [24, 22_698, { do: 'clockRate', node: 0, rate: 0, ms: 81_847 }],
+      ],
+    ),
+  ],
+  [
+    "only a peer's watermarks tell of real deletes",
+    formedScenario(
+      820_006_050,
+      {
+        nodes: 3,
+        topology: 'chain',
+        writers: 0,
+        endMs: 302_544,
+        faults: { linkDelay: [1, 20], gossipDelay: [1, 100], commitTime: [0, 500] },
+        repair: { interval: 30_000, removalsMax: 10, removalHold: 30_000 },
+        expiry: { grace: 2_000, purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        orderWait: 0,
+      },
+      [
+        [34, 2_648, write(0, ...puts(10_000, 30, 4))],
+        [33, 4_267, { do: 'limitMemory', node: 1, bytes: 30_000 }],
+        [35, 4_648, { do: 'partition', side: [1], ms: 6_000 }],
+        [36, 5_648, write(0, ...removes(10_000, 30))],
+        [37, 6_648, write(0, ...puts(10_030, 5, 8_000))],
+        [42, 6_898, write(0, ...puts(10_055, 5, 8_000))],
+        [43, 7_148, { do: 'restart', node: 0, downMs: 1 }],
       ],
     ),
   ],

@@ -436,8 +436,13 @@ export class CommandClients implements Observer {
         if (audit.skips('Redis replies', { 'after-amnesia': !known.includes(node) })) continue
         const mayRace = this.#mayShowRace(node, key) || inFlight.some(({ rewrites }) => rewrites)
         if (audit.skips('Redis replies', { 'format-1': mayRace })) continue
-        const mayLackTtl = inFlight.some(({ deadline }) => deadline !== Infinity)
-        const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name), mayLackTtl)
+        const mayOutlast = (shown: number): boolean =>
+          inFlight.some(({ deadline, removes }) =>
+            shown === Infinity
+              ? deadline !== Infinity
+              : removes && !node.live.replica.watermarks.isOrderGuaranteed,
+          )
+        const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name), mayOutlast)
         audit.judge('Redis replies', read, { 'reader-diverged': this.#hasLostWriteOf(node, key) })
       }
     }

@@ -99,9 +99,12 @@ export class Sessions implements Observer {
     const fleet = this.#fleet
     const { role, gone } = seen.node
     const remembered = fleet.nodes.filter((one) => !this.#causes.forgotten.has(one))
+    // Gossip shows before its fsync (R18), so the end of a run can leave it only on its writer's disk.
+    const isLostWithWriter = (dot: Dot): boolean =>
+      seen.node.run !== seen.run && fleet.mutations.get(dot)!.writer.lostDataAt >= seen.at
     const ofWrite = (dot: Dot): Excuses =>
       isLost(fleet.nodes, dot)
-        ? { 'lost-disk': gone, 'reader-diverged': role === 'reader' }
+        ? { 'lost-disk': gone || isLostWithWriter(dot), 'reader-diverged': role === 'reader' }
         : { 'forgotten-holder': isLost(remembered, dot) }
     fleet.audit.judge('sessions', () =>
       checkHasAll(fleet, 'session sees its past', node, seen, ofWrite),
