@@ -6,8 +6,8 @@
  */
 import { committedView } from './db/read-view.ts'
 import type { MapPort } from './db/port.ts'
-import { createBufferBudgets, ServerState } from './server-state.ts'
-import type { BufferBudgets, ServerStateOptions } from './server-state.ts'
+import { ServerState } from './server-state.ts'
+import type { ServerStateOptions } from './server-state.ts'
 
 export interface ServedMap extends Pick<ServerStateOptions, 'driver' | 'fleet' | 'publishPubsub'> {
   isSyncing?: () => boolean
@@ -22,7 +22,7 @@ type Shared = Omit<ServerStateOptions, keyof ServedMap | 'isLoading' | 'budgets'
 
 export class ServedMaps {
   readonly #mapOf: (name: string) => ServedMap
-  readonly #shared: Shared & { budgets: BufferBudgets }
+  readonly #shared: Shared
   /** By the driver, because `own` and the name of that map are the same. */
   readonly #served = new Map<MapPort, { name: string; state: ServerState; stop: () => void }>()
 
@@ -31,7 +31,7 @@ export class ServedMaps {
   /** @param mapOf throws a `HearsayError` for a map that is not held */
   constructor(mapOf: (name: string) => ServedMap, shared: Shared) {
     this.#mapOf = mapOf
-    this.#shared = { ...shared, budgets: createBufferBudgets(shared.memoryBytes) }
+    this.#shared = shared
   }
 
   /** Throws as `mapOf`. */

@@ -5,7 +5,7 @@ import { AccessEvents } from './pubsub/access-events.ts'
 import { SetNxConflictDetector } from './monitoring/set-nx-conflict-detector.ts'
 import type { Caller, Fleet, Shared } from './commands/command.ts'
 import { ScanCursors } from './db/scan-cursors.ts'
-import type { ByteBudget, RequestLimits } from './resp/parser.ts'
+import type { RequestLimits } from './resp/parser.ts'
 import { KeyspaceEvents } from './pubsub/keyspace-events.ts'
 import { committedView } from './db/read-view.ts'
 import type { Password } from './connection/password.ts'
@@ -25,30 +25,8 @@ export const CLIENTS_MAX = 10_000
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024
 const ARGUMENTS_MAX = 1024 * 1024
 
-/** The size of the commands that have come in part, of all clients together. */
-const INPUT_BYTES_MAX = 256 * 1024 * 1024
-
-/** The size of the unread replies of all clients. The commands behind them get as much again. */
-const BACKLOG_BYTES_MAX = 256 * 1024 * 1024
-/** The backlogs get only this share of the daemon's memory, if that is less. */
-const BACKLOG_SHARE = 1 / 16
-
 const WRITE_IF_ABSENT =
   'a Redis client sent a write if absent, such as SETNX, during the first sync: the fleet may have a value that is not here yet, and this write can replace it as the value that every daemon shows. Set redis.loadingUntilReady to make clients wait'
-
-/** The buffer limits of the process, which the clients of all maps share. */
-export interface BufferBudgets {
-  input: ByteBudget
-  backlogs: Shared['backlogs']
-}
-
-export function createBufferBudgets(memoryBytes: number): BufferBudgets {
-  const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
-  return {
-    input: { taken: 0, max: INPUT_BYTES_MAX },
-    backlogs: { replies: { taken: 0, max }, commands: { taken: 0, max } },
-  }
-}
 
 export interface ServerStateOptions {
   driver: MapPort
@@ -64,7 +42,6 @@ export interface ServerStateOptions {
   valueBytesMax: number
   /** How much memory the daemon may use. */
   memoryBytes: number
-  budgets: BufferBudgets
   clientsMax?: number | undefined
   log: Pick<Log, 'warn'>
   /** Sends to all other daemons; absent where there is no gossip. */
@@ -94,7 +71,6 @@ export class ServerState implements Shared {
   readonly clients = new Map<number, Caller>()
   readonly since = Date.now()
   readonly limits: RequestLimits
-  readonly input: ByteBudget
   readonly memory: RequestMemoryBudget
   readonly backlogs: Shared['backlogs']
   readonly disconnects: ThrottledLog
@@ -119,8 +95,7 @@ export class ServerState implements Shared {
     const { valueBytesMax, publishPubsub, memoryBytes, log } = options
     this.memoryBytes = memoryBytes
     this.clientsMax = options.clientsMax ?? CLIENTS_MAX
-    this.input = options.budgets.input
-    this.backlogs = options.budgets.backlogs
+    this.backlogs = this.memory.ledger.backlogs
     this.disconnects = new ThrottledLog(log)
     this.scriptLog = new ThrottledLog(log)
     const syncLog = new ThrottledLog(log)

@@ -6,7 +6,7 @@ import type { Format } from '../../src/core/map/item.ts'
 import type { CoreSettings } from '../../src/core/contract/settings.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { Connection } from '../../src/redis/connection/connection.ts'
-import { createBufferBudgets, ServerState } from '../../src/redis/server-state.ts'
+import { ServerState } from '../../src/redis/server-state.ts'
 import type { ServerStateOptions } from '../../src/redis/server-state.ts'
 import { committedView } from '../../src/redis/db/read-view.ts'
 import type { DataDirectory } from '../../src/store/data-dir.ts'
@@ -179,13 +179,13 @@ export class MemoryRedis {
     password?: string | undefined
   } = {}): ServerState {
     const unknown = () => Promise.reject(new Error('this test has no fleet'))
+    this.driver.map.memory.requests.ledger.setLimit(memoryBytes)
     return new ServerState({
       driver: this.driver,
       password: password === undefined ? undefined : { accepts: (given) => given === password },
       allowFlush: true,
       valueBytesMax: 16 * 1024 * 1024,
       memoryBytes,
-      budgets: createBufferBudgets(memoryBytes),
       log: this.log.logger,
       fleet: {
         status: unknown,

@@ -4,6 +4,7 @@ import type { Daemon, DaemonMap, MapReader } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import {
   ARRIVED_COPIES,
+  ByteQuota,
   LARGE_VALUE_BYTES,
   outOfMemoryMessage,
   RequestMemoryBudget,
@@ -28,26 +29,6 @@ const SLOW_READER = {
   stalled: 'it has stopped reading, and this machine needs the memory of its buffers',
 }
 
-/** Bytes of bodies and lines that have not arrived completely, for all requests together. */
-export class InputBudget {
-  readonly #bytesMax: number
-  #reserved = 0
-
-  constructor(bytesMax = INPUT_BYTES_RESERVED_MAX) {
-    this.#bytesMax = bytesMax
-  }
-
-  /**
-   * Reserves bytes. False, and nothing is reserved, if there is no room. A negative number gives bytes back and always
-   * succeeds.
-   */
-  reserve(bytes: number): boolean {
-    if (bytes > 0 && this.#reserved + bytes > this.#bytesMax) return false
-    this.#reserved += bytes
-    return true
-  }
-}
-
 export class ControlContext {
   readonly daemon: Daemon
   /** The map of requests that name none. */
@@ -55,7 +36,8 @@ export class ControlContext {
   readonly version: string
   readonly watchHeartbeatMs: number
   readonly snapshotReadTimeoutMs: number
-  readonly input: InputBudget
+  /** The bodies and lines that have arrived in part. Each listener has its own cap, so that none locks out another. */
+  readonly input: ByteQuota
   readonly #streams = new Set<AbortController>()
   readonly #memory: RequestMemoryBudget
   readonly #disconnects: ThrottledLog
@@ -67,9 +49,9 @@ export class ControlContext {
       'daemon' | 'mapName' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
     > & { log: Pick<Log, 'warn'> },
     memory = new RequestMemoryBudget(),
-    inputBytesMax?: number,
+    inputBytesMax = INPUT_BYTES_RESERVED_MAX,
   ) {
-    this.input = new InputBudget(inputBytesMax)
+    this.input = new ByteQuota(inputBytesMax)
     this.#memory = memory
     this.#disconnects = new ThrottledLog(options.log)
     this.daemon = options.daemon

@@ -23,8 +23,8 @@ export function reserveBody(
   const { input } = context
   const refusal = chunked ? undefined : context.admitBody(reply, bytes)
   if (refusal !== undefined) return refusal
-  if (!input.reserve(bytes)) return tooManyBodiesError()
-  onRequestEnd(reply, () => input.reserve(-bytes))
+  if (!input.tryTake(bytes)) return tooManyBodiesError()
+  onRequestEnd(reply, () => input.tryTake(-bytes))
   return undefined
 }
 

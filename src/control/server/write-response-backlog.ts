@@ -6,13 +6,12 @@
  * allows. Only then does backpressure reach the client.
  */
 import type { ServerResponse } from 'node:http'
-import type { MemoryReservation } from '../../core/map/request-memory.ts'
+import type { ByteQuota, MemoryReservation } from '../../core/map/request-memory.ts'
 import { CHUNK_BYTES, WRITE_BACKLOG_BYTES_MAX } from '../format/limits.ts'
-import type { InputBudget } from './context.ts'
 
 interface Parts {
   response: ServerResponse
-  input: InputBudget
+  input: ByteQuota
   memory: MemoryReservation
   /** Nothing is sent before `uncork`, not even the headers. */
   isCorked: boolean
@@ -82,7 +81,7 @@ export class WriteResponseBacklog {
 
   #reserve(bytes: number): boolean {
     const { input, memory } = this.#parts
-    if (this.#reserved + bytes > WRITE_BACKLOG_BYTES_MAX || !input.reserve(bytes)) return false
+    if (this.#reserved + bytes > WRITE_BACKLOG_BYTES_MAX || !input.tryTake(bytes)) return false
     const before = this.#reserved
     this.#reserved += bytes
     if (memory.grow({ heap: 0, external: bytes })) return true
@@ -97,7 +96,7 @@ export class WriteResponseBacklog {
       this.#isAbandoned || !(this.#isCorked || response.writableNeedDrain)
     while (this.#chunks.length > 0 && hasRoom()) response.write(this.#chunks.shift()!)
     if (!hasRoom() || response.writableEnded) return
-    input.reserve(-this.#reserved)
+    input.tryTake(-this.#reserved)
     memory.release()
     this.#reserved = 0
     this.#isFull = false

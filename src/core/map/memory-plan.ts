@@ -19,6 +19,16 @@ export interface PlanInputs {
 /** No hard limit is below this, so that ordinary messages fit however small the map is. */
 export const HARD_LIMIT_BYTES_MIN = MiB
 
+/** The caps of what the Redis clients of all maps have the daemon buffer. `limitBytes` is the daemon's. */
+export function clientBufferCaps(limitBytes: number): Record<'input' | 'backlog', number> {
+  return {
+    // The commands that have arrived in part. They reserve their memory besides.
+    input: 256 * MiB,
+    // For the unread replies, and again for the commands behind them.
+    backlog: Math.min(256 * MiB, limitBytes / 16),
+  }
+}
+
 export class MemoryPlan {
   readonly #inputs: PlanInputs
 

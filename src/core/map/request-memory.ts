@@ -6,6 +6,7 @@
  * each part of a request is estimated before it is allocated, and the request is rejected if it
  * does not fit. The daemon's I/O layer measures the free memory.
  */
+import { clientBufferCaps } from './memory-plan.ts'
 
 /** Estimated memory usage in bytes. */
 export interface MemoryFootprint {
@@ -59,6 +60,23 @@ export function outOfMemoryMessage(what: string, advice: string): string {
   return `this daemon has too little free memory for ${what}: ${advice}, or give the daemon more memory`
 }
 
+/** The bytes in one kind of buffer, of all clients together, and their cap. */
+export class ByteQuota {
+  taken = 0
+  max: number
+
+  constructor(max = Infinity) {
+    this.max = max
+  }
+
+  /** False, and nothing is taken, if there is no room. A negative number gives bytes back. */
+  tryTake(bytes: number): boolean {
+    if (bytes > 0 && this.taken + bytes > this.max) return false
+    this.taken += bytes
+    return true
+  }
+}
+
 /** What the clients of a daemon hold, whatever their map and listener. */
 class Ledger {
   probeFreeMemory = (): FreeMemory => ({ heap: Infinity, all: Infinity })
@@ -68,6 +86,20 @@ class Ledger {
   unreadBytes = 0
   /** The announced sizes of the large bodies of unanswered requests. */
   largeBodyBytes = 0
+  readonly commandInput = new ByteQuota()
+  /** Apart from `reserved`, so that stalled pipelines cannot take the memory of other requests. */
+  readonly backlogs = { replies: new ByteQuota(), commands: new ByteQuota() }
+
+  constructor() {
+    this.setLimit(Infinity)
+  }
+
+  /** Caps the buffers for a daemon that may use so much memory. */
+  setLimit(limitBytes: number): void {
+    const { input, backlog } = clientBufferCaps(limitBytes)
+    this.commandInput.max = input
+    this.backlogs.replies.max = this.backlogs.commands.max = backlog
+  }
 }
 
 /** An account of a ledger. A daemon has one ledger, and a replica alone an unlimited one. */

@@ -6,6 +6,7 @@ import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
 import { LineSplitter } from '../../control/format/lines.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { splitInline } from '../../redis/resp/inline.ts'
+import { ByteQuota } from '../../core/map/request-memory.ts'
 import { ProtocolFault, RequestParser } from '../../redis/resp/parser.ts'
 import { Failure } from '../../redis/resp/reply.ts'
 import { BadLine } from '../file-key.ts'
@@ -116,7 +117,7 @@ async function readRespCommands(
   chunks: Chunks,
   take: (command: Command) => void,
 ): Promise<Unfinished | undefined> {
-  const parser = new RequestParser(() => NO_LIMITS, { taken: 0, max: Infinity })
+  const parser = new RequestParser(() => NO_LIMITS, new ByteQuota())
   let line = 1
   try {
     for await (const chunk of chunks) {

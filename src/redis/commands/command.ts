@@ -7,7 +7,7 @@ import type { KeySpec } from './keys.ts'
 import type { ScanCursors } from '../db/scan-cursors.ts'
 import type { KeyspaceEvents, Notify } from '../pubsub/keyspace-events.ts'
 import type { IndexedView } from '../db/read-view.ts'
-import type { ByteBudget } from '../resp/parser.ts'
+import type { ByteQuota } from '../../core/map/request-memory.ts'
 import type { Password } from '../connection/password.ts'
 import type { MapPort } from '../db/port.ts'
 import type { PubsubGossip } from '../pubsub/messages.ts'
@@ -45,7 +45,7 @@ export interface Shared {
   readonly driver: Pick<MapPort, 'map'>
   readonly stats: Stats
   readonly scripts: Scripts
-  readonly backlogs: Readonly<Record<'replies' | 'commands', ByteBudget>>
+  readonly backlogs: Readonly<Record<'replies' | 'commands', ByteQuota>>
   readonly memoryBytes: number
   readonly clientsMax: number
   /** 0 without TCP. */

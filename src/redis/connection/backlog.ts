@@ -1,5 +1,5 @@
 /** Bytes of one client that wait for their turn: replies that it has not read, or commands that have not run. */
-import type { ByteBudget } from '../resp/parser.ts'
+import type { ByteQuota } from '../../core/map/request-memory.ts'
 
 const BLOCK_BYTES = 64 * 1024
 const NOTHING = Buffer.alloc(0)
@@ -10,7 +10,7 @@ interface Piece {
 }
 
 export class Backlog {
-  readonly #budget: ByteBudget
+  readonly #budget: ByteQuota
   #first: Piece | undefined
   #last: Piece | undefined
   #bytes = 0
@@ -20,7 +20,7 @@ export class Backlog {
   #end = 0
 
   /** All clients share the budget. */
-  constructor(budget: ByteBudget) {
+  constructor(budget: ByteQuota) {
     this.#budget = budget
   }
 

@@ -5,7 +5,11 @@
  * skipped, so its command gets an error and the connection continues.
  */
 import { SMALL_REQUEST_BYTES } from '../../core/map/request-memory.ts'
-import type { MemoryFootprint, MemoryReservation } from '../../core/map/request-memory.ts'
+import type {
+  ByteQuota,
+  MemoryFootprint,
+  MemoryReservation,
+} from '../../core/map/request-memory.ts'
 import { argumentFootprint } from './footprints.ts'
 import { splitInline } from './inline.ts'
 
@@ -35,12 +39,6 @@ export interface RequestLimits {
   argumentBytes: number
   /** The size of all arguments of one command that are kept. */
   bytes: number
-}
-
-/** Bytes that all clients together may take. */
-export interface ByteBudget {
-  taken: number
-  readonly max: number
 }
 
 /** The limits before a client has given the password. */
@@ -86,7 +84,7 @@ interface Bulk {
 
 export class RequestParser {
   readonly #limits: () => RequestLimits
-  readonly #budget: ByteBudget
+  readonly #budget: ByteQuota
   readonly #memory: MemoryReservation | undefined
   #chunk: Buffer = NOTHING
   #at = 0
@@ -98,7 +96,7 @@ export class RequestParser {
   readonly #unreserved: MemoryFootprint = { heap: 0, external: 0 }
 
   /** `limits` is called for each command, because they change when a client gives the password. */
-  constructor(limits: () => RequestLimits, budget: ByteBudget, memory?: MemoryReservation) {
+  constructor(limits: () => RequestLimits, budget: ByteQuota, memory?: MemoryReservation) {
     this.#memory = memory
     this.#limits = limits
     this.#budget = budget

@@ -2,8 +2,12 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { PassThrough, Writable } from 'node:stream'
-import { RequestMemoryBudget, MemoryReservation } from '../../../src/core/map/request-memory.ts'
-import { InputBudget, stoppingError } from '../../../src/control/server/context.ts'
+import {
+  ByteQuota,
+  RequestMemoryBudget,
+  MemoryReservation,
+} from '../../../src/core/map/request-memory.ts'
+import { stoppingError } from '../../../src/control/server/context.ts'
 import {
   CHUNK_BYTES,
   INPUT_BYTES_RESERVED_MAX,
@@ -25,7 +29,7 @@ const WRITTEN: Written = { token: 'T', superseded: 0 }
 
 /** A session with a stub of a map, which commits when the test says so. */
 class Session {
-  readonly input = new InputBudget()
+  readonly input = new ByteQuota(INPUT_BYTES_RESERVED_MAX)
   readonly stop = new AbortController()
   readonly request = new PassThrough()
   readonly chunks: string[] = []
@@ -82,9 +86,9 @@ class Session {
 
   assertReserved(bytes: number): void {
     const rest = INPUT_BYTES_RESERVED_MAX - bytes
-    assert.ok(!this.input.reserve(rest + 1), `fewer than ${bytes} bytes are reserved`)
-    assert.ok(this.input.reserve(rest), `more than ${bytes} bytes are reserved`)
-    this.input.reserve(-rest)
+    assert.ok(!this.input.tryTake(rest + 1), `fewer than ${bytes} bytes are reserved`)
+    assert.ok(this.input.tryTake(rest), `more than ${bytes} bytes are reserved`)
+    this.input.tryTake(-rest)
   }
 }
 
@@ -173,7 +177,7 @@ describe('control API: the bulk write handler', () => {
   }
 
   for (const [what, parts] of [
-    ['the shared buffer limit', () => ({ input: new InputBudget(0) })],
+    ['the shared buffer limit', () => ({ input: new ByteQuota(0) })],
     ['the available memory', () => ({ backlogMemory: withoutMemory() })],
   ] as const) {
     it(`applies backpressure when unsent responses exceed ${what}`, async () => {
@@ -205,7 +209,7 @@ describe('control API: the bulk write handler', () => {
   })
 
   it('rejects the rest of an upload rather than deadlock with a client that is not reading', async () => {
-    const session = new Session({ isBounded: true, input: new InputBudget(0) })
+    const session = new Session({ isBounded: true, input: new ByteQuota(0) })
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
     await time.pass(2 * WRITE_DEADLOCK_MS)
@@ -243,7 +247,7 @@ describe('control API: the bulk write handler', () => {
   it('drops a line for which there is no memory, and writes the next', async () => {
     const session = new Session()
     const others = INPUT_BYTES_RESERVED_MAX - 2 * CHUNK_BYTES
-    session.input.reserve(others)
+    session.input.tryTake(others)
     await session.send(DELETE.padEnd(2 * CHUNK_BYTES))
     for (const more of [1, 2 * CHUNK_BYTES]) {
       await session.send(' '.repeat(more))

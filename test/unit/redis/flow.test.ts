@@ -340,7 +340,11 @@ describe('the Redis connection handler', () => {
     await redis.settle()
     client.socket.destroy(new Error('reset by the client'))
     await redis.settle()
-    assert.equal(redis.serverState.input.taken, 0, 'bytes that are reserved for its command')
+    assert.equal(
+      redis.serverState.memory.ledger.commandInput.taken,
+      0,
+      'bytes that are reserved for its command',
+    )
     assert.equal(await redis.client().say('PUBSUB CHANNELS'), '*[]')
   })
 

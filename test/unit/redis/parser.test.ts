@@ -1,5 +1,6 @@
 /** Parsing of requests from arbitrarily chunked bytes, within size limits. */
 import assert from 'node:assert/strict'
+import { ByteQuota } from '../../../src/core/map/request-memory.ts'
 import {
   ProtocolFault,
   RequestParser,
@@ -12,7 +13,7 @@ import { Seeded } from '../../harness/seeded.ts'
 const LIMITS: RequestLimits = { arguments: 100, argumentBytes: 50, bytes: 10_000 }
 
 function parse(...chunks: (string | Buffer)[]): string[][] {
-  const budget = { taken: 0, max: 10_000 }
+  const budget = new ByteQuota(10_000)
   const parser = new RequestParser(() => LIMITS, budget)
   const commands: string[][] = []
   for (const chunk of chunks) {
@@ -80,7 +81,7 @@ describe('the parser of Redis commands', () => {
   })
 
   it('enforces one memory budget across all clients', () => {
-    const budget = { taken: 0, max: 450 }
+    const budget = new ByteQuota(450)
     const [one, two] = [0, 1].map(() => new RequestParser(() => LIMITS, budget))
     const command = encodeCommand(['SET', 'a', 'x'.repeat(50)])
     one!.feed(command.subarray(0, -10))
@@ -109,7 +110,7 @@ describe('the parser of Redis commands', () => {
   ] satisfies [number, RequestLimits, (n: number) => string, string][]) {
     it(`throws "${fault}" only when the length exceeds ${most}`, () => {
       const read = (text: string): void => {
-        const parser = new RequestParser(() => limits, { taken: 0, max: Infinity })
+        const parser = new RequestParser(() => limits, new ByteQuota())
         parser.feed(Buffer.from(text))
         parser.next()
       }
@@ -124,7 +125,7 @@ describe('the parser of Redis commands', () => {
     ['server-wide', LIMITS, 9],
   ] as const) {
     it(`accepts an argument exactly at the ${limit} size limit`, () => {
-      const parser = new RequestParser(() => limits, { taken: 0, max })
+      const parser = new RequestParser(() => limits, new ByteQuota(max))
       parser.feed(Buffer.concat([encodeCommand(['123456789']), encodeCommand(['1234567890'])]))
       assert.deepEqual(parser.next(), { args: [Buffer.from('123456789')], tooLarge: undefined })
       assert.deepEqual(parser.next(), { args: [Buffer.alloc(0)], tooLarge: 10 })
@@ -138,16 +139,13 @@ describe('the parser of Redis commands', () => {
   })
 
   it('limits the total size of the arguments of a command', () => {
-    const parser = new RequestParser(() => ({ ...LIMITS, argumentBytes: 6000 }), {
-      taken: 0,
-      max: Infinity,
-    })
+    const parser = new RequestParser(() => ({ ...LIMITS, argumentBytes: 6000 }), new ByteQuota())
     parser.feed(encodeCommand(['x'.repeat(6000), 'x'.repeat(5000)]))
     assert.equal(parser.next()?.tooLarge, 5000)
   })
 
   it('does not copy an argument that arrived in one chunk', () => {
-    const parser = new RequestParser(() => LIMITS, { taken: 0, max: Infinity })
+    const parser = new RequestParser(() => LIMITS, new ByteQuota())
     for (const word of ['first', 'second']) {
       const { buffer } = Uint8Array.from(encodeCommand([word]))
       parser.feed(Buffer.from(buffer))
@@ -158,7 +156,7 @@ describe('the parser of Redis commands', () => {
   it('knows whether its input ends inside a command', () => {
     const complete = ['', 'PING\n', '*1\r\n$1\r\na\r\n']
     const atEnd = [...complete, 'PIN', '*1\r\n', '*1\r\n$1\r\na'].filter((text) => {
-      const parser = new RequestParser(() => LIMITS, { taken: 0, max: Infinity })
+      const parser = new RequestParser(() => LIMITS, new ByteQuota())
       parser.feed(Buffer.from(text))
       parser.next()
       return parser.isAtEnd

@@ -47,6 +47,7 @@ function planOn(machineBytes: number) {
     })
   return {
     limit: memoryLimit(undefined, machine),
+    backlogs: replica.memory.requests.ledger.backlogs,
     sum: rows.reduce((sum, { bytes }) => sum + bytes, 0),
     table: rows.map(({ row, bytes }) => `${row} ${(bytes / MiB).toFixed(1)} MiB`).join('\n'),
   }
@@ -57,6 +58,11 @@ describe('the memory plan', () => {
     it(`gives the buffers of a map less than half of the limit, on a machine of ${machineMiB} MiB`, () => {
       const { sum, limit, table } = planOn(machineMiB * MiB)
       assert.ok(sum > 0 && sum < limit / 2, table)
+    })
+
+    it(`gives the backlogs of clients an eighth of the limit at most, on a machine of ${machineMiB} MiB`, () => {
+      const { backlogs, limit } = planOn(machineMiB * MiB)
+      assert.ok(backlogs.replies.max + backlogs.commands.max <= limit / 8)
     })
   }
 })
