@@ -21,6 +21,8 @@ const BACKGROUND_BYTES_MAX = 4 * MiB
 /** Compaction keeps logs below twice their live size. Beyond this, the rest waits for a garbage collection. */
 const FILE_BYTES_MAX = { factor: 2.25, margin: 16 * MiB }
 
+const CREATED =
+  'memory nears its bound, so the oldest values move to a file in the data directory. Reading them is slower: "hearsay status" shows how much has moved'
 const UNWRITABLE = 'values cannot be moved to the disk, so they stay in memory. Check the disk'
 const NOT_KEPT = 'the file of values cannot be kept, so the next start takes longer. Check the disk'
 const UNREADABLE =
@@ -37,6 +39,7 @@ export function planFirstSpill(
     return undefined
   }
   const disk = new ValueFile(directory, {
+    created: () => log.info({}, CREATED),
     writeFailed: (err) => log.warn({ err }, UNWRITABLE),
     keepFailed: (err) => log.warn({ err }, NOT_KEPT),
     readFailed(err) {

@@ -19,17 +19,20 @@ describe('the value file', () => {
   let random: Seeded
   let fd: number | undefined
   let writeErrors: unknown[]
+  let creations: number
 
   beforeEach(() => {
     directory = fs.mkdtempSync(path.join(tmpdir(), 'hearsay-values-'))
     random = new Seeded(1, 'values')
     fd = undefined
     writeErrors = []
+    creations = 0
   })
   afterEach(() => fs.rmSync(directory, { recursive: true }))
 
   function open(faults: Partial<typeof fs> = {}, disk = { type: EXT4, bavail: 1024 }): ValueFile {
     const host = {
+      created: () => void creations++,
       writeFailed: (error: unknown) => void writeErrors.push(error),
       keepFailed: (error: unknown) => void writeErrors.push(error),
       readFailed(error: unknown): never {
@@ -50,6 +53,14 @@ describe('the value file', () => {
     const at = log.append(value)
     return () => assert.equal(Buffer.compare(log.read(at, at + size), value), 0)
   }
+
+  it('tells its host once that values have begun to move', () => {
+    const log = open().createLog()
+    assert.equal(creations, 0)
+    append(log, MiB)
+    append(log, MiB)
+    assert.equal(creations, 1)
+  })
 
   it('returns values of every size, from logs whose pages alternate', () => {
     const file = open()
