@@ -86,6 +86,8 @@ class Ledger {
   unreadBytes = 0
   /** The announced sizes of the large bodies of unanswered requests. */
   largeBodyBytes = 0
+  /** Called once, when next to nothing is reserved any more. */
+  onDrained: (() => void) | undefined
   readonly commandInput = new ByteQuota()
   /** Apart from `reserved`, so that stalled pipelines cannot take the memory of other requests. */
   readonly backlogs = { replies: new ByteQuota(), commands: new ByteQuota() }
@@ -126,18 +128,19 @@ export class RequestMemoryBudget {
     if (bytes <= SMALL_REQUEST_BYTES) return true
     if (this.#isCapped && this.#exceedsHalf(footprint.heap)) return false
     const fits = this.#fitsInFractionOfFreeMemory(footprint, 1) && this.fitsOnMachine(bytes)
-    if (fits) this.ledger.peakBytes = Math.max(this.ledger.peakBytes, this.#reservedBytes + bytes)
+    if (fits) this.ledger.peakBytes = Math.max(this.ledger.peakBytes, this.reservedBytes + bytes)
     return fits
   }
 
   /** Returns the peak memory of requests since the last call, and resets it. */
   takePeak(): number {
-    const peak = Math.max(this.ledger.peakBytes, this.#reservedBytes)
-    this.ledger.peakBytes = this.#reservedBytes
+    const peak = Math.max(this.ledger.peakBytes, this.reservedBytes)
+    this.ledger.peakBytes = this.reservedBytes
     return peak
   }
 
-  get #reservedBytes(): number {
+  /** @internal */
+  get reservedBytes(): number {
     return this.ledger.reserved.heap + this.ledger.reserved.external
   }
 
@@ -189,6 +192,10 @@ export class RequestMemoryBudget {
   release(footprint: MemoryFootprint): void {
     this.#heldHeap -= footprint.heap
     addFootprint(this.ledger.reserved, footprint, -1)
+    const { onDrained } = this.ledger
+    if (onDrained === undefined || this.reservedBytes > SMALL_REQUEST_BYTES) return
+    this.ledger.onDrained = undefined
+    onDrained()
   }
 
   /** Whether this account would hold more heap than stays free. */

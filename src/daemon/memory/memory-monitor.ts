@@ -12,7 +12,7 @@
  * and a machine or container without free memory. Items are outside of the heap, and their indexes are on it.
  */
 import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
-import type { FreeMemory } from '../../core/map/request-memory.ts'
+import type { FreeMemory, RequestMemoryBudget } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
 import { runEverySecond } from '../base/every-second.ts'
 import { MachineRoom } from './machine-room.ts'
@@ -56,6 +56,8 @@ const TRANSIT_BYTES_MIN = 37 * MiB
 const COLLECT_INTERVAL_MS = 60_000
 /** If the map is smaller than this share of what it was at the last one, the next is worth it at once. */
 const SHRUNK_SHARE = 0.95
+/** A collection is repeated after the requests in progress, if they take more than this share of the limit. */
+const REQUESTS_SHARE_NOTABLE = 1 / 64
 /** The daemon is idle when V8 has not collected young objects for this long. V8 counts the last seconds. */
 const IDLE_MS = 20_000
 /** An idle collection is worth its time if the young generation is at least this share of the old one: then it is short. */
@@ -91,8 +93,7 @@ export interface MemoryMonitorHost {
   diskBytes?(): number
   /** Called before the measurement of each second. */
   everySecond?(): void
-  /** The most that requests have taken since the last call. */
-  takeRequestPeak(): number
+  requests: RequestMemoryBudget
   /** Turns the holes that deletes left in the slabs into garbage. */
   compact(): void
   /** Takes the bounds of all maps together, and a function that says what is free for requests. */
@@ -116,6 +117,7 @@ export class MemoryMonitor {
   #limitingResource: MapRoom['boundBy'] = 'heap'
   #collectedAt = -Infinity
   #mapAtCollection = 0
+  #repeat: NodeJS.Immediate | undefined
   /** When young objects were last collected; Infinity if the daemon has had its idle collection since. */
   #busyAt = performance.now()
 
@@ -140,6 +142,8 @@ export class MemoryMonitor {
 
   stop(): void {
     this.#stopPolling()
+    this.#host.requests.ledger.onDrained = undefined
+    clearImmediate(this.#repeat)
     this.#endObserving()
   }
 
@@ -164,6 +168,15 @@ export class MemoryMonitor {
     this.#mapAtCollection = map
     // Otherwise only a commit compacts, and a refused write makes none.
     this.#host.compact()
+    this.#collectAndMeasure()
+    const { requests } = this.#host
+    // Otherwise a pipeline that has long ended would keep the map full until the next one is due.
+    if (requests.reservedBytes > REQUESTS_SHARE_NOTABLE * this.#limit)
+      requests.ledger.onDrained = () =>
+        void (this.#repeat = setImmediate(() => this.#collectAndMeasure()))
+  }
+
+  #collectAndMeasure(): void {
     this.#memory.collect()
     this.#measure(true)
   }
@@ -171,7 +184,7 @@ export class MemoryMonitor {
   /** The most that requests took around the latest collection. That is soon garbage, so it lowers no limit. */
   #takePeakRequestBytes(): number {
     const before = this.#requestPeak
-    this.#requestPeak = this.#host.takeRequestPeak()
+    this.#requestPeak = this.#host.requests.takePeak()
     return Math.max(before, this.#requestPeak)
   }
 

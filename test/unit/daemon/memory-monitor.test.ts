@@ -1,6 +1,7 @@
 /** How large the map may become, and when garbage is collected. The memory is simulated. */
 import type { Item } from '../../../src/core/map/item.ts'
 import assert from 'node:assert/strict'
+import { setImmediate } from 'node:timers/promises'
 import { MemoryLimiter } from '../../../src/core/map/memory-limiter.ts'
 import type { MapSizeLimits } from '../../../src/core/map/memory-limiter.ts'
 import { TRANSIT_COPIES } from '../../../src/core/map/request-memory.ts'
@@ -397,6 +398,32 @@ describe('the memory monitor', () => {
     map.bytes /= 2
     watch.onWriteRefused()
     assert.equal(memory.collections, before + 1, 'after half of the keys were deleted')
+  })
+
+  it('has room again as soon as the requests have ended that a collection counted', async () => {
+    memory.live = memory.garbage = 20 * MIB
+    memory.limit = memory.machine = 4096 * MIB
+    start(64 * MIB)
+    const pipeline = { heap: 4 * MIB, external: 0 }
+    const begin = (): void => {
+      requests.hold(pipeline)
+      memory.live += pipeline.heap
+      watch.onWriteRefused()
+    }
+    const end = async (): Promise<void> => {
+      requests.release(pipeline)
+      memory.live -= pipeline.heap
+      memory.garbage += pipeline.heap
+      await setImmediate()
+    }
+    begin()
+    const before = boundOf('writes')
+    await end()
+    assert.equal(boundOf('writes'), before + pipeline.heap)
+    const { collections } = memory
+    begin()
+    await end()
+    assert.equal(memory.collections, collections, 'only once a minute')
   })
 
   it('collects garbage once after 20 idle seconds', () => {
