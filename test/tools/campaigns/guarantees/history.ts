@@ -61,8 +61,8 @@ interface Fields {
   error: Replica & { message: string }
   /** What a daemon reports as lost or damaged. */
   alarms: { daemon: string; source: 'log' | 'status'; alarms: string[] }
-  /** From the signal, or the first launch, until the daemon answers. */
-  outage: { daemon: string; cause: OutageCause }
+  /** From the signal, or the first launch, until the daemon answers. `isFounder`: it bootstraps the fleet with the first one. */
+  outage: { daemon: string; cause: OutageCause; isFounder?: boolean }
   /** A daemon is killed, and its disk is gone. */
   loss: { daemon: string }
   /** These daemons reach no other, and notice it. Unless `hasPeers`, only one of them is a member. */

@@ -131,11 +131,14 @@ export class PlainCluster implements Cast {
   }
 
   /** Starts new daemons and their clients. */
-  async join(daemons: readonly TestDaemon[], { onlyReads = false } = {}): Promise<void> {
+  async join(
+    daemons: readonly TestDaemon[],
+    { onlyReads = false, isFounder = false } = {},
+  ): Promise<void> {
     const rest = [...daemons]
     const joinNext = async (): Promise<void> => {
       for (let one = rest.shift(); one !== undefined; one = rest.shift()) {
-        const outage = { daemon: one.name, cause: 'join' } as const
+        const outage = { daemon: one.name, cause: 'join', isFounder } as const
         await this.history.during('outage', outage, () => this.#start(one))
         this.stage.workload.start(one.name, { onlyReads })
         await this.client(one).readHttp()

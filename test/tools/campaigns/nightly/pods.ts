@@ -61,7 +61,7 @@ async function replacePods(cluster: PlainCluster, rounds: number, keepsNames: bo
   }
 
   for (let slot = 0; slot < pods; slot++) await create(slot)
-  await cluster.join(running)
+  await cluster.join(running, { isFounder: true })
   for (const { name } of running) await stage.untilReady(name)
   await running[0]!.client.put(bytes(FIRST_KEY), bytes(''))
   await cluster.meshed()

@@ -216,6 +216,17 @@ describe('the consistency check of a recorded cluster history', () => {
     finds('completeness', /says complete, but lacks a:2/, () => read('b', at(1), COMPLETE))
   })
 
+  it('flags a daemon that is syncing again, unless it has bootstrapped the fleet', () => {
+    const syncAgain = (daemon: string, isFounder: boolean): void => {
+      add('outage', { daemon, cause: 'join', isFounder })
+      read(daemon, at(0), COMPLETE)
+      read(daemon, at(0), { completeness: { state: 'syncing' } })
+    }
+    syncAgain('a', false)
+    syncAgain('b', true)
+    finds('completeness', /c .*syncs a second time/, () => syncAgain('c', false))
+  })
+
   it('flags a restarted daemon that lacks writes and claims to be up to date, but not one that admits staleness', () => {
     write(1)
     outage('b', 'join')

@@ -83,12 +83,13 @@ export const completeness: Checker = {
   cases: ['complete', 'complete-as-of', 'isolated', 'undeleted key'],
   check(history, report) {
     const joins = history.of('outage', { cause: 'join' })
+    const founders = joins.filter((one, at) => at === 0 || one.isFounder).map((one) => one.daemon)
     for (const read of history.of('read')) {
       const { daemon, map, completeness: claim } = read
       if (claim === undefined) continue
       if (claim.state === 'syncing') {
         const wasReady = readsOf(history, read).some((one) => one.end < read.start && isReady(one))
-        report('syncing', read, wasReady && daemon !== joins[0]?.daemon && 'syncs a second time')
+        report('syncing', read, wasReady && !founders.includes(daemon) && 'syncs a second time')
         continue
       }
       const starts = history
