@@ -16,7 +16,7 @@ export interface ServedMap extends Pick<ServerStateOptions, 'driver' | 'fleet' |
   onChange(listener: (names: Iterable<string>) => void): () => void
 }
 
-type Shared = Omit<ServerStateOptions, keyof ServedMap | 'isLoading' | 'budgets'> & {
+type Shared = Omit<ServerStateOptions, keyof ServedMap | 'isLoading'> & {
   loadsUntilReady: boolean
 }
 
