@@ -346,6 +346,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R13 hour',
+    test: 'trust/removal-guard',
     what: 'missed mutations are forgotten during a long catch-up',
     file: 'trust/removal-guard.js',
     find: `isCatchingUp ? 0`,
