@@ -96,8 +96,14 @@ export class PowerLoss {
   /** Takes the trace of a process that has ended, after those that were taken before. */
   take(trace: string): void {
     const before = this.#lines
-    for (const call of straceCalls(trace)) {
-      this.#take({ ...call, begin: before + call.begin, end: before + call.end })
+    const calls = [...straceCalls(trace)]
+    const lastOfThreads = new Map(calls.map((call) => [call.thread, call]))
+    for (const call of calls) {
+      // If the kill comes while strace reads a result, it prints any number, such as
+      // `-1 (errno 18446744073709551615)` for a complete write. Such a call counts as unfinished.
+      const isInDoubt = lastOfThreads.get(call.thread) === call && !reportsSuccess(call)
+      const end = isInDoubt ? Infinity : before + call.end
+      this.#take({ ...call, begin: before + call.begin, end })
     }
     this.#lines += trace.split('\n').length
     this.#open.clear()
@@ -273,6 +279,13 @@ export class PowerLoss {
     assert.ok(directory?.kind === 'directory', at)
     return [directory, path.basename(at)]
   }
+}
+
+function reportsSuccess(call: Call): boolean {
+  if (call.name.startsWith('open')) return call.text.endsWith('>')
+  if (!call.name.includes('write')) return resultOf(call) === 0
+  const [, length] = /^"(?:\.\.\.)?, (\d+)/.exec(call.text.slice(call.text.lastIndexOf('"'))) ?? []
+  return resultOf(call) === Number(length)
 }
 
 function noChanges<Change>(): Changes<Change> {

@@ -10,6 +10,7 @@ import { readdirSync, readlinkSync } from 'node:fs'
 import { skipBecause } from './daemons.ts'
 
 export interface Call {
+  thread: string
   name: string
   /** Arguments and result, as printed: `3</a/file>, "abc", 3) = 3`. Without a result where the process was killed within. */
   text: string
@@ -63,7 +64,7 @@ export function* straceCalls(text: string): Generator<Call> {
     if (match === null) continue
     const [, thread = '', resumed, rest = '', name = '', args = ''] = match
     let call: Call | undefined
-    if (resumed === undefined) call = { name, text: args, begin: index, end: Infinity }
+    if (resumed === undefined) call = { thread, name, text: args, begin: index, end: Infinity }
     else {
       call = pending.get(thread)
       if (call === undefined) continue

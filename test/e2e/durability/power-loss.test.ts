@@ -95,6 +95,24 @@ describe('the power loss simulator', function () {
     assert.equal(readFileSync(path.join(inner, 'file'), 'utf8'), 'synced')
   })
 
+  for (const result of ['-1 (errno 18446744073709551615)', '1']) {
+    it(`does not believe the result ${result} of a write that strace reads during a kill`, () => {
+      const directory = path.join(fleet().dir, 'd')
+      const file = path.join(directory, 'log')
+      mkdirSync(directory)
+      const power = new PowerLoss(directory)
+      writeFileSync(file, 'abcdef')
+      const trace = [
+        `openat(AT_FDCWD, "${file}", O_WRONLY|O_CREAT, 0644) = 3<${file}>`,
+        `write(3<${file}>, "abc", 3) = 3`,
+        `write(3<${file}>, "def", 3) = ${result}`,
+        '+++ killed by SIGKILL +++',
+      ]
+      power.take(trace.map((line) => `1 ${line}\n`).join(''))
+      assert.deepEqual(power.differences(), [])
+    })
+  }
+
   it('keeps what was synced, and loses or damages the rest', function () {
     needsStrace(this)
     const { directory, power } = modelOf(`${SYNC}
