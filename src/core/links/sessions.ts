@@ -414,8 +414,10 @@ export class AntiEntropySessions {
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.promptPeersToPullLargeItems(peer)
     // Only range reconciliation finds such removals, so other sessions must not end its backoff.
-    if (session?.hasReconciledRanges === true)
+    if (session?.hasReconciledRanges === true) {
       peer.foundOnlyDeferredRemovals = session.foundOnlyDeferredRemovals
+      peer.foundNothingToRepair = session.fruitlessReconciliation !== undefined
+    }
     peer.isDiverging = this.#deps.reader?.divergence.isSuspected === true
     if (session?.fruitlessReconciliation !== undefined)
       peer.fullReplicaPause.recordReconciliationWithoutRepairs(

@@ -176,6 +176,8 @@ export class Peer {
    * because they are quarantined (R13 removal-guard). Range reconciliation then runs less often.
    */
   foundOnlyDeferredRemovals = false
+  /** Whether the latest range reconciliation compared all items, and found nothing to repair here. */
+  foundNothingToRepair = false
   /**
    * Whether this replica is a read-only leaf that seems to have diverged from the peer. For
    * example, the leaf has writes that the peer has lost. Anti-entropy cannot repair that, because
@@ -322,9 +324,13 @@ export class Peer {
     return contextsEqual || isPersistent ? 'all' : 'settled'
   }
 
-  /** Whether the two replicas differ in a way that no session can repair. */
+  /**
+   * Whether the two replicas differ in a way that no session of this replica can repair. What a
+   * peer that lags lacks, it must pull itself, and a rate limit can make that take long.
+   */
   get #isUnrepairable(): boolean {
-    return this.isDiverging || this.fullReplicaPause.phase !== 'none'
+    const isOnlyLagging = this.foundNothingToRepair && (this.dots?.behind ?? 0) > 0
+    return isOnlyLagging || this.isDiverging || this.fullReplicaPause.phase !== 'none'
   }
 
   /** Whether the minimum interval since the last range reconciliation has passed, and any backoff. */
