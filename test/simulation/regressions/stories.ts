@@ -80,6 +80,13 @@ export const STORIES: readonly Story[] = [
     steps:
       '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000 | 0: PEXPIRE k 500000 | 1: PEXPIRE k 400000 | pass 500 | expect k 1',
   },
+  ...['SADD k c', 'HSET k c 1', 'INCRBY k 1', 'SET k 1 KEEPTTL'].map((command): Story => ({
+    name: `${command} does not inherit the TTL of a set of format 1 that concurrent removals have emptied`,
+    nodes: 2,
+    isOld: true,
+    world: { format: 'format 1' },
+    steps: `0: SADD k a; SADD k b; PEXPIRE k 60000 | pass 500 | 0: SREM k a | 1: SREM k b | pass 500 | 0: ${command} | pass 500`,
+  })),
   {
     name: 'DBSIZE ends a hash of format 1 with its last visible field, not with a hidden one',
     nodes: 2,

@@ -41,11 +41,23 @@ export function joinOrStartKeyIncarnation(
 ): { expiry: number; isNew: boolean } {
   const isNew = isKeyTtlExpired(txn, key, txn.wall)
   if (isNew) startKeyIncarnation(txn, key)
-  // Only the tombstone of a removed TTL is stored. Replace it with an explicit "no TTL".
-  else if (hasFormat1Ttl(txn, key) && keyTtlOf(txn, key) === undefined) {
+  // The key is created again. An explicit "no TTL" wins over what is left of its old TTL.
+  else if (hasTtlOfDeletedKey(txn, key)) {
     writeKeyTtl(txn, key, { until: 0, live: [], ended: readKeyIncarnations(txn, key).ended })
   }
   return { expiry: keyTtlOf(txn, key)?.item.expiry ?? 0, isNew }
+}
+
+/**
+ * Whether only the tombstone of a removed TTL is stored, or a TTL whose values were removed
+ * concurrently. While the replica catches up, a TTL without values may just have arrived first.
+ */
+function hasTtlOfDeletedKey(txn: WriteTransaction, key: string): boolean {
+  if (!hasFormat1Ttl(txn, key)) return false
+  const ttl = keyTtlOf(txn, key)
+  if (ttl === undefined) return true
+  if (ttl.until === 0 || txn.committed.watermarks.verdict === 'catching-up') return false
+  return visibleKeyType(txn, key, txn.wall) === undefined
 }
 
 /**

@@ -277,13 +277,12 @@ function findVisibleFormat1Element(view: MapView, key: string, wallMs: number): 
  * it never expires or does not exist.
  */
 export function keyExpiryTime(view: MapView, key: string, wallMs: number): number {
+  if (visibleKeyType(view, key, wallMs) === undefined) return 0
   if (view.format === 1) {
-    if (keyTtlState(view, key, wallMs).isExpired) return 0
     return (
       keyTtlOf(view, key)?.until ?? readMergedValue(view, key, key, wallMs)?.register?.expiry ?? 0
     )
   }
-  if (visibleKeyType(view, key, wallMs) === undefined) return 0
   const latest = Math.max(0, ...expiryTimesByIncarnation(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
 }
