@@ -41,6 +41,8 @@ export class PeerReportGuard {
   readonly #loggedAtByCode = new Map<string, number>()
   /** Whether the limit is raised by an upper bound, which must not outlast the catch-up. */
   #isRaiseLoose: boolean
+  /** The part of a loose raise that counts mutations which were really missed. */
+  #exactRaise = 0
   /** By actor, the highest dead dot that has raised the mass-deletion limit, and is still unseen. */
   readonly #countedUpTo = new Map<ActorId, number>()
 
@@ -70,19 +72,21 @@ export class PeerReportGuard {
 
   onCommitted({ removed }: Change): void {
     this.#removalGuard.onItemsRemoved(removed)
-    if (this.#engine.replica.watermarks.isOrderGuaranteed) this.#endLooseRaise()
+    if (this.#engine.replica.watermarks.isOrderGuaranteed) this.#endLooseRaise(0)
   }
 
   /** Called when a digest comparison shows that the peer and this replica have identical items. */
   onPeerInSync(peer: string): void {
     this.#removalGuard.discardRemovalsReportedBy(peer)
-    if (this.#engine.replica.watermarks.isOrderingOff) this.#endLooseRaise()
+    // Without write ordering, the peer may have missed the same removals.
+    if (this.#engine.replica.watermarks.isOrderingOff) this.#endLooseRaise(this.#exactRaise)
   }
 
-  #endLooseRaise(): void {
+  #endLooseRaise(kept: number): void {
     if (!this.#isRaiseLoose) return
     this.#isRaiseLoose = false
-    this.#removalGuard.resetRemovalLimit()
+    this.#exactRaise = 0
+    this.#removalGuard.resetRemovalLimit(Math.max(0, kept))
   }
 
   /**
@@ -139,6 +143,7 @@ export class PeerReportGuard {
    */
   adjustMassDeletionLimit(mutationCount: number): void {
     if (!this.#engine.completeness.hasFinishedInitialSync) this.#isRaiseLoose = true
+    else if (this.#isRaiseLoose) this.#exactRaise += mutationCount
     this.#removalGuard.adjustMassDeletionLimit(mutationCount, this.#engine.now().mono)
   }
 

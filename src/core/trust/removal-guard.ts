@@ -210,11 +210,16 @@ export class RemovalGuard {
     this.#possibleDeleteCounts[this.#advanceWindow(mono)]! += mutationCount
   }
 
-  /** Ends the increase, and forgets the removals that it has paid for: they would use up the hour's limit. */
-  resetRemovalLimit(): void {
-    const unpaid = sum(this.#removedKeyCounts) - Math.max(0, sum(this.#possibleDeleteCounts))
+  /**
+   * Ends the increase except for `kept`, and forgets the removals that it has paid for: they would
+   * use up the hour's limit.
+   */
+  resetRemovalLimit(kept = 0): void {
+    const raise = Math.max(0, sum(this.#possibleDeleteCounts))
+    const ended = Math.max(0, raise - kept)
+    const unpaid = sum(this.#removedKeyCounts) - ended
     this.#removedKeyCounts.fill(0)[this.#currentSlot] = Math.max(0, unpaid)
-    this.#possibleDeleteCounts.fill(0)
+    this.#possibleDeleteCounts.fill(0)[this.#currentSlot] = raise - ended
   }
 
   /**

@@ -265,6 +265,31 @@ export const ALARMS: Regression[] = [
     ),
   ],
   [
+    'a member beside an older release still counts the deletes that an equal peer has missed too (R13)',
+    formedScenario(
+      832002737,
+      {
+        nodes: 8,
+        format: 'upgrade',
+        kinds: ['older release'],
+        faults: { linkDelay: [1, 20], gossipDelay: [1, 5], commitTime: [0, 2] },
+        repair: { removalsMax: 3, removalHold: 60_000 },
+        inlineBytes: 30,
+        endMs: 31_169,
+      },
+      [
+        [1, 156, write(4, put(1, 4))],
+        [21, 169, write(1, ...puts(10_000, 30, 4))],
+        [3, 184, write(0, put(2, 17_000))],
+        [16, 260, { do: 'only', online: [0, 5] }],
+        [42, 592, { do: 'upgrade', node: 6 }],
+        [22, 2_169, { do: 'partition', side: [6], ms: 6_000 }],
+        [23, 3_169, write(1, ...removes(10_000, 30))],
+        [30, 4_669, { do: 'restart', node: 1, downMs: 1 }],
+      ],
+    ),
+  ],
+  [
     'a peer with a fast clock may pass on a deleted item that has expired there (R12)',
     formedScenario(
       204300853,

@@ -66,6 +66,7 @@ export function formedScenario(
     expiry,
     faults,
     orderWait = 10_000,
+    inlineBytes = SETTINGS.gossip.inlineBytes,
     ...world
   }: Partial<Omit<World, 'faults' | 'settings'>> & {
     faults?: Partial<Faults>
@@ -73,6 +74,7 @@ export function formedScenario(
     limits?: Partial<CoreSettings['limits']>
     expiry?: Partial<CoreSettings['expiry']>
     orderWait?: number
+    inlineBytes?: number
   },
   steps: [id: number, at: number, action: Action][],
 ): Scenario {
@@ -80,6 +82,7 @@ export function formedScenario(
     ...SETTINGS,
     repair: { ...SETTINGS.repair, ...repair },
     limits: { ...SETTINGS.limits, ...limits },
+    gossip: { inlineBytes },
     order: { wait: orderWait },
     expiry: { skew: 3_000, grace: 61_000, purgeInterval: 10_000, hold: DAY_MS, ...expiry },
   }

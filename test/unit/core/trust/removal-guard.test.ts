@@ -75,6 +75,14 @@ describe('the guard against mass removals (R13)', () => {
     assert.deepEqual(items.map(judge), ['fits', 'fits', 'hold'])
   })
 
+  it('keeps the part of a raise that stands for missed changes', () => {
+    const { guard, items } = guardOf(6, 2)
+    const judge = (one: Item) => guard.evaluateReportedRemoval(claim('p', [one]), 0)
+    guard.adjustMassDeletionLimit(1_003, 0)
+    guard.resetRemovalLimit(3)
+    assert.deepEqual(items.map(judge), ['fits', 'fits', 'fits', 'fits', 'fits', 'hold'])
+  })
+
   it('quarantines fewer items if memory is small, and still holds back the others', () => {
     const replica = new Replica(hash)
     replica.memory.set({ writes: 64 * 2 ** 20, peers: Infinity })
