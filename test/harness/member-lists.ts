@@ -62,16 +62,20 @@ export class MemberLists {
   difference(fleet: { peers: SimNode[]; network: SimNetwork<SimNode> }): string | undefined {
     const components = new Map<SimNode, Set<SimNode>>()
     for (const node of fleet.peers.filter(({ awake }) => awake)) {
-      const connected = components.get(node) ?? new Set([node])
-      for (const one of components.has(node) ? [] : connected) {
-        components.set(one, connected)
-        for (const peer of fleet.network.peersOf(one))
-          if (peer.role !== 'reader') connected.add(peer)
-      }
+      const connected = components.get(node) ?? componentOf(fleet.network, node)
+      if (!components.has(node)) for (const one of connected) components.set(one, connected)
       const real = Array.from(connected, ({ id }) => id).sort()
       const listed = this.reachableFrom(node).join()
       if (listed !== real.join()) return `${node.id} reaches ${real.join()}, and lists ${listed}`
     }
     return undefined
   }
+}
+
+/** The node, and the members and writing leaves to which links lead from it. */
+export function componentOf(network: SimNetwork<SimNode>, node: SimNode): Set<SimNode> {
+  const connected = new Set([node])
+  for (const one of connected)
+    for (const peer of network.peersOf(one)) if (peer.role !== 'reader') connected.add(peer)
+  return connected
 }

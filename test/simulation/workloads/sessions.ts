@@ -9,6 +9,7 @@ import { checkHasAll, holdingsOf, isLost } from '../../harness/checks/holdings.t
 import type { Holdings } from '../../harness/checks/holdings.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
+import { componentOf } from '../../harness/member-lists.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
@@ -102,10 +103,15 @@ export class Sessions implements Observer {
     // Gossip shows before its fsync (R18), so the end of a run can leave it only on its writer's disk.
     const isLostWithWriter = (dot: Dot): boolean =>
       seen.node.run !== seen.run && fleet.mutations.get(dot)!.writer.lostDataAt >= seen.at
+    const isAwayAndLostByWriter = (dot: Dot): boolean => {
+      const { writer } = fleet.mutations.get(dot)!
+      const present = [writer, ...componentOf(fleet.network, node)]
+      return writer.lostDataAt > -Infinity && isLost(present, dot)
+    }
     const ofWrite = (dot: Dot): Excuses =>
       isLost(fleet.nodes, dot)
         ? { 'lost-disk': gone || isLostWithWriter(dot), 'reader-diverged': role === 'reader' }
-        : { 'forgotten-holder': isLost(remembered, dot) }
+        : { 'forgotten-holder': isLost(remembered, dot) || isAwayAndLostByWriter(dot) }
     fleet.audit.judge('sessions', () =>
       checkHasAll(fleet, 'session sees its past', node, seen, ofWrite),
     )
