@@ -16,6 +16,7 @@ import { encodeCommand, readReply, shown } from './redis.ts'
 import { liveNetwork } from './sim-transport.ts'
 import { stopTimers } from './stopped-time.ts'
 import { MemoryData } from './memory-data.ts'
+import { WAIT_MS } from './waits.ts'
 
 /** Nothing waits for the system here. So all work is done when the core was idle for some turns of the event loop. */
 const IDLE_TURNS = 6
@@ -180,7 +181,7 @@ export class MemoryRedis {
   } = {}): ServerState {
     const unknown = () => Promise.reject(new Error('this test has no fleet'))
     this.driver.map.memory.requests.ledger.setLimit(memoryBytes)
-    return new ServerState({
+    const serverState = new ServerState({
       driver: this.driver,
       password: password === undefined ? undefined : { accepts: (given) => given === password },
       allowFlush: true,
@@ -194,6 +195,9 @@ export class MemoryRedis {
       about: { name: 'a', version: '0.0.0', peerId: 'a' },
       ...options,
     })
+    // Scripts are timed by a clock that cannot be stopped.
+    serverState.scripts.budgetMs = WAIT_MS
+    return serverState
   }
 
   client(serverState = this.serverState): MemoryClient {

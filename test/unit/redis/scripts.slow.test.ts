@@ -7,6 +7,7 @@ import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
 import { encodeCommand } from '../../harness/redis.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
+import { WAIT_MS } from '../../harness/waits.ts'
 
 const SET = "redis.call('set', 'k', 1) redis.call('publish', 'news', 1) "
 const STOPPED = /^-ERR the script was stopped, and nothing was written: /
@@ -88,7 +89,7 @@ describe('a Lua script', () => {
       redis.serverState.scripts.budgetMs = 200
       const reply = await evaluate(client, SET + script)
       assert.match(reply, /nothing was written: it ran for more than 200 ms$/)
-      redis.serverState.scripts.budgetMs = 30_000
+      redis.serverState.scripts.budgetMs = WAIT_MS
       assert.equal(await evaluate(client, "return redis.call('exists', 'k')"), ':0')
       assert.deepEqual(await listener.received(), [])
     })
@@ -134,7 +135,6 @@ describe('a Lua script', () => {
   ] as const) {
     it(`writes nothing if it ${what}, and later scripts still run`, async () => {
       const client = redis.client()
-      redis.serverState.scripts.budgetMs = 30_000
       assert.match(await evaluate(client, SET + script), error)
       assert.equal(await evaluate(client, "return redis.call('dbsize')"), ':0')
       redis.log.take('warn', /refused the Redis command EVAL: /)
@@ -208,7 +208,6 @@ describe('a Lua script', () => {
   it('from SCRIPT LOAD stays cached while EVAL scripts are evicted', async () => {
     const client = redis.client()
     const sha = (await client.say('SCRIPT LOAD return(1)')).slice(1, -1)
-    redis.serverState.scripts.budgetMs = 30_000
     const padding = 'x'.repeat(1024 * 1024)
     for (let at = 0; at < 18; at++) await evaluate(client, `return ${at} --${padding}`)
     assert.equal(await client.say(`EVALSHA ${sha} 0`), ':1')

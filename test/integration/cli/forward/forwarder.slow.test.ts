@@ -4,7 +4,7 @@ import { Readable } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'
 
 import { Forwarder } from '../../../../src/cli/forward/forwarder.ts'
-import { Outbox, OutboxScan } from '../../../../src/cli/forward/outbox.ts'
+import { BATCH, Outbox, OutboxScan } from '../../../../src/cli/forward/outbox.ts'
 import { TargetError } from '../../../../src/cli/forward/target.ts'
 import type { Value } from '../../../../src/cli/forward/target.ts'
 import { defaultConfig } from '../../../../src/index.ts'
@@ -15,6 +15,7 @@ const text = (some: Uint8Array): string => Buffer.from(some).toString()
 const numbered = (name: string, length: number): string[] =>
   Array.from({ length }, (_, i) => `${name} ${i}`)
 const NEVER_MS = 3_600_000
+const BATCH_MS = BATCH.ms
 
 describe('the forwarder', () => {
   const fleet = new MapFleet()
@@ -34,6 +35,7 @@ describe('the forwarder', () => {
   afterEach(async () => {
     for (const stop of stops) await stop()
     stops = []
+    BATCH.ms = BATCH_MS
     await fleet.end()
   })
 
@@ -42,6 +44,8 @@ describe('the forwarder', () => {
     options: { once: boolean; signal?: AbortSignal; retryMs?: number },
     at = 'hub',
   ) {
+    // A single pass ends its last batch itself. So the sizes of batches need not depend on speed.
+    if (options.once) BATCH.ms = NEVER_MS
     const say = (line: string): void => void said.push(line)
     const source = { prefix: bytes('out/'), isPattern: map.endsWith('*') }
     const send = async (values: readonly Value[]): Promise<void> => {

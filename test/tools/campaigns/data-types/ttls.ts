@@ -12,13 +12,12 @@ import assert from 'node:assert/strict'
 import type { Operation } from '../../../../src/api/daemon.ts'
 import { bytes, until } from '../../../harness/daemons.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'
-import type { Seeded } from '../../../harness/seeded.ts'
+import { WAIT_MS } from '../../../harness/waits.ts'
 
-const SOON_MS = [50, 2_000] as const
 const LONG_MS = 3_600_000
 const KEYS_OF_EACH = 4
 /** After the beginning of the partition, on a slow machine, too. */
-const KNOWN_MS = 20_000
+const KNOWN_MS = WAIT_MS
 const OUTCOMES = ['goes on elsewhere', 'ends', 'lasts longer', 'never ends'] as const
 
 /** A set, and a hash that counts how many members were added. */
@@ -72,7 +71,7 @@ export class Lives {
   }
 
   /** During the partition: `here` they get their ends, and `there` they are written to before and after that. */
-  async run(here: TestDaemon, there: TestDaemon, random: Seeded): Promise<void> {
+  async run(here: TestDaemon, there: TestDaemon): Promise<void> {
     const known = this.#known()
     const end = Math.max(...known.map(({ expiresAt = 0 }) => expiresAt))
     for (const life of known) await life.end(here, Date.now() + LONG_MS)
@@ -80,13 +79,11 @@ export class Lives {
     for (const { life, outcome } of this.#lives) {
       if (known.includes(life)) continue
       await life.write(there)
-      // A write after the deadline would outlive it, so a key that must end gets the distant one.
-      await life.end(here, outcome === 'ends' ? end : Date.now() + random.int(...SOON_MS))
+      await life.end(here, end)
       await life.write(there)
-      if (outcome === 'ends') {
-        assert.ok(Date.now() < end, 'the write came before the deadline')
-        continue
-      }
+      // An EXPIRE after its deadline would be a delete, and a write after it would outlive it.
+      assert.ok(Date.now() < end, 'both came before the deadline')
+      if (outcome === 'ends') continue
       await life.end(there, outcome === 'never ends' ? undefined : Date.now() + LONG_MS)
       await life.write(there)
     }

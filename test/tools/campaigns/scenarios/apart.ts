@@ -60,7 +60,7 @@ export async function writeApart(
       }
     }
     const cutAt = Date.now()
-    await lives.run(here, there, random)
+    await lives.run(here, there)
     for (let kill = 1; kill <= KILLS; kill++) {
       await wait(Math.max(0, cutAt + (kill * partitionMs) / (KILLS + 1) - Date.now()))
       await written()
