@@ -83,7 +83,7 @@ export class CompletenessChecker implements Observer {
     const isSynced = node.live.meta.completeAsOf > 0
     if (isSynced) version.isSynced = true
     else this.hasSeenSyncing = true
-    if (this.#isAlone(node)) this.#aloneUntil.set(node, time)
+    this.#noteIfAlone(node)
     if (isLeaf(node) && event.type === 'message' && this.#unconfirmed.has(node.member!))
       this.#withStoredAge.add(node)
     if (node.index === 0) this.#followFounder(node, event, effects, isSynced)
@@ -112,6 +112,8 @@ export class CompletenessChecker implements Observer {
 
   check(node: SimNode): void {
     const { time, audit } = this.#fleet
+    // A node that has just woken up has had no event yet.
+    this.#noteIfAlone(node)
     const verdict = node.live.completeness(this.#fleet.now(node))
     const since = this.#syncingSince.get(node)
     if (verdict.state === 'syncing') return void this.#syncingSince.set(node, since ?? time)
@@ -137,6 +139,10 @@ export class CompletenessChecker implements Observer {
     const clocks = [node, ...(hasStoredAge ? peers : this.#causes.cloned)]
     const aheadMs = Math.max(...clocks.map((one) => mutations.aheadMs(one)))
     return hasStoredAge ? aheadMs + mutations.behindMs : aheadMs
+  }
+
+  #noteIfAlone(node: SimNode): void {
+    if (this.#isAlone(node)) this.#aloneUntil.set(node, this.#fleet.time)
   }
 
   #isAlone(node: SimNode): boolean {
