@@ -56,10 +56,12 @@ const PATCHES: Patch[] = [
   },
   {
     file: 'core/map/item.js',
-    find: 'const encodedItem = Envelope.encode(fields);',
-    put: `if (item.key.startsWith('next/')) { fields.kind = 7; }
+    find: 'return new Item(decodeItemHeader(encodedItem), hashToLanes(hash(encodedItem)), encodedItem);',
+    put: `const fields = Envelope.decode(encodedItem);
+    if (item.key.startsWith('next/')) { fields.kind = 7; }
     if (item.key.startsWith('next/cell/')) { fields.field = Uint8Array.of(1); }
-    const encodedItem = Uint8Array.from([...Envelope.encode(fields), ${UNKNOWN_FIELD}]);`,
+    const later = Uint8Array.from([...Envelope.encode(fields), ${UNKNOWN_FIELD}]);
+    return new Item(decodeItemHeader(later), hashToLanes(hash(later)), later);`,
   },
   {
     file: 'core/data-types/read/visible-values.js',
