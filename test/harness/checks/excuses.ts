@@ -117,7 +117,7 @@ export const EXCUSES = {
     mutant: 'verdict founder',
   },
   'lone-member': {
-    checkers: ['complete', 'complete-as-of'],
+    checkers: COMPLETENESS,
     page: CONSISTENCY,
     sentence:
       'A founder that has met no member yet, or a daemon that knows only members that were removed or forgotten, counts as the only one.',

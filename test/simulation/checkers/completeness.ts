@@ -182,6 +182,11 @@ export class CompletenessChecker implements Observer {
     const isExcused = audit.excuses({
       founder: isFounder && (linked.length === 0 || hasOne(earlier, false)),
       'in-transit': hasOne(earlier, true),
+      // It has no room for what its leaves have written, and says so by `complete-as-of`.
+      'lone-member':
+        node.live.replica.memory.isSkippingItems &&
+        isFounder &&
+        peers.every((one) => one === node || isLeaf(one)),
     })
     check(isExcused, 'false end of first sync', () => {
       return `${node.id} lacks what its peers had at ${since}${this.#missingText(node)}`

@@ -10,6 +10,7 @@ import type { Holdings } from '../../harness/checks/holdings.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import { componentOf } from '../../harness/member-lists.ts'
+import { isLeaf } from '../../harness/sim-network.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
@@ -99,7 +100,13 @@ export class Sessions implements Observer {
   #judge(node: SimNode, seen: Holdings): void {
     const fleet = this.#fleet
     const { role, gone } = seen.node
-    const remembered = fleet.nodes.filter((one) => !this.#causes.forgotten.has(one))
+    // A member that has been silent for `members.forgetAfter` is forgotten too.
+    const judge = isLeaf(node) ? node.member : node
+    const silent = judge === undefined ? [] : fleet.roster.lists.of(judge).silent()
+    const remembered = fleet.nodes.filter(
+      (one) =>
+        !this.#causes.forgotten.has(one) && !silent.some(({ record }) => record.peer === one.id),
+    )
     // Gossip shows before its fsync (R18), so the end of a run can leave it only on its writer's disk.
     const isLostWithWriter = (dot: Dot): boolean =>
       seen.node.run !== seen.run && fleet.mutations.get(dot)!.writer.lostDataAt >= seen.at
