@@ -102,7 +102,7 @@ export class Sessions implements Observer {
     const { role, gone } = seen.node
     // A member that has been silent for `members.forgetAfter` is forgotten too.
     const judge = isLeaf(node) ? node.member : node
-    const silent = judge === undefined ? [] : fleet.roster.lists.of(judge).silent()
+    const silent = judge?.awake === true ? fleet.roster.lists.of(judge).silent() : []
     const remembered = fleet.nodes.filter(
       (one) =>
         !this.#causes.forgotten.has(one) && !silent.some(({ record }) => record.peer === one.id),
