@@ -120,7 +120,7 @@ export const EXCUSES = {
     checkers: COMPLETENESS,
     page: CONSISTENCY,
     sentence:
-      'A founder that has met no member yet, or a daemon that knows only members that were removed or forgotten, counts as the only one.',
+      'A founder that has met no member yet, or a daemon that knows only members that were removed or forgotten, counts as the only one. If the only member is full, its first sync ends without the writes of its leaves.',
     mutant: 'verdict silence',
   },
   'leaf-lag': {

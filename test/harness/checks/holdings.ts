@@ -47,14 +47,15 @@ function replicaOf(node: SimNode): Replica {
   return loader.finish().replica
 }
 
-/** Whether no remaining member or writing leaf among `nodes` has this write. */
-export function isLost(nodes: readonly SimNode[], dot: Dot): boolean {
-  return nodes.every(
-    (node) =>
-      node.role === 'reader' ||
-      node.gone ||
-      !intervals.covers(replicaOf(node).context.get(dot.actor) ?? intervals.EMPTY, dot.counter),
-  )
+/** Whether no remaining member or writing leaf among `nodes` has this write, without the items that it `supersedes`. */
+export function isLost(
+  nodes: readonly SimNode[],
+  { actor, counter, supersedes = [] }: Dot & { supersedes?: readonly Dot[] },
+): boolean {
+  const has = (replica: Replica): boolean =>
+    replica.context.covers(actor, counter) &&
+    supersedes.every((old) => replica.held(old.actor, old.counter) === undefined)
+  return !nodes.some((node) => node.role !== 'reader' && !node.gone && has(replicaOf(node)))
 }
 
 /** @param ofWrite why the node may lack the effect of one write that the source had */

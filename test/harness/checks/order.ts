@@ -24,7 +24,7 @@ import type { Excuses } from './audit.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
 import { mayBeRetained } from './holdings.ts'
-import { covers, hasExpired } from './mutations.ts'
+import { covers, hasExpired, hasWrite } from './mutations.ts'
 import type { Mutation } from './mutations.ts'
 
 interface Run {
@@ -204,11 +204,11 @@ export class OrderOracle implements Observer {
       const excuses = this.#excusesOf(last, mutations.of(actor)[last.counter + 1]!)
       fail('whole writes', excuses, `has only a part of the write of ${short(last)}`)
     }
-    if (run.previous !== undefined && !covers(node, run.previous)) {
-      const first = mutations.of(actor)[1]!
+    const missed = run.previous && this.#lastMissed(node, run.previous)
+    if (missed !== undefined) {
       const excuses = {
         'order-across-restore': run.isAfterRestore,
-        ...this.#excusesOf(first, mutations.get(run.previous) ?? first),
+        ...this.#excusesOf(mutations.of(actor)[1]!, missed),
       }
       fail('order', excuses, `has ${short(last)} without the run before`)
     }
@@ -223,6 +223,19 @@ export class OrderOracle implements Observer {
       if (replica.held(actor, mutation.counter) === undefined) absent.add(mutation)
     }
     checked.set(actor, last.counter)
+  }
+
+  /** The last mutation of a run that the node lacks, unless it has the end. Damage drops the dots of removed items, but not their effect (R8). */
+  #lastMissed(node: SimNode, end: Dot): Mutation | undefined {
+    if (covers(node, end)) return undefined
+    const hasEffect = (one: Mutation): boolean =>
+      one.writer.lostDataAt > -Infinity &&
+      hasWrite(node.live.replica, one) &&
+      this.#leftBy(node, one).length === 0
+    return this.#fleet.mutations
+      .of(end.actor)
+      .slice(1, end.counter + 1)
+      .findLast((one) => !covers(node, one) && !hasEffect(one))
   }
 
   #checkAbsent(node: SimNode, { absent }: Pending): void {

@@ -83,13 +83,12 @@ export class CompletenessChecker implements Observer {
     const isSynced = node.live.meta.completeAsOf > 0
     if (isSynced) version.isSynced = true
     else this.hasSeenSyncing = true
-    this.#noteIfAlone(node)
     if (isLeaf(node) && event.type === 'message' && this.#unconfirmed.has(node.member!))
       this.#withStoredAge.add(node)
     if (node.index === 0) this.#followFounder(node, event, effects, isSynced)
     const isDue =
       !isSynced || this.#syncingSince.has(node) || time >= (this.#checkAt.get(node) ?? 0)
-    if (!isDue) return
+    if (!isDue) return this.#noteIfAlone(node)
     this.#checkAt.set(node, time + CHECK_EVERY_MS)
     this.check(node)
   }
@@ -112,7 +111,6 @@ export class CompletenessChecker implements Observer {
 
   check(node: SimNode): void {
     const { time, audit } = this.#fleet
-    // A node that has just woken up has had no event yet.
     this.#noteIfAlone(node)
     const verdict = node.live.completeness(this.#fleet.now(node))
     const since = this.#syncingSince.get(node)
@@ -184,6 +182,7 @@ export class CompletenessChecker implements Observer {
       'in-transit': hasOne(earlier, true),
       // It has no room for what its leaves have written, and says so by `complete-as-of`.
       'lone-member':
+        this.#causes.shortOfMemory.has(node) &&
         node.live.replica.memory.isSkippingItems &&
         isFounder &&
         peers.every((one) => one === node || isLeaf(one)),
