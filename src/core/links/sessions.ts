@@ -418,7 +418,7 @@ export class AntiEntropySessions {
       peer.foundOnlyDeferredRemovals = session.foundOnlyDeferredRemovals
       peer.foundNothingToRepair = session.fruitlessReconciliation !== undefined
     }
-    peer.isDiverging = this.#deps.reader?.divergence.isSuspected === true
+    peer.divergence = this.#deps.reader?.divergence.stage ?? 'none'
     if (session?.fruitlessReconciliation !== undefined)
       peer.fullReplicaPause.recordReconciliationWithoutRepairs(
         session.fruitlessReconciliation.isConclusive,

@@ -57,6 +57,8 @@ const RECONCILE_INTERVAL_MS = 3_000
  * example because a mass removal is quarantined.
  */
 const UNREPAIRABLE_INTERVAL_MS = 60_000
+/** The same for a reader that has reported its divergence, which lasts until an operator acts. */
+const DIVERGED_INTERVAL_MS = 60 * 60_000
 /**
  * The delay until the next comparison if the digests differed, or the peer is not fully synced yet.
  * This gives gossip time to arrive. Under continuous writes the digests always differ, so the delay
@@ -183,7 +185,7 @@ export class Peer {
    * example, the leaf has writes that the peer has lost. Anti-entropy cannot repair that, because
    * no daemon pulls from a read-only leaf (L8 reader-divergence).
    */
-  isDiverging = false
+  divergence: 'none' | 'suspected' | 'reported' = 'none'
   lastDigest: { at: number; agreed: boolean } | undefined
   /**
    * Dot counts at the last digest comparison. `seen` is the size of the peer's causal context.
@@ -330,17 +332,20 @@ export class Peer {
    */
   get #isUnrepairable(): boolean {
     const isOnlyLagging = this.foundNothingToRepair && (this.dots?.behind ?? 0) > 0
-    return isOnlyLagging || this.isDiverging || this.fullReplicaPause.phase !== 'none'
+    return isOnlyLagging || this.divergence !== 'none' || this.fullReplicaPause.phase !== 'none'
+  }
+
+  get #reconcileIntervalMs(): number {
+    if (this.divergence === 'reported') return DIVERGED_INTERVAL_MS
+    return this.foundOnlyDeferredRemovals || this.#isUnrepairable
+      ? UNREPAIRABLE_INTERVAL_MS
+      : RECONCILE_INTERVAL_MS
   }
 
   /** Whether the minimum interval since the last range reconciliation has passed, and any backoff. */
   mayReconcileRanges(mono: number): boolean {
     if (this.fullReplicaPause.isBackingOff) return false
-    const intervalMs =
-      this.foundOnlyDeferredRemovals || this.#isUnrepairable
-        ? UNREPAIRABLE_INTERVAL_MS
-        : RECONCILE_INTERVAL_MS
-    return mono - this.#reconciledAt >= intervalMs
+    return mono - this.#reconciledAt >= this.#reconcileIntervalMs
   }
 
   /**

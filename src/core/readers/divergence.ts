@@ -117,6 +117,10 @@ export class DivergenceDetector {
     return Math.max(this.localOnly.unexplainedMs, this.unmatched.unexplainedMs) >= DIVERGED_MS
   }
 
+  get stage(): 'none' | 'suspected' | 'reported' {
+    return this.isDiverged ? 'reported' : this.isSuspected ? 'suspected' : 'none'
+  }
+
   /**
    * The result of a convergence check. Valid only after this leaf has pulled all of its upstream's
    * changes. `has-all` means converged. `unsettled` means that the replicas differ, but may still

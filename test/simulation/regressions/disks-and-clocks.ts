@@ -1,6 +1,7 @@
 /** Disks that are full or fail, memory that flips, clocks that are wrong (R12, R13). */
-import { put } from '../scenario.ts'
-import { blind, lease, scenario, write } from './history.ts'
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
+import { put, puts } from '../scenario.ts'
+import { blind, formedScenario, lease, scenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
 export const DISKS_AND_CLOCKS: Regression[] = [
@@ -96,6 +97,47 @@ export const DISKS_AND_CLOCKS: Regression[] = [
           ),
         ],
         [12, 68_625, { do: 'clockJump', node: 2, ms: -86_400_000 }],
+      ],
+    ),
+  ],
+  [
+    'a daemon that loses its watermarks after damage does not vouch for the remains of its write (O9)',
+    formedScenario(
+      2,
+      { nodes: 3, endMs: 40_000, sizes: { ...SIZES, actorsInline: 1, actorsPerPull: 1 } },
+      [
+        [0, 0, { do: 'partition', side: [1], ms: 3_000 }],
+        [1, 100, write(1, ...puts(1, 2, 4))],
+        [2, 1_000, { do: 'damage', node: 1, how: 'flip', records: 1, downMs: 1 }],
+        [3, 20_000, { do: 'partition', side: [1], ms: 3_000 }],
+        [4, 20_100, write(0, ...puts(3, 1, 4))],
+        [5, 20_100, write(2, ...puts(4, 1, 4))],
+      ],
+    ),
+  ],
+  [
+    'a reader that has diverged from restored members does not compare its keys each minute (L8)',
+    formedScenario(
+      835_001_182,
+      {
+        readers: 2,
+        writers: 0,
+        joiners: 1,
+        hidden: 0,
+        logBytes: 0,
+        endMs: 26_967,
+        faults: { linkDelay: [1, 200], bandwidth: 5_000, gossipDelay: [1, 5], commitTime: [0, 0] },
+        repair: { interval: 30_000, gapDelay: 10, removalsMax: 10, removalHold: 60_000 },
+        expiry: { purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+      },
+      [
+        [26, 14_517, { do: 'limitMemory', node: 1, bytes: 600 }],
+        [18, 14_700, { do: 'copyDisk', node: 0 }],
+        [17, 16_478, { do: 'churn', node: 0, counters: 60 }],
+        [12, 17_670, { do: 'command', node: 0, line: 'PEXPIRE session 2000' }],
+        [28, 18_707, { do: 'join', node: 1 }],
+        [19, 26_967, { do: 'restoreDisk', node: 0, copy: 18, downMs: 1 }],
+        [21, 26_967, { do: 'restoreDisk', node: 1, copy: 20, downMs: 500 }],
       ],
     ),
   ],

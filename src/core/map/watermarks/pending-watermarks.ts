@@ -227,7 +227,8 @@ export class PendingWatermarks {
     if (this.#stateAfterCommit !== undefined) return this.#stateAfterCommit
     const marks = this.#isWriteOrderKnown ? this.#watermarksAfterCommit() : undefined
     const isVerified = marks !== undefined
-    const isDamaged = this.#before.state.isDamaged && !isVerified
+    const isDamaged =
+      this.#before.state.isDamaged && !(isVerified && [...marks.values()].every(isActorInOrder))
     return (this.#stateAfterCommit = {
       marks: marks ?? NO_WATERMARKS,
       isVerified,

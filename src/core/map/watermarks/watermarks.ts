@@ -60,7 +60,8 @@ export interface WatermarkState {
   isVerified: boolean
   /**
    * Whether the store has lost records (R8 loss-detection). If so, even this daemon's own writes
-   * from earlier runs may be missing. Cleared when `isVerified` becomes true.
+   * from earlier runs may be missing. Cleared when all actors are in order again: before that, a
+   * replica that lost its watermarks a second time would vouch for the remains of a write.
    */
   isDamaged: boolean
   /**
