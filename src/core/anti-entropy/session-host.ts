@@ -61,7 +61,7 @@ export interface SessionPlan {
   /** Which items to reconcile. `settled`: only those without expiry and too old to be in flight. */
   ranges: 'none' | 'settled' | 'all'
   /**
-   * True if this replica has no memory for the peer's items. The session then skips the pull, even
+   * True if one replica is full, and neither has changed. The session then skips the pull, even
    * if it needs the peer's write-order watermarks, which a pull would bring.
    */
   isFutile?: boolean

@@ -20,6 +20,7 @@ import { MEMBERS_MAX } from '../members/record.ts'
 import type { WriteOrderMonitor } from '../order/write-order-monitor.ts'
 import { findContextGaps } from '../peers/gaps.ts'
 import { mayContinuePull, decidePullStart } from '../peers/parallel-pulls.ts'
+import { PERSISTENT_DIFFERENCE_MS } from '../peers/peer.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { DeferredRemovals } from '../readers/deferred-removals.ts'
 import type { DivergenceDetector } from '../readers/divergence.ts'
@@ -333,8 +334,11 @@ export class AntiEntropySessions {
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.onUpstreamOutOfDate()
     if (theirs.dots > 0 && replica.context.dots === 0) this.#onPeerIsAhead(peer, startedAt)
     // A pull in several parts brings no watermarks, and between unchanged replicas neither does the next.
-    const hasWatermarks = (peer.watermarks?.askedAt ?? -Infinity) >= peer.fullReplicaPause.changedAt
-    return { ...plan, isFutile: isPaused && !(hasAll && hasWatermarks) }
+    // Any other is repeated only as often as the decision to give up on lost writes needs it (O9).
+    const askedAt = peer.watermarks?.askedAt ?? -Infinity
+    const isDue =
+      askedAt >= peer.fullReplicaPause.changedAt && now.mono >= askedAt + PERSISTENT_DIFFERENCE_MS
+    return { ...plan, isFutile: isPaused && !(hasAll && isDue) }
   }
 
   /**

@@ -13,4 +13,11 @@ export const FULL_AND_IDLE: readonly Story[] = [
       ...[2, 3, 4, 5].map((key) => `put 1 ${key} 1 20000 | pass 500 | nologs 1 | pass 5000`),
     ].join(' | '),
   },
+  {
+    name: 'an unverified replica does not list all its actors to a full peer with each comparison (O9)',
+    nodes: 2,
+    repair: { interval: 5_000 },
+    world: { closedActors: 600 },
+    steps: 'put 1 1 5 8000 | pass 500 | room 0 600 | wipe 0 | nologs 1 | pass 10000',
+  },
 ]
