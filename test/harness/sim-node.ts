@@ -43,6 +43,8 @@ export class SimNode implements Station {
   broken = false
   /** When its disk last lost data that was durable. */
   lostDataAt = -Infinity
+  /** A resync forgets the dots of removed items, also if it drops no item (L8). */
+  mayHaveResynced = false
   /** What it is to the map. A change takes effect at its next start. */
   role: MapRole = 'member'
   /** The only node with which a leaf links. */

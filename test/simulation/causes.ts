@@ -1,22 +1,35 @@
-/** What the faults of a run have done so far. Checkers excuse a loss or an alarm only by an entry here. */
-import type { Excuses } from '../harness/checks/audit.ts'
+/** What the faults of a run have done. Checkers excuse a loss or an alarm only by an entry here. */
+import type { Observer } from '../harness/fleet-options.ts'
+import type { SimCluster } from '../harness/fleet.ts'
+import { holdTheSame } from '../harness/redis-fleet.ts'
 import type { SimNode } from '../harness/sim-node.ts'
+import { MINUTE_MS } from './scenario.ts'
 
-export class Causes {
+const HEALTH_CHECK_MS = 5_000
+/** Longer than gossip waits on a throttled line. */
+const HEALED_MS = 5 * MINUTE_MS
+
+/** What faults have done since the fleet last healed. */
+class Incident {
+  /** Nodes that have lost data, or claim dots that nobody made, and run on. */
+  readonly amnesic = new Set<SimNode>()
+  /** Nodes that have started on a store that an older release had written, and have not been in order since. */
+  readonly lostWatermarks = new Set<SimNode>()
+  /** When the fleet was first healthy after the latest fault. */
+  healthyAt = Infinity
+}
+
+export class Causes implements Observer {
   /** Nodes that have lost durable data: by damage, a restore, an empty disk or their departure. */
   readonly lostDisks = new Set<SimNode>()
   /** Nodes whose disk was copied to another node, which may hold commits that they have lost since. */
   readonly cloned = new Set<SimNode>()
   /** A replica has lost data and runs on, so it no longer knows all that it has known. */
   hasAmnesia = false
-  /** A replica has lost items from its memory, or claimed dots that nobody made. */
-  hasBadMemory = false
+  /** The latest run in which a node has lost items from its memory, or claimed dots that nobody made. */
+  readonly badMemory = new Map<SimNode, number>()
   /** A process was put back, so a dot may have two contents. */
   hasReusedDots = false
-  /** A node has been unverified: without its logs, beside an older release, or after a revocation. */
-  wasUnverified = false
-  /** Nodes that have started on a store that an older release had written, and have not been in order since. */
-  readonly lostWatermarks = new Set<SimNode>()
   /** A full node has logged that it has deleted the tombstones of others (K18). */
   hasLostResets = false
   /** A bound on the error of any wall clock so far. */
@@ -29,13 +42,49 @@ export class Causes {
   readonly forgetting = new Set<SimNode>()
   /** Members that an operator has told some node to forget. */
   readonly forgotten = new Set<SimNode>()
+  readonly #fleet: SimCluster
+  #incident: Incident | undefined
+  #checkedAt = -Infinity
 
-  /** For a check that cannot tell which items a false claim has touched. */
-  get falseClaims(): Excuses {
-    return { 'bad-memory': this.hasBadMemory, 'reused-dots': this.hasReusedDots }
+  constructor(fleet: SimCluster) {
+    this.#fleet = fleet
   }
 
   get hadWrongClock(): boolean {
     return this.clockErrorMs > 0
+  }
+
+  /** Undefined once all nodes have been healthy twice, `HEALED_MS` apart, without a fault between. */
+  get incident(): Incident | undefined {
+    return this.#incident
+  }
+
+  /** Opens an incident, or prolongs it: a node has lost data or its watermarks, or runs an older release. */
+  strike(): Incident {
+    this.#incident ??= new Incident()
+    this.#incident.healthyAt = Infinity
+    return this.#incident
+  }
+
+  after(): void {
+    const { time } = this.#fleet
+    const incident = this.#incident
+    if (incident === undefined || time < this.#checkedAt + HEALTH_CHECK_MS) return
+    this.#checkedAt = time
+    if (!this.#isHealthy) return
+    incident.healthyAt = Math.min(incident.healthyAt, time)
+    if (time > incident.healthyAt + HEALED_MS) this.#incident = undefined
+  }
+
+  get #isHealthy(): boolean {
+    const nodes = this.#fleet.nodes.filter(({ run, gone }) => run > 0 && !gone)
+    return nodes.every(
+      (node) =>
+        node.awake &&
+        !node.broken &&
+        !node.isOlder &&
+        node.live.replica.watermarks.state.isVerified &&
+        holdTheSame(node, nodes[0]!),
+    )
   }
 }

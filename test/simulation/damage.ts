@@ -73,6 +73,7 @@ export class DamageInjector {
       case 'dropItems':
         return this.#dropItems(node)
       case 'resync':
+        node.mayHaveResynced = true
         return void this.#fleet.ask(node, (id) => ({ type: 'resync', id, withinMs: MINUTE_MS }))
     }
   }
@@ -82,14 +83,15 @@ export class DamageInjector {
     this.#causes.lostDisks.add(node)
     this.#causes.hasAmnesia = true
     this.#causes.hasReusedDots ||= step.do === 'putBack'
-    this.#causes.hasBadMemory ||= ['flipContext', 'loseItems', 'dropItems'].includes(step.do)
+    this.#causes.strike().amnesic.add(node)
+    if (['flipContext', 'loseItems', 'dropItems'].includes(step.do))
+      this.#causes.badMemory.set(node, node.run)
     if (step.do === 'damage') order.damaged(node)
   }
 
   loseLogs(node: SimNode): void {
     if (!node.isOn) return
-    this.#causes.wasUnverified = true
-    this.#causes.lostWatermarks.add(node)
+    this.#causes.strike().lostWatermarks.add(node)
     this.#fleet.order.replaced(node)
     this.#host.crash(node, true)
     this.#fleet.restartWithoutLogs(node)

@@ -70,7 +70,7 @@ class LargeFleet {
     })
     this.#fleet = fleet
     this.#checks = new FleetChecks(fleet)
-    fleet.observers.push(new AlarmChecker(fleet, new Causes()))
+    fleet.observers.push(new AlarmChecker(fleet, new Causes(fleet)))
   }
 
   measure(): Omit<LargeResult, 'members' | 'healedMs'> {

@@ -3,6 +3,7 @@
  * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
  */
 import { isTombstone } from '../../src/core/data-types/counter/item-state.ts'
+import type { ActorId } from '../../src/core/dots/bytes.ts'
 import { estimateItemBytes } from '../../src/core/map/item.ts'
 import { SIZES } from '../../src/core/contract/repair-sizes.ts'
 import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
@@ -15,6 +16,7 @@ import { RepairCostWatch } from '../harness/checks/repair-cost.ts'
 import { SETTINGS } from '../harness/fleet-options.ts'
 import { PURGE_INTERVAL_MS, holdTheSame } from '../harness/redis-fleet.ts'
 import type { RedisFleet } from '../harness/redis-fleet.ts'
+import { isLeaf } from '../harness/sim-network.ts'
 import type { SimNode } from '../harness/sim-node.ts'
 import { GarbageChecker } from './checkers/garbage.ts'
 import { MINUTE_MS, PATIENT_MS, intervalOf, put, remove } from './scenario.ts'
@@ -51,10 +53,10 @@ export class Recovery {
   }
 
   run(): void {
-    const { faults, causes } = this.#sim
+    const { faults } = this.#sim
     faults.end()
-    const noisy = { ...causes.falseClaims, poison: this.#fleet.poisonedKey !== undefined }
-    if (faults.hasMemoryLimits && !this.#fleet.audit.excuses(noisy)) this.#checkFullMaps()
+    const poison = this.#fleet.poisonedKey !== undefined
+    if (faults.hasMemoryLimits && !this.#fleet.audit.excuses({ poison })) this.#checkFullMaps()
     faults.endMemoryLimits()
     this.#checkPoison()
     if (this.#world.workload === 'batches') this.#checkOrderUnderLoad()
@@ -92,7 +94,7 @@ export class Recovery {
   /** A held removal goes from replica to replica if only one of them is its witness (R13). */
   get #holdMs(): number {
     const { nodes, settings } = this.#fleet
-    return this.#sim.causes.hasAmnesia
+    return (this.#sim.causes.incident?.amnesic.size ?? 0) > 0
       ? nodes.length * (settings.repair.removalHold + MINUTE_MS)
       : 0
   }
@@ -114,7 +116,9 @@ export class Recovery {
     const isExcused = (): boolean =>
       fleet.audit.excuses({
         'memory-full': !hasRoom,
-        'lost-disk': this.#sim.causes.lostDisks.size > 0,
+        'no-complete-copy':
+          this.#sim.causes.lostDisks.size > 0 &&
+          this.#sim.peers.every((node) => isLeaf(node) || this.#stateOf(node) === 'syncing'),
         'format-1': this.#world.format === 'format 1',
       })
     if (fleet.running.some((node) => this.#stateOf(node) === 'syncing') && !isExcused()) {
@@ -141,8 +145,17 @@ export class Recovery {
   /** Order returns while writes go on (O9). */
   #checkOrderUnderLoad(): void {
     const { causes, registers, peers } = this.#sim
-    const { random } = this.#fleet
-    if (this.#fleet.audit.excuses({ 'lost-disk': causes.lostDisks.size > 0 })) return
+    const { audit, mutations, random } = this.#fleet
+    const isLost = (actor: ActorId): boolean =>
+      audit.excuses({
+        ...mutations.excusesOfActor(actor),
+        'lost-disk': [...causes.lostDisks].some((one) => mutations.actorsOf(one).includes(actor)),
+      })
+    const isInOrder = ({ live: { replica } }: SimNode): boolean =>
+      replica.watermarks.isOrderGuaranteed ||
+      (replica.watermarks.verdict === 'catching-up' &&
+        replica.watermarks.state.isVerified &&
+        replica.watermarks.outOfOrderActors.every(isLost))
     this.#sim.eventually('return to order', this.#agreeMs, () => {
       for (let i = 0; i < 4; i++) {
         registers.write(-this.#fleet.time, random.pick(peers), [
@@ -151,7 +164,7 @@ export class Recovery {
         ])
         this.#fleet.pass(random.int(1, 200))
       }
-      return peers.find(({ live }) => !live.replica.watermarks.isOrderGuaranteed)?.id
+      return peers.find((node) => !isInOrder(node))?.id
     })
   }
 
@@ -160,11 +173,9 @@ export class Recovery {
     const cost = new RepairCostWatch(this.#fleet, checks, this.#sim.sessions)
     const agree = (): void =>
       this.#sim.eventually('agreement', this.#agreeMs, () => checks.agreement.difference())
-    const [begin, promptMs] = [this.#fleet.time, this.#agreeMs - this.#holdMs]
+    const [promptBy, mayHold] = [this.#fleet.time + this.#agreeMs - this.#holdMs, this.#holdMs > 0]
     agree()
-    this.#fleet.audit.excuses({
-      'unproven-deletes': this.#holdMs > 0 && this.#fleet.time - begin > promptMs,
-    })
+    this.#fleet.audit.excuses({ 'unproven-deletes': mayHold && this.#fleet.time > promptBy })
     cost.check()
     // Late gossip can still bring what its writer has lost since.
     this.#fleet.pass(this.#world.faults.gossipDelay[1])

@@ -91,8 +91,10 @@ export class Run extends Simulation {
       leaf.member = present[leaf.index % (members - world.joiners)]
     this.causes.clockErrorMs = world.skewMs
     if (world.kinds.includes(POISON)) fleet.poisonedKey = keyOf(POISONED_KEY)
-    if (world.kinds.includes('older release'))
-      this.causes.wasUnverified = present[0]!.isOlder = true
+    if (world.kinds.includes('older release')) {
+      present[0]!.isOlder = true
+      this.causes.strike()
+    }
     if (world.isFormed) {
       fleet.form(world.format !== 'format 2', present)
       this.eventuallyAll(
@@ -122,6 +124,6 @@ export class Run extends Simulation {
       node.disk.write(batch)
       node.disk.sync()
     }
-    this.causes.wasUnverified = true
+    this.causes.strike()
   }
 }

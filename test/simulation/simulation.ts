@@ -23,7 +23,7 @@ import { Sessions } from './workloads/sessions.ts'
 export class Simulation {
   readonly scenario: Scenario
   readonly fleet: RedisFleet
-  readonly causes = new Causes()
+  readonly causes: Causes
   readonly checks: FleetChecks
   readonly order: OrderOracle
   readonly completeness: CompletenessChecker
@@ -48,6 +48,7 @@ export class Simulation {
     const fleet = new RedisFleet(shape, trace, options)
     this.scenario = scenario
     this.fleet = fleet
+    this.causes = new Causes(fleet)
     this.order = fleet.order
     this.checks = new FleetChecks(fleet)
     this.completeness = new CompletenessChecker(fleet, this.causes, world)
@@ -57,6 +58,7 @@ export class Simulation {
     this.sessions = new Sessions(fleet, this.causes)
     this.faults = new FaultInjector(this)
     fleet.observers.push(
+      this.causes,
       this.faults,
       timeoutChecker(fleet, this.causes),
       new AlarmChecker(fleet, this.causes),

@@ -40,7 +40,7 @@ export function holdingsOf(fleet: SimCluster, node: SimNode): Holdings {
 }
 
 /** If the process has died since, what its disk has: a verdict is about durable data. */
-function replicaOf(node: SimNode): Replica {
+export function replicaOf(node: SimNode): Replica {
   if (node.engine !== undefined) return node.live.replica
   const loader = new Loader(quickHash)
   loader.add(node.disk.records())
@@ -80,8 +80,9 @@ export function checkHasAll(
       property,
       () => `${node.id} ${what}, unlike ${source.node.id} at ${source.at}`,
     )
-  // A resync forgets the dots of removed items (L8). What these have removed is judged below.
-  const hasResynced = node.role === 'reader' && node.lostDataAt > -Infinity
+  // What the forgotten dots have removed is judged below.
+  const hasResynced =
+    node.role === 'reader' && (node.mayHaveResynced || node.lostDataAt > -Infinity)
   const isMissed = (one: Mutation): boolean =>
     !hasResynced || (source.held.has(dotToLookupKey(one)) && !hasWrite(replica, one))
   for (const [actor, set] of source.context) {

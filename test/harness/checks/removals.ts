@@ -36,6 +36,8 @@ export class Removals {
     // Of two contents of a dot, the one that is held here.
     const item = node.live.replica.held(fact.actor, fact.counter) ?? fact.item
     const observed = writes.observe(fact, item?.key)
+    // The facts do not say what a reused dot holds.
+    if (observed && this.#known.twins.has(node.live.actor ?? '')) fact.replacedBy = 'unknown'
     if (observed) read.replaced.push(fact)
     if (fact.dead) return
     if (observed) {
@@ -121,14 +123,18 @@ export class Removals {
   /** The node has just come to take `dot` for dead. */
   checkSurvivors(node: SimNode, dot: Dot): void {
     const fact = this.#known.facts.get(dot)
-    // What took the place of what is not known where dots were given out twice.
-    if (fact?.item === undefined || node.broken || this.#known.twins.any) return
-    if (hasSuccessor(fact, node.live.replica.context)) return
+    if (fact?.item === undefined || hasSuccessor(fact, node.live.replica.context)) return
+    const chain = [fact, ...successorsOf(fact)]
+    if (chain.some(({ actor }) => this.#known.excuses(node, actor))) return
     // A replica that has lost it or its successor from its memory reports that as deleted (R13).
     const isLost = (one: Fact): boolean => this.#known.forgotten.has(dotToLookupKey(one))
-    check([fact, ...successorsOf(fact)].some(isLost), 'survivors', () => {
-      return `${node.id} has ${short(fact)} of ${fact.item!.key} removed, and nothing of what replaced it has come (R5)`
-    })
+    check(
+      this.#known.fleet.audit.excuses({ 'bad-memory': chain.some(isLost) }),
+      'survivors',
+      () => {
+        return `${node.id} has ${short(fact)} of ${fact.item!.key} removed, and nothing of what replaced it has come (R5)`
+      },
+    )
   }
 }
 

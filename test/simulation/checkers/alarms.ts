@@ -8,18 +8,16 @@ import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts
 import { firstOf } from '../../harness/checks/audit.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
+import { replicaOf } from '../../harness/checks/holdings.ts'
 import { covers } from '../../harness/checks/mutations.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
-import { holdTheSame } from '../../harness/redis-fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
 export class AlarmChecker implements Observer {
   readonly #fleet: SimCluster
   readonly #causes: Causes
-  /** A node has evicted by a wrong clock. What no peer had of that is lost (E19). */
-  #hasRevoked = false
 
   constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
@@ -31,7 +29,7 @@ export class AlarmChecker implements Observer {
     for (const effect of effects) {
       if (effect.type !== 'log') continue
       const { fields, level, message } = effect
-      if (fields['code'] === 'EXPIRY_REVOKED') this.#causes.wasUnverified = this.#hasRevoked = true
+      if (fields['code'] === 'EXPIRY_REVOKED') this.#causes.strike()
       if (fields['whose'] === 'all') this.#causes.hasLostResets = true
       const causes = this.#causesOf(node, fields)
       if (fields['code'] === 'EXTENSION_LOST' || (causes === undefined && level !== 'error'))
@@ -39,7 +37,8 @@ export class AlarmChecker implements Observer {
       const hasCause = audit.excuses(causes ?? {})
       check(hasCause, `false ${String(fields['code'])}`, () => `${node.id} logs: ${message}`)
     }
-    if (node.live.replica.watermarks.isOrderGuaranteed) this.#causes.lostWatermarks.delete(node)
+    if (node.live.replica.watermarks.isOrderGuaranteed)
+      this.#causes.incident?.lostWatermarks.delete(node)
     if (node.live.replica.context.gapCount > 0)
       audit.judge('alarms', () => this.#checkDotsLost(node))
   }
@@ -70,8 +69,10 @@ export class AlarmChecker implements Observer {
   }
 
   get #mayBeUnverified(): boolean {
-    const { hasAmnesia, wasUnverified } = this.#causes
-    return hasAmnesia || wasUnverified || this.#fleet.sizes.actorsPerPull < SIZES.actorsPerPull
+    // Each fault of an incident can take the watermarks of a node, and a pull passes that on.
+    return (
+      this.#causes.incident !== undefined || this.#fleet.sizes.actorsPerPull < SIZES.actorsPerPull
+    )
   }
 
   #actorOf(hex: unknown): string {
@@ -101,7 +102,7 @@ export class AlarmChecker implements Observer {
       firstOf(mutations.excusesOfRemoval(item)) !== undefined ||
       mutations.get(item)?.supersededBy.some((by) => covers(node, by)) !== true
     const held = node.live.removalsHeld(Infinity).flatMap(({ items }) => items)
-    return this.#causes.lostDisks.has(node) || held.some(isUnproven)
+    return this.#causes.incident?.amnesic.has(node) === true || held.some(isUnproven)
   }
 
   /** Whether a reader has a write that its member lacks, and no path leads from that member to the writer. */
@@ -118,9 +119,46 @@ export class AlarmChecker implements Observer {
     )
   }
 
+  /** The node must lack a write of its own. */
+  #causesOfRollback(node: SimNode): Excuses {
+    const { mutations } = this.#fleet
+    const { lostDisks, cloned } = this.#causes
+    const actors = mutations.actorsOf(node)
+    const lacks = actors.some((actor) => mutations.of(actor).some((one) => !covers(node, one)))
+    return Object.assign(
+      { 'lost-disk': lacks && lostDisks.has(node), 'reused-dots': lacks && cloned.has(node) },
+      ...actors.map((actor) => mutations.excusesOfActor(actor)),
+    )
+  }
+
+  /** A fault must have struck the reader, or a write in which it differs from its member. */
+  #causesOfDivergence(reader: SimNode): Excuses {
+    const { mutations } = this.#fleet
+    const { lostDisks, incident } = this.#causes
+    const [own, theirs] = [reader.live.replica, replicaOf(reader.member!)]
+    const differs = ({ actor, counter }: Dot): boolean =>
+      own.context.covers(actor, counter) &&
+      (!theirs.context.covers(actor, counter) ||
+        own.held(actor, counter)?.lane0 !== theirs.held(actor, counter)?.lane0)
+    const writes = mutations.all.filter(differs).flatMap((one) => [one, ...one.supersededBy])
+    const overclaimed = [...own.context].filter(([actor, dots]) => {
+      return intervals.subtract(dots, theirs.context.get(actor)).length > 0
+    })
+    return {
+      'holder-away': this.#isAheadByAbsentWriter(reader),
+      'reader-diverged':
+        incident?.amnesic.has(reader) === true
+          ? writes.length + overclaimed.length > 0
+          : writes.some(({ writer }) => lostDisks.has(writer)),
+      ...mutations.excusesOf(...writes),
+      ...Object.assign({}, ...overclaimed.map(([actor]) => mutations.excusesOfActor(actor))),
+    }
+  }
+
   /** Undefined for a code that is no alarm. */
   #causesOf(node: SimNode, fields: Record<string, unknown>): Excuses | undefined {
-    const { lostDisks, cloned, hasAmnesia } = this.#causes
+    const { incident } = this.#causes
+    const hasAmnesia = (incident?.amnesic.size ?? 0) > 0
     const { mutations } = this.#fleet
     switch (fields['code']) {
       case 'ORDER_BROKEN':
@@ -133,32 +171,21 @@ export class AlarmChecker implements Observer {
         return {
           'unproven-deletes':
             hasAmnesia && (fields['code'] === 'REMOVALS_APPLIED' || this.#lacksProof(node)),
-          'held-after-upgrade': this.#causes.lostWatermarks.has(node),
+          'held-after-upgrade': incident?.lostWatermarks.has(node) === true,
         }
       case 'RANGE_DOUBTED':
       case 'RANGE_BELIEVED':
         return mutations.excusesOfActor(this.#actorOf(fields['actor']))
       case 'DOT_CONFLICT':
         return mutations.excusesOfActor(this.#actorOf(String(fields['dot']).split(':')[0]))
-      case 'STORE_ROLLED_BACK': {
-        const claims = mutations.actorsOf(node).map((actor) => mutations.excusesOfActor(actor))
-        const ofDisk = { 'lost-disk': lostDisks.has(node), 'reused-dots': cloned.has(node) }
-        return Object.assign(ofDisk, ...claims)
-      }
+      case 'STORE_ROLLED_BACK':
+        return this.#causesOfRollback(node)
       case 'DIVERGED':
-        return {
-          'holder-away': this.#isAheadByAbsentWriter(node),
-          'reader-diverged': lostDisks.size > 0 && differsFromMember(node),
-          'freed-early': this.#hasRevoked && differsFromMember(node),
-        }
+        return this.#causesOfDivergence(node)
       case 'EXPIRY_REVOKED':
         return { 'freed-early': mutations.mayEvictEarly(node) }
       default:
         return undefined
     }
   }
-}
-
-function differsFromMember(reader: SimNode): boolean {
-  return !reader.member!.isOn || !holdTheSame(reader, reader.member!)
 }

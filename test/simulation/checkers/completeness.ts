@@ -197,7 +197,10 @@ export class CompletenessChecker implements Observer {
     const { audit, peers, roster } = this.#fleet
     const members = peers.filter(({ role }) => role === 'member')
     const needed = Math.min(2, members.filter((one) => !roster.removed.has(one)).length)
-    const coveredAt = (at: number): SimNode[] => members.filter((one) => this.#has(node, one, at))
+    const isCoveredAt = (at: number): boolean => {
+      let count = 0
+      return needed === 0 || members.some((one) => this.#has(node, one, at) && ++count === needed)
+    }
     const earliest = time - (firstOf(excuses) === undefined ? 0 : slackMs)
     const wasAlone = (one: SimNode): boolean =>
       (one === node || isLeaf(node)) && earliest <= (this.#aloneUntil.get(one) ?? -Infinity)
@@ -206,9 +209,9 @@ export class CompletenessChecker implements Observer {
       'lone-member': needed > 1 && members.some(wasAlone),
     })
     this.#excuseMissing(node)
-    if (coveredAt(time).length >= needed) return
-    if (coveredAt(earliest).length >= needed) return void audit.excuses(excuses)
-    const covered = coveredAt(earliest - this.#latencyMs)
+    if (isCoveredAt(time)) return
+    if (isCoveredAt(earliest)) return void audit.excuses(excuses)
+    const covered = members.filter((one) => this.#has(node, one, earliest - this.#latencyMs))
     const isExcused = audit.excuses({
       'in-transit': covered.length >= needed,
       'lone-member': covered.some(wasAlone),

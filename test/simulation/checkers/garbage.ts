@@ -11,8 +11,8 @@ import { keysIn } from './counts.ts'
 
 /** A lone node that has restarted trusts its clock after ten minutes, and a map with leaves collects as seldom. */
 const FREED_MS = 22 * MINUTE_MS
-/** The tombstone of a reset lasts seven days, by a clock that may have been a day fast. */
-const TOMBSTONE_MS = 9 * DAY_MS
+/** The tombstone of a reset lasts seven days from its timestamp. */
+const TOMBSTONE_MS = 8 * DAY_MS
 
 export class GarbageChecker {
   readonly #sim: Simulation
@@ -29,7 +29,7 @@ export class GarbageChecker {
     const fleet = this.#fleet
     const node = peers[0]!
     if (scenario.world.workload === 'leases') fleet.pass(LEASE_MS_MAX)
-    if (!commands.mayJudge('recovery')) return
+    if (commands.keys.length === 0) return
     commands.agree()
     const deadlines = commands.keys.map((key) => fleet.view(node, key).deadline)
     this.#wait(Math.max(0, ...deadlines.filter(Number.isFinite)) - fleet.now(node).wall)
@@ -60,10 +60,8 @@ export class GarbageChecker {
   /** Garbage collection is silent, and takes a dot for each item. Items with an expiry of their own are purged without one. */
   checkExpired(): void {
     const { causes, commands, peers, scenario } = this.#sim
-    // A lone daemon that has lost its metadata assumes a fleet, and frees only when it is full.
     const { audit } = this.#fleet
-    if (audit.excuses({ 'lone-after-damage': scenario.world.nodes === 1 && causes.hasAmnesia }))
-      return
+    if (this.#mayKeepGarbage) return
     const { replica } = peers[0]!.live
     // With gaps, a record without values is kept by its timestamp, which a fast clock may have set (E11).
     if (audit.excuses({ 'wrong-clock': replica.context.gapCount > 0 && causes.hadWrongClock }))
@@ -85,9 +83,9 @@ export class GarbageChecker {
   }
 
   checkDeleted(): void {
-    const { commands, peers } = this.#sim
+    const { causes, commands, peers } = this.#sim
     const node = peers[0]!
-    if (!commands.mayJudge('recovery')) return
+    if (commands.keys.length === 0 || this.#mayKeepGarbage) return
     const registers = keysIn(node.live.replica).filter(isRegisterKey)
     while (registers.length > 0) {
       this.#fleet.write(
@@ -101,10 +99,18 @@ export class GarbageChecker {
       commands.awaitResponses()
     }
     commands.agree()
-    if (node.live.replica.size > 0) this.#wait(TOMBSTONE_MS)
+    if (node.live.replica.size > 0) this.#wait(TOMBSTONE_MS + causes.clockErrorMs)
     this.#freed('items of deleted keys', ({ live }) => live.replica.size)
     this.#freed('indexes of deleted keys', ({ live }) => live.replica.orders.byPrefix.size)
     this.#freed('bytes of deleted keys', ({ live }) => live.replica.bytes)
+  }
+
+  /** A lone daemon that has lost its metadata assumes a fleet, and frees only when it is full. */
+  get #mayKeepGarbage(): boolean {
+    const { causes, scenario } = this.#sim
+    return this.#fleet.audit.excuses({
+      'lone-after-damage': scenario.world.nodes === 1 && causes.hasAmnesia,
+    })
   }
 
   #expired(node: SimNode): number {

@@ -5,6 +5,7 @@
  * that the key has not had, perhaps with a fraction as in `*.25`, and `#` for a new list element.
  */
 import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/contract/events.ts'
+import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
 import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
@@ -12,7 +13,6 @@ import type { Delta } from '../../../src/core/map/delta.ts'
 import { firstOf } from '../../harness/checks/audit.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
-import type { Checker } from '../../harness/checks/excuses.ts'
 import { isLost } from '../../harness/checks/holdings.ts'
 import { covers } from '../../harness/checks/mutations.ts'
 import type { Mutation } from '../../harness/checks/mutations.ts'
@@ -104,33 +104,15 @@ export class CommandClients implements Observer {
     return [...this.#keys.keys()]
   }
 
-  /** Whether the oracle applies to every key, and no false claim can have touched another item. */
+  /** Whether the oracle applies to every key. */
   get isExact(): boolean {
-    return this.#keys.size > 0 && firstOf(this.#waiversOfAny) === undefined
-  }
-
-  /** Whether it can also tell what must be freed. Counts the check that `checker` leaves out otherwise. */
-  mayJudge(checker: Checker): boolean {
-    const waivers = { ...this.#waiversOfAny, 'after-amnesia': this.#causes.hasAmnesia }
-    return this.#keys.size > 0 && !this.#fleet.audit.skips(checker, waivers)
-  }
-
-  /** For checks of garbage collection, whose rounds and marks are one for all keys. */
-  get #waiversOfAny(): Excuses {
     const keys = [...this.#keys.values()]
-    return {
-      'bad-memory': this.#hasSpreadBadMemory,
-      'reused-dots': this.#causes.hasReusedDots,
-      'after-amnesia': keys.some(({ isForgotten }) => isForgotten),
-      'wrong-clock': this.#causes.clockErrorMs > DAY_MS,
-      'unknown-outcome': keys.some(({ isInDoubt }) => isInDoubt),
-    }
+    return keys.length > 0 && keys.every((key) => firstOf(this.#waiversOf(key)) === undefined)
   }
 
   /** Nobody pulls from a reader. */
   get #hasSpreadBadMemory(): boolean {
-    const { hasBadMemory, lostDisks } = this.#causes
-    return hasBadMemory && this.#fleet.peers.some((one) => lostDisks.has(one))
+    return this.#fleet.peers.some((one) => this.#causes.badMemory.has(one))
   }
 
   /**
@@ -269,7 +251,7 @@ export class CommandClients implements Observer {
     const hasChanged = effects.some(({ type }) => type === 'changed')
     if (isCommit) this.judge([node])
     const { audit } = this.#fleet
-    const mayBeBroken = this.#causes.hasBadMemory && this.#causes.lostDisks.has(node)
+    const mayBeBroken = this.#causes.badMemory.get(node) === node.run
     if (
       (isCommit || hasChanged) &&
       audit.skips('counts and watchers', { 'bad-memory': mayBeBroken })
@@ -317,8 +299,8 @@ export class CommandClients implements Observer {
         all.some(({ oracle }) => oracle.mayBeForced) ||
         this.#causes.firstLeaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
         this.#fleet.roster.removed.size + this.#causes.forgetting.size > 0,
-      'format-1': all.some(({ isOld }) => isOld),
-      ...this.#waiversOfAny,
+      'format-1': keys.some((key) => this.#key(key).isOld),
+      'unknown-outcome': all.some(({ isInDoubt }) => isInDoubt),
       'after-amnesia': this.#causes.hasAmnesia,
       'wrong-clock': this.#causes.hadWrongClock,
     })
@@ -392,10 +374,10 @@ export class CommandClients implements Observer {
     const mayAlarmFollow =
       fleet.readers.length > 0 &&
       !fleet.peers.every((node, _at, [first]) => node.isOn && holdTheSame(node, first!))
-    for (const { oracle } of this.#keys.values()) {
+    for (const { oracle, mutations } of this.#keys.values()) {
       oracle.mayAlarmFollow = mayAlarmFollow
       oracle.hadWrongClock = this.#causes.hadWrongClock
-      oracle.mayUndoResets = this.#causes.hasLostResets
+      oracle.mayUndoResets = this.#causes.hasLostResets && mutations.some(freesTombstone)
       oracle.allowCollection(readers, this.#holdMs)
     }
   }
@@ -506,4 +488,8 @@ export class CommandClients implements Observer {
 
 function hasApplied(node: SimNode, dot: FirstDot): boolean {
   return node.live.replica.watermarks.isOrderGuaranteed && covers(node, dot)
+}
+
+function freesTombstone({ isFreeing, supersedes }: Mutation): boolean {
+  return isFreeing && supersedes.some(({ item }) => item !== undefined && isTombstone(item))
 }
