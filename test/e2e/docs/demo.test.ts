@@ -7,9 +7,11 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import type { Readable, Writable } from 'node:stream'
 
-import { PROJECT_ROOT, until } from '../../harness/daemons.ts'
+import { PROJECT_ROOT, until, WAIT_MS } from '../../harness/daemons.ts'
 
 const DEMO = path.join(import.meta.dirname, '../../tools/demo/demo.js')
+/** The demo starts three daemons, one after the other. */
+const STARTING = { waitMs: 6 * WAIT_MS }
 
 describe('the demo', () => {
   let started: Running | undefined
@@ -32,7 +34,7 @@ describe('the demo', () => {
 
   it('leaves no process and no file behind when it is interrupted', async () => {
     const demo = start()
-    await until('two daemons to run', () => demo.daemons.length >= 2)
+    await until('two daemons to run', () => demo.daemons.length >= 2, STARTING)
     demo.child.kill('SIGINT')
     assert.equal(await demo.ended, 130)
     assertNothingLeft(demo)
@@ -40,7 +42,7 @@ describe('the demo', () => {
 
   it('fails with the cause if a daemon is killed, and leaves nothing behind', async () => {
     const demo = start()
-    await until('the load to begin', () => demo.out.includes('Loading'))
+    await until('the load to begin', () => demo.out.includes('Loading'), STARTING)
     process.kill(demo.daemons[1]!.pid, 'SIGKILL')
     assert.equal(await demo.ended, 1, demo.out)
     assert.match(demo.out, /\n\nThe demo failed: b ended by itself\.\n$/)
@@ -50,7 +52,7 @@ describe('the demo', () => {
 
   it('lets the user partition and heal the cluster by keyboard in web UI mode (--page)', async () => {
     const demo = start('--page')
-    const link = await until('the link', () => /http:\S+/.exec(demo.out)?.[0])
+    const link = await until('the link', () => /http:\S+/.exec(demo.out)?.[0], STARTING)
     assert.equal((await fetch(link)).status, 200)
     demo.child.stdin.write('c\n')
     await until('the cut', () => demo.out.includes('Rome is cut off.'))
