@@ -116,9 +116,7 @@ export class Recovery {
     const isExcused = (): boolean =>
       fleet.audit.excuses({
         'memory-full': !hasRoom,
-        'no-complete-copy':
-          this.#sim.causes.lostDisks.size > 0 &&
-          this.#sim.peers.every((node) => isLeaf(node) || this.#stateOf(node) === 'syncing'),
+        'no-complete-copy': this.#hasNoCompleteCopy,
         'format-1': this.#world.format === 'format 1',
       })
     if (fleet.running.some((node) => this.#stateOf(node) === 'syncing') && !isExcused()) {
@@ -164,7 +162,10 @@ export class Recovery {
         ])
         this.#fleet.pass(random.int(1, 200))
       }
-      return peers.find((node) => !isInOrder(node))?.id
+      const late = peers.find((node) => !isInOrder(node))
+      return late && !audit.excuses({ 'no-complete-copy': this.#hasNoCompleteCopy })
+        ? late.id
+        : undefined
     })
   }
 
@@ -312,6 +313,14 @@ export class Recovery {
         this.#fleet.audit.excuses({ 'repeated-comparison': bytes <= IDLE_BYTES + requestBytes })
       return isIdle ? undefined : `${bytes} bytes for each direction and interval`
     })
+  }
+
+  get #hasNoCompleteCopy(): boolean {
+    const { causes, peers } = this.#sim
+    return (
+      causes.lostDisks.size > 0 &&
+      peers.every((node) => isLeaf(node) || this.#stateOf(node) === 'syncing')
+    )
   }
 
   #stateOf(node: SimNode): Completeness['state'] {

@@ -234,7 +234,7 @@ export const EXCUSES = {
   },
   'no-complete-copy': {
     checkers: ['recovery'],
-    covers: 'the first syncs, while no peer is complete',
+    covers: 'the end of first syncs and the return to order, while no member is complete',
     page: 'operating/backup.md',
     sentence:
       'A map that was still syncing when it was backed up stays so, until `hearsay map create NAME` declares it complete.',
