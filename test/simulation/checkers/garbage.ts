@@ -11,8 +11,8 @@ import { keysIn } from './counts.ts'
 
 /** A lone node that has restarted trusts its clock after ten minutes, and a map with leaves collects as seldom. */
 const FREED_MS = 22 * MINUTE_MS
-/** The tombstone of a reset lasts seven days from its timestamp. */
-const TOMBSTONE_MS = 8 * DAY_MS
+/** The tombstone of a reset lasts seven days. In format 1, an item can stay for half as long again as a TTL of six. */
+const TOMBSTONE_MS = 9 * DAY_MS
 
 export class GarbageChecker {
   readonly #sim: Simulation
