@@ -193,10 +193,10 @@ describe('leaf devices:', () => {
     await fleet.hub.stop()
     const hub = await fleet.restart('hub', { listen, networkKey: fleet.path('fleet.key') })
 
-    fill(path.join(disk.dir, 'filler'))
-    let readings = 0
     const memberOf = async () => (await pump.status()).leaf?.member?.name
     assert.equal(await memberOf(), 'second')
+    fill(path.join(disk.dir, 'filler'))
+    let readings = 0
     await until(
       'the move',
       async () => {
