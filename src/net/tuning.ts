@@ -33,6 +33,7 @@ export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuni
 
 export const TUNING_DEFAULTS: Libp2pTransportTuning = {
   heartbeatIntervalMs: 1_000,
+  payloadCacheBytes: 64 * 1024 * 1024,
   pingAfterMs: 15_000,
   compression: true,
   connectTimeoutMs: 5_000,

@@ -2,6 +2,7 @@
 import { FORGET_AFTER_MS, LEAVES_MAX, PING_AFTER_MS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import type { Libp2pTransportTuning } from '../../net/tuning.ts'
+import { memoryLimit } from '../memory/memory-monitor.ts'
 
 /**
  * If there are more than this many times the wanted connections, some are closed. The limit is high enough that connections
@@ -12,10 +13,14 @@ const LINKS_MAX_FACTOR = 5 / 3
 /** Connections beyond the limit are accepted for a moment, so that the greeting can say why they are refused. */
 const REFUSED_AT_ONCE_MAX = 16
 
+/** Of the daemon's memory limit. */
+const PAYLOAD_CACHE_SHARE = 1 / 32
+
 const MiB = 1024 * 1024
 
 type Settable =
   | 'heartbeatIntervalMs'
+  | 'payloadCacheBytes'
   | 'connectionsMax'
   | 'linksWanted'
   | 'linksMax'
@@ -28,6 +33,7 @@ type Settable =
 
 export function networkTuning({
   gossip,
+  limits,
   members,
   repair,
   connections: {
@@ -38,13 +44,14 @@ export function networkTuning({
     pingAfter = PING_AFTER_MS,
     compression = true,
   },
-}: Pick<DaemonConfig, 'gossip' | 'members' | 'connections' | 'repair'>): Pick<
+}: Pick<DaemonConfig, 'gossip' | 'limits' | 'members' | 'connections' | 'repair'>): Pick<
   Libp2pTransportTuning,
   Settable
 > {
   const linksWanted = Math.min(wanted, max)
   return {
     heartbeatIntervalMs: gossip.heartbeat,
+    payloadCacheBytes: PAYLOAD_CACHE_SHARE * memoryLimit(limits.memory),
     connectionsMax: max + REFUSED_AT_ONCE_MAX,
     leavesMax: leaves,
     leafBacklogBytes: MiB + repair.windowBytes,

@@ -20,6 +20,7 @@ interface Internals {
   sendRpc(peer: string, rpc: object): boolean
   streamsOutbound: Map<string, unknown>
   seenCache: { size: number }
+  mcache: { msgs: Map<string, { message: { data: Uint8Array } }> }
   backoff: Map<string, Map<string, number>>
   opts: { seenTTL: number; mcacheLength: number; heartbeatInterval: number }
 }
@@ -83,6 +84,17 @@ describe('gossip: recovery of missed payloads', () => {
     const asked = { subscriptions: [], messages: [], control }
     assert.ok(gossipsub.sendRpc(a.self, asked))
     await until('all payloads at the late neighbour', () => late.ids.size >= PAYLOADS)
+  })
+
+  it('keeps only the latest payloads that fit its share of memory', async () => {
+    const raw = await net.rawPeer(await generateKeyPair('Ed25519'), undefined, {
+      heartbeatIntervalMs: 60_000,
+      payloadCacheBytes: 3.5 * PAYLOAD_BYTES,
+    })
+    const gossip = new Gossip(raw.node.services.pubsub, TOPIC, createTransportCounters())
+    for (let n = 1; n <= 10; n++) await gossip.publish(new Uint8Array(PAYLOAD_BYTES).fill(n))
+    const kept = Array.from(internalsOf(raw).mcache.msgs.values(), ({ message }) => message.data[0])
+    assert.deepEqual(kept, [8, 9, 10])
   })
 
   it('keeps a payload in the seen cache longer than peers can announce it, even at the maximum heartbeat interval', async () => {
