@@ -312,6 +312,6 @@ store:
   # half of this time). Corruption is repaired from memory without loss; corruption that is only found at the next start may
   # lose data. "hearsay verify" checks the store now. 0s: never. At most 30d.
   scrubInterval: 24h
-  # When memory nears its bound, the oldest values move to a temporary file in the data directory, which each start writes again.
+  # When memory nears its bound, the oldest values move to a temporary file in the data directory, which a start after a crash writes again.
   # false: all values stay in memory, and the map is full sooner. Choose that for flash that must last.
   valuesOnDisk: true

@@ -111,7 +111,7 @@ export const heap: Check = {
 function explainValuesInMemory({ valuesOnDisk, boundBy }: Status['memory']): string {
   if (boundBy === 'size' || boundBy === 'heap') return ''
   if (valuesOnDisk === undefined)
-    return ' No value moves to the disk: that needs store.valuesOnDisk, and 0.7.0 or later.'
+    return ' No value moves to the disk: store.valuesOnDisk is false, or the daemon is older than 0.7.0.'
   if (valuesOnDisk.roomBytes === 0)
     return ' No more values can move to the disk: make room on that of the data directory, which must not be a tmpfs.'
   if (valuesOnDisk.bytes === 0) return ''
