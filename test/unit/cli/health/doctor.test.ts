@@ -220,7 +220,7 @@ describe('hearsay doctor', () => {
     const full = { mapBytes: 0.99 * GiB, mapBytesMax: GiB, nearlyFull: true }
     const ways = {
       heap: /--max-old-space-size=8192/,
-      'limits.memory': /needs store\.valuesOnDisk.*Raise limits\.memory/,
+      'limits.memory': /store\.valuesOnDisk is false.*Raise limits\.memory/,
       machine: /the machine or container more memory/,
     }
     for (const [boundBy, way] of Object.entries(ways) as ['heap', RegExp][]) {
