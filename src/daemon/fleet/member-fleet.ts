@@ -11,6 +11,7 @@ import type {
 } from '../../api/daemon.ts'
 import { cannotAdopt } from '../../api/limits.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
+import { LEAVES_MAX } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { hasDeparted } from '../../core/members/member-list.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
@@ -33,7 +34,6 @@ import type { FleetAdmin } from '../members/fleet-admin.ts'
 import { pollUntilFleetForms, fleetBootstrapProgress } from '../members/formation.ts'
 import { awaitHandshake } from '../members/greet.ts'
 import { onBootstrapAddressesTried } from '../members/search.ts'
-import { networkTuning } from '../members/network-tuning.ts'
 
 type FollowedMaps = MapSource &
   Pick<RosterMaps, 'followRoster' | 'refreshMemberLists' | 'findRestoredMapsNotInRoster'>
@@ -236,7 +236,7 @@ export class MemberFleet implements Fleet {
       listed: all.length,
       problems: summariseLeafProblems(this.#listLeaves(holders).leaves),
       connected: this.#transport.connectedLeaves().length,
-      connectedMax: networkTuning(this.#config).leavesMax,
+      connectedMax: this.#config.connections.leaves ?? LEAVES_MAX,
       olderMembers: this.#membersWithoutMapSupport().flatMap(({ record, ...member }) =>
         record ? [member] : [],
       ),
