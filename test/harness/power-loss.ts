@@ -27,6 +27,7 @@ import type { Call } from './strace.ts'
 import { until } from './waits.ts'
 
 const PAGE_BYTES = 4096
+const ERROR_CHARACTERS_MAX = 100
 const PRINTED_BYTES_MAX = 17 * 1024 * 1024
 /** Calls that change the model, and some that it does not know and must not miss. */
 const TRACED =
@@ -101,7 +102,7 @@ export class PowerLoss {
     for (const call of calls) {
       // If the kill comes while strace reads a result, it prints any number, such as
       // `-1 (errno 18446744073709551615)` for a complete write. Such a call counts as unfinished.
-      const isInDoubt = lastOfThreads.get(call.thread) === call && !reportsSuccess(call)
+      const isInDoubt = lastOfThreads.get(call.thread) === call && !hasCredibleResult(call)
       const end = isInDoubt ? Infinity : before + call.end
       this.#take({ ...call, begin: before + call.begin, end })
     }
@@ -135,7 +136,7 @@ export class PowerLoss {
   #take(call: Call): void {
     if (!call.text.includes(this.#path)) return
     const result = resultOf(call)
-    if (result !== undefined && result < 0) return
+    if (result === undefined ? this.#mustFail(call) : result < 0) return
     if (result === undefined && !call.name.endsWith('sync')) this.#unsure = true
     switch (call.name) {
       case 'open':
@@ -163,6 +164,15 @@ export class PowerLoss {
       default:
         assert.fail(`the model of a disk does not know ${call.name}(${call.text.slice(0, 200)}`)
     }
+  }
+
+  /** Whether an unfinished call can only end in ENOENT, as the first step of a recursive mkdir may. */
+  #mustFail(call: Call): boolean {
+    const [at] = call.name.includes('write') ? [] : this.#paths(call)
+    if (at === undefined || at === '') return false
+    const creates = call.name.startsWith('mkdir') || call.text.includes('O_CREAT')
+    const needed = creates ? path.dirname(at) : at
+    return needed !== '.' && this.#find(needed) === undefined
   }
 
   #openFile(call: Call, fd: string): void {
@@ -281,7 +291,9 @@ export class PowerLoss {
   }
 }
 
-function reportsSuccess(call: Call): boolean {
+/** Whether a call reports full success, or an error that has a name. */
+function hasCredibleResult(call: Call): boolean {
+  if (/= -1 E[A-Z]+ \([^"]*\)$/.test(call.text.slice(-ERROR_CHARACTERS_MAX))) return true
   if (call.name.startsWith('open')) return call.text.endsWith('>')
   if (!call.name.includes('write')) return resultOf(call) === 0
   const [, length] = /^"(?:\.\.\.)?, (\d+)/.exec(call.text.slice(call.text.lastIndexOf('"'))) ?? []
