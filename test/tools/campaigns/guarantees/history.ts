@@ -25,6 +25,10 @@ export type Tool = (typeof TOOLS)[number]
 
 /** For each key that exists, its value or size, and its deadline: `10 until 1767225600000`. */
 export type KeyStates = Record<string, string>
+
+/** The hash of the lines that an export has for each key. */
+export type ExportHashes = Record<string, string>
+
 /** What a rival writes. */
 export const RIVAL_STATE = 'mine'
 
@@ -83,7 +87,7 @@ interface Fields {
   final: Replica & {
     view: View
     watched: View
-    exportHash: string
+    exported: ExportHashes
     /** Replies by the key of their race. */
     races: Record<string, string>
     /** Numbers of keys by their prefix. */

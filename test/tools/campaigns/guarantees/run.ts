@@ -11,7 +11,7 @@ import type { Cast, ClusterOptions } from './cluster.ts'
 import { drawRound } from './faults.ts'
 import type { Fault } from './faults.ts'
 import { brokenFirstSync } from './first-sync.ts'
-import type { History } from './history.ts'
+import type { ExportHashes, History } from './history.ts'
 import { readRace } from './races.ts'
 import { Stage } from './stage.ts'
 import { readKeys } from './tools.ts'
@@ -46,8 +46,7 @@ export async function run(
     await untilRecovered(stage)
     await collectVerdicts(stage)
     await stage.workload.quiesce()
-    await untilSettled(stage)
-    for (const client of stage.workload.clients) await readFinal(stage, client)
+    await readFinals(stage)
   } finally {
     await stage.workload.stop()
   }
@@ -108,31 +107,63 @@ async function collectVerdicts(stage: Stage): Promise<void> {
   await eventually('every kind of verdict', hasAll, () => unchecked().join(', '))
 }
 
-/** Only reads statuses: `converged` would start the repairs that must happen by themselves. */
-export async function untilSettled(stage: Stage<Cast>): Promise<void> {
-  for (const map of new Set(stage.workload.clients.map(({ replica }) => replica.map))) {
-    const clients = stage.workload.clients.filter(({ replica }) => replica.map === map)
-    let digests: string[] = []
-    const agree = async (): Promise<boolean> => {
-      const statuses = await Promise.all(clients.map((client) => client.status()))
-      digests = statuses.map(digestText)
-      return new Set(digests).size === 1 && statuses.every(({ context }) => context.dotsLost === 0)
-    }
-    await eventually(`the replicas of ${map} to converge`, agree, () => digests.join('\n'))
-  }
+/** Waits until the replicas have converged, and reads each a last time. Clients must not write. */
+export async function readFinals(stage: Stage<Cast>): Promise<void> {
+  const { workload } = stage
+  const maps = [...new Set(workload.clients.map(({ replica }) => replica.map))]
+  const groups = maps.map((map) => workload.clients.filter(({ replica }) => replica.map === map))
+  for (const clients of groups) await untilConverged(clients)
   await untilRecovered(stage)
-  await stage.workload.stop()
+  await workload.stop()
+  for (const clients of groups) {
+    const exports = await exportAtOneDigest(clients)
+    for (const [at, client] of clients.entries()) await readFinal(stage, client, exports[at]!)
+  }
 }
 
-export async function readFinal({ history, workload }: Stage<Cast>, client: Client): Promise<void> {
+/** Returns the digest. Only reads statuses: `converged` would start the repairs that must happen by themselves. */
+function untilConverged(clients: readonly Client[]): Promise<string> {
+  let digests: string[] = []
+  const commonDigest = async (): Promise<string | false> => {
+    const statuses = await Promise.all(clients.map((client) => client.status()))
+    digests = statuses.map(digestText)
+    const isSettled = statuses.every(({ context }) => context.dotsLost === 0)
+    return new Set(digests).size === 1 && isSettled && digests[0]!
+  }
+  const what = `the replicas of ${clients[0]!.replica.map} to converge`
+  return eventually(what, commonDigest, () => digests.join('\n'))
+}
+
+/** An export has dots, and compaction may give a counter a new one while no client writes. */
+function exportAtOneDigest(clients: readonly Client[]): Promise<ExportHashes[]> {
+  return eventually(`${clients[0]!.replica.map} to stay unchanged for its exports`, async () => {
+    const digest = await untilConverged(clients)
+    const exports: ExportHashes[] = []
+    for (const client of clients) exports.push(await hashExport(client))
+    return (await untilConverged(clients)) === digest && exports
+  })
+}
+
+async function hashExport(client: Client): Promise<ExportHashes> {
+  const hashes: ExportHashes = {}
+  for await (const line of await client.http.export()) {
+    const { key } = JSON.parse(line) as { key: string }
+    // A daemon shows a hash in place of a writer that it does not know.
+    const text = (hashes[key] ?? '') + line.replaceAll(/"writer":"\w+"/g, '')
+    hashes[key] = createHash('sha256').update(text).digest('hex').slice(0, 16)
+  }
+  return hashes
+}
+
+async function readFinal(
+  { history, workload }: Stage<Cast>,
+  client: Client,
+  exported: ExportHashes,
+): Promise<void> {
   const { map } = client.replica
   const { view } = await client.readRedis()
   const watcher = workload.watchers.get(client)!
   await watcher.follow(1, AbortSignal.timeout(TIMEOUT_MS))
-  const hash = createHash('sha256')
-  // A daemon shows a hash in place of a writer that it does not know.
-  for await (const line of await client.http.export())
-    hash.update(line.replaceAll(/"writer":"\w+"/g, ''))
   const races: Record<string, string> = {}
   for (const { key } of history.of('race', { map })) races[key] = await readRace(client, key)
   const bulk: Record<string, number> = {}
@@ -141,6 +172,5 @@ export async function readFinal({ history, workload }: Stage<Cast>, client: Clie
   for (const { prefix } of history.of('source', { map }))
     await readKeys(history, client, prefix, 'all')
   for (const { key } of history.of('undeleted', { map })) await client.lookUp(key)
-  const exportHash = hash.digest('hex')
-  history.add('final', { ...client.replica, view, watched: watcher.view, exportHash, races, bulk })
+  history.add('final', { ...client.replica, view, watched: watcher.view, exported, races, bulk })
 }

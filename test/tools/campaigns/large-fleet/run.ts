@@ -7,7 +7,7 @@ import type { Client } from '../guarantees/client.ts'
 import { MAPS } from '../guarantees/cluster.ts'
 import type { History } from '../guarantees/history.ts'
 import { prepareRaces } from '../guarantees/races.ts'
-import { readFinal, untilSettled } from '../guarantees/run.ts'
+import { readFinals } from '../guarantees/run.ts'
 import { Stage } from '../guarantees/stage.ts'
 import { Loops } from '../guarantees/workload.ts'
 import { eventually } from '../timeouts.ts'
@@ -77,10 +77,7 @@ export async function run(cluster: LargeCluster, history: History, seed: number)
     await phase('every kind of verdict is given', () => collectVerdicts(stage, observed))
     await Promise.all([stage.workload.quiesce(), renewals.stop()])
     await phase('sessions expire, and are freed', () => endLeases(stage))
-    await phase('all replicas agree, and are read', async () => {
-      await untilSettled(stage)
-      for (const client of stage.workload.clients) await readFinal(stage, client)
-    })
+    await phase('all replicas agree, and are read', () => readFinals(stage))
     console.log(`  ${await describeGossip(stage)}`)
   } finally {
     await Promise.all([stage.workload.stop(), renewals.stop()])

@@ -12,7 +12,7 @@ import type { Client } from '../guarantees/client.ts'
 import { withPlant } from '../guarantees/cluster.ts'
 import type { Cast } from '../guarantees/cluster.ts'
 import { History, now } from '../guarantees/history.ts'
-import { readFinal, untilSettled } from '../guarantees/run.ts'
+import { readFinals } from '../guarantees/run.ts'
 import { Stage } from '../guarantees/stage.ts'
 import type { WorkloadOptions } from '../guarantees/workload.ts'
 import { eventually, TIMEOUT_MS } from '../timeouts.ts'
@@ -193,8 +193,7 @@ export class PlainCluster implements Cast {
     await stage.workload.quiesce()
     for (const scope of ['peers', 'fleet'] as const)
       await this.untilYes(this.random.pick(this.running), scope)
-    await untilSettled(stage)
-    for (const client of stage.workload.clients) await readFinal(stage, client)
+    await readFinals(stage)
   }
 
   check(): Result[] {

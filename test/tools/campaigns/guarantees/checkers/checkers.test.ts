@@ -42,7 +42,7 @@ describe('the consistency check of a recorded cluster history', () => {
       map,
       view,
       watched: view,
-      exportHash: '',
+      exported: { k: 'hash' },
       races: {},
       bulk: {},
       ...more,
@@ -114,7 +114,8 @@ describe('the consistency check of a recorded cluster history', () => {
   for (const [name, message, wrong] of [
     ['a lost write', /ends at write 0/, () => final(at(0))],
     ['a value that no client wrote', /ends at write 3/, () => final(at(3))],
-    ['differences between the replicas', /differs/, () => final(at(1), { exportHash: 'other' })],
+    ['a key that differs', /differs from b in k/, () => final(at(1), { exported: { k: 'other' } })],
+    ['a key that one replica lacks', /differs from b in k/, () => final(at(1), { exported: {} })],
   ] as const) {
     it(`flags a final state with ${name}`, () => {
       write(1)

@@ -43,14 +43,12 @@ export const convergence: Checker = {
   cases: ['final export', 'final writes'],
   check(history, report) {
     for (const final of history.of('final')) {
-      const { map, view, exportHash, bulk } = final
+      const { map, view, exported, bulk } = final
       const first = history.of('final', { map })[0]!
+      const keys = Object.keys({ ...first.exported, ...exported })
+      const differing = keys.find((key) => exported[key] !== first.exported[key])
       if (first !== final)
-        report(
-          'final export',
-          final,
-          exportHash !== first.exportHash && `differs from ${first.daemon}`,
-        )
+        report('final export', final, differing && `differs from ${first.daemon} in ${differing}`)
       report('final writes', final, findDisorder(view))
       for (const { writer, n } of surviving(history, map)) {
         const at = positionIn(view, writer)
