@@ -149,7 +149,7 @@ function buildDaemonStatusRows(status: Status, now: number): string[][] {
       ? ''
       : `; to be freed later: ${formatCount(status.itemsExpired, 'item')} of expired or deleted keys${waits === undefined ? '' : `; ${waits}`}`
   const gaps = context.gaps === 0 ? 'no gaps' : formatCount(context.gaps, 'gap')
-  const more = context.catchingUp ? '; more are arriving' : ''
+  const more = context.catchingUp ? '; peers have reported more' : ''
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses
   return [
     ['answers', describeSyncState(status.completeness, now)],

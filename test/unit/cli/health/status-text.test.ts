@@ -246,9 +246,9 @@ All is well: complete, and the connected peer agrees.
       assert.match(plain({ context }), /of 5 writers, 2 gaps/)
     })
 
-    it('that more changes are arriving while the daemon catches up', () => {
+    it('that peers have reported more changes while the daemon catches up', () => {
       const context = { ...status.context, catchingUp: true }
-      assert.match(plain({ context }), /of 5 writers, no gaps; more are arriving/)
+      assert.match(plain({ context }), /of 5 writers, no gaps; peers have reported more/)
     })
 
     it('a link on which gossip does not start', () => {
