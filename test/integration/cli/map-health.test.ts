@@ -13,10 +13,7 @@ import { freePort } from '../../harness/free-port.ts'
 import { MapFleet, sees } from '../../harness/map-fleet.ts'
 import { status as plain } from '../../harness/status-fixture.ts'
 import { typingAt } from '../../harness/typing.ts'
-import { until as untilDefined } from '../../harness/waits.ts'
-
-const until = (what: string, holds: () => boolean | Promise<boolean>) =>
-  untilDefined(what, async () => (await holds()) || undefined)
+import { until } from '../../harness/waits.ts'
 
 describe('health reporting', () => {
   const fleet = new MapFleet()
