@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
 
 import { connect } from '../../../src/client/index.ts'
 import type { Client, Lease, LeaseOptions } from '../../../src/client/index.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { until } from '../../harness/waits.ts'
 
 describe('a lease', () => {
@@ -92,8 +92,9 @@ describe('a lease', () => {
 
   it('with a TCP health check loses its key when the checked port closes', async () => {
     const server = createServer((socket) => socket.destroy())
-    await once(server.listen(0, '127.0.0.1').unref(), 'listening')
-    const check = `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`
+    const port = await freePort()
+    await once(server.listen(port, '127.0.0.1').unref(), 'listening')
+    const check = `tcp://127.0.0.1:${port}`
     await lease('e', { ttlMs: 900, check })
     await holds('e', 'v')
     server.close()

@@ -1,11 +1,10 @@
 /** Real libp2p peers on loopback for the contract suite. */
-import assert from 'node:assert/strict'
-import { createServer } from 'node:net'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
 import type { Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
 import type { Log } from '../../../src/log.ts'
+import { deadAddress } from '../../harness/free-port.ts'
 import { until } from '../../harness/waits.ts'
 import { startNoting } from './transport.ts'
 import type { TestPeer, TransportFixture } from './transport.ts'
@@ -36,16 +35,6 @@ export function notingLog(lines: LogLine[]): Log {
       lines.push({ level, message, fields })
     }
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') }
-}
-
-/** A port on loopback where nothing listens. */
-export async function freePort(): Promise<number> {
-  const server = createServer()
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const address = server.address()
-  await new Promise((resolve) => server.close(resolve))
-  assert.ok(address !== null && typeof address === 'object')
-  return address.port
 }
 
 export interface Libp2pWorld extends TransportFixture {
@@ -88,7 +77,7 @@ export function libp2pWorld(): Promise<Libp2pWorld> {
     },
     until: async (what, holds) => void (await until(what, holds)),
     settled: (promise) => promise,
-    deadAddress: async () => `/ip4/127.0.0.1/tcp/${await freePort()}`,
+    deadAddress,
     end: async () => {
       await Promise.all(peers.map(({ transport }) => transport.close()))
     },

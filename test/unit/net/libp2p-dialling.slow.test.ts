@@ -13,10 +13,10 @@ import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
 import { PEERS_PROTOCOL } from '../../../src/net/discovery/peer-exchange.ts'
 import { encode, linked, refused, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
-import { freePort, notingLog, SECRET } from '../../integration/contract/libp2p-world.ts'
+import { notingLog, SECRET } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
 import { isUp } from '../../integration/contract/transport.ts'
-import { deadAddress } from '../../harness/free-port.ts'
+import { deadAddress, freePort } from '../../harness/free-port.ts'
 import { until } from '../../harness/waits.ts'
 
 const isDuplicate = (fields: object): boolean =>
@@ -280,7 +280,7 @@ describe('libp2p transport', () => {
     })
 
     it('does not dial a peer during its backoff, but dials others', async () => {
-      const dead = `/ip4/127.0.0.1/tcp/${await freePort()}`
+      const dead = await deadAddress()
       const b = await net.world.peer('b')
       const a = await net.world.peer('a', { bootstrap: [b.address, dead] })
       await linked(a, b)

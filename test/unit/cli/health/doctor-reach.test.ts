@@ -5,6 +5,7 @@ import net from 'node:net'
 
 import { probeBootstrapAddresses } from '../../../../src/cli/health/doctor.ts'
 import type { PeerStatus } from '../../../../src/api/daemon.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
 import { peer, status } from '../../../harness/status-fixture.ts'
 
@@ -34,9 +35,9 @@ describe('the bootstrap address check of "hearsay doctor"', () => {
   })
 
   it('detects whether the port is open', async () => {
-    const server = net.createServer().listen(0, '127.0.0.1')
+    const port = await freePort()
+    const server = net.createServer().listen(port, '127.0.0.1')
     await once(server, 'listening')
-    const { port } = server.address() as net.AddressInfo
     const address = `/ip4/127.0.0.1/tcp/${port}/p2p/${peer.peer}`
     assert.deepEqual(await reach(address).finally(() => server.close()), [
       { address, failure: undefined },
