@@ -299,6 +299,12 @@ export const STORIES: readonly Story[] = [
       '0: INCRBY k 1 | pass 500 | 1: INCRBY k 4 | pass 500 | split 0 | 0: DEL k | 1: INCRBY k 16 | pass 100 | room 0 2000 | pass 1000 | heal | expect k 16',
   },
   {
+    name: 'a partitioned daemon brings deleted increments back if a full one has evicted their tombstone (K18)',
+    nodes: 2,
+    steps:
+      '1: INCRBY k 4 | pass 500 | split 0 | 0: DEL k | 1: INCRBY k 16 | pass 100 | room 0 400 | 0: SET other 1 | pass 10000 | room 0 0 | heal | expect k 20',
+  },
+  {
     name: 'HDEL removes a field that has expired locally but whose TTL another node extended',
     nodes: 2,
     steps:
