@@ -26,8 +26,8 @@ export type Tool = (typeof TOOLS)[number]
 /** For each key that exists, its value or size, and its deadline: `10 until 1767225600000`. */
 export type KeyStates = Record<string, string>
 
-/** The hash of the lines that an export has for each key. */
-export type ExportHashes = Record<string, string>
+/** For each line of an export, its key and its hash: `counter 5d41402abc4b2a76`. */
+export type ExportHashes = string[]
 
 /** What a rival writes. */
 export const RIVAL_STATE = 'mine'

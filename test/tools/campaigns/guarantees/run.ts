@@ -135,22 +135,24 @@ function untilConverged(clients: readonly Client[]): Promise<string> {
 }
 
 /** An export has dots, and compaction may give a counter a new one while no client writes. */
-function exportAtOneDigest(clients: readonly Client[]): Promise<ExportHashes[]> {
-  return eventually(`${clients[0]!.replica.map} to stay unchanged for its exports`, async () => {
+async function exportAtOneDigest(clients: readonly Client[]): Promise<ExportHashes[]> {
+  // Not `eventually`, which would repeat an export that fails.
+  for (const deadline = performance.now() + TIMEOUT_MS; performance.now() < deadline;) {
     const digest = await untilConverged(clients)
     const exports: ExportHashes[] = []
     for (const client of clients) exports.push(await hashExport(client))
-    return (await untilConverged(clients)) === digest && exports
-  })
+    if ((await untilConverged(clients)) === digest) return exports
+  }
+  throw new Error(`${clients[0]!.replica.map} keeps changing although no client writes`)
 }
 
 async function hashExport(client: Client): Promise<ExportHashes> {
-  const hashes: ExportHashes = {}
+  const hashes: ExportHashes = []
   for await (const line of await client.http.export()) {
     const { key } = JSON.parse(line) as { key: string }
     // A daemon shows a hash in place of a writer that it does not know.
-    const text = (hashes[key] ?? '') + line.replaceAll(/"writer":"\w+"/g, '')
-    hashes[key] = createHash('sha256').update(text).digest('hex').slice(0, 16)
+    const hash = createHash('sha256').update(line.replaceAll(/"writer":"\w+"/g, ''))
+    hashes.push(`${key} ${hash.digest('hex').slice(0, 16)}`)
   }
   return hashes
 }

@@ -42,7 +42,7 @@ describe('the consistency check of a recorded cluster history', () => {
       map,
       view,
       watched: view,
-      exported: { k: 'hash' },
+      exported: ['j 1', 'k 2'],
       races: {},
       bulk: {},
       ...more,
@@ -114,8 +114,17 @@ describe('the consistency check of a recorded cluster history', () => {
   for (const [name, message, wrong] of [
     ['a lost write', /ends at write 0/, () => final(at(0))],
     ['a value that no client wrote', /ends at write 3/, () => final(at(3))],
-    ['a key that differs', /differs from b in k/, () => final(at(1), { exported: { k: 'other' } })],
-    ['a key that one replica lacks', /differs from b in k/, () => final(at(1), { exported: {} })],
+    ['a key that differs', /differs from b in k/, () => final(at(1), { exported: ['j 1', 'k 3'] })],
+    [
+      'a key that one replica lacks',
+      /differs from b in k/,
+      () => final(at(1), { exported: ['j 1'] }),
+    ],
+    [
+      'keys in another order',
+      /differs from b in k/,
+      () => final(at(1), { exported: ['k 2', 'j 1'] }),
+    ],
   ] as const) {
     it(`flags a final state with ${name}`, () => {
       write(1)

@@ -45,8 +45,8 @@ export const convergence: Checker = {
     for (const final of history.of('final')) {
       const { map, view, exported, bulk } = final
       const first = history.of('final', { map })[0]!
-      const keys = Object.keys({ ...first.exported, ...exported })
-      const differing = keys.find((key) => exported[key] !== first.exported[key])
+      const differing =
+        exported.find((line, at) => line !== first.exported[at]) ?? first.exported[exported.length]
       if (first !== final)
         report('final export', final, differing && `differs from ${first.daemon} in ${differing}`)
       report('final writes', final, findDisorder(view))
