@@ -180,10 +180,13 @@ export class CompletenessTracker {
     return this.#isFounder && this.#assumption === 'withdrawn' ? this.#assumedAsOf?.wall : undefined
   }
 
-  /** Stops assuming that this replica is fully synced, because a peer has changes that it lacks. */
+  /**
+   * Stops assuming that this replica is fully synced, because a peer has changes that it lacks. They
+   * can be of any age, so it may later assume no more than it has until now.
+   */
   stopAssumingFullySynced(wall: number): void {
     if (this.#assumption === 'none') return
-    this.#assumedAsOf ??= { wall }
+    this.#assumedAsOf ??= { wall: this.syncedAsOf || wall }
     this.#assumption = 'withdrawn'
     this.syncedAsOf = 0
   }

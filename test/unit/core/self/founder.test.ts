@@ -125,3 +125,16 @@ describe('a daemon that began without peers, restarted while it catches up,', ()
 
   it('needs one if its store has lost records', () => assert.ok(!assumesAgain(true, 1)))
 })
+
+describe('a founder that has fallen behind one peer, and catches up with another,', () => {
+  it('claims no later time than before', () => {
+    const start = { wall: 1_000_000, mono: 0 }
+    const options = { hasRoster: true, first: false, hasPeers: false }
+    const founder = new CompletenessTracker(options, EMPTY_META, true, start)
+    founder.onPeerSeen()
+    founder.stopAssumingFullySynced(start.wall + MINUTE_MS)
+    founder.assumeFullySynced(start.wall + 2 * MINUTE_MS, 2 * MINUTE_MS)
+    const verdict = founder.state(2 * MINUTE_MS, 1_000)
+    assert.deepEqual(verdict, { state: 'complete-as-of', asOf: start.wall })
+  })
+})
