@@ -20,4 +20,15 @@ export const FULL_AND_IDLE: readonly Story[] = [
     world: { closedActors: 600 },
     steps: 'put 1 1 5 8000 | pass 500 | room 0 600 | wipe 0 | nologs 1 | pass 10000',
   },
+  {
+    name: 'a full member does not remain the collector of garbage that it has skipped (E6)',
+    nodes: 3,
+    writers: 1,
+    repair: { interval: 5_000 },
+    expiry: { purgeInterval: 10_000 },
+    steps: [
+      '1: RPUSH feed # | pass 500 | room 0 30000 | put 1 1 12 8000 | pass 500',
+      `0: PEXPIRE feed 5000 | pass 500 | 1: RPUSH feed ${'# '.repeat(60)}| pass 1000`,
+    ].join(' | '),
+  },
 ]

@@ -52,6 +52,8 @@ import { makeDeleteKeyIncarnationsCommand } from './write-commands.ts'
 /** The minimum pause between two GC rounds. A daemon without peers uses the shorter one below. */
 const ROUND_PAUSE_MS = 1_000
 const ROUND_PAUSE_ALONE_MS = 50
+/** For how many intervals, and up to one more, a participant leaves the next GC round to its collector. */
+const TAKEOVER_INTERVALS = 2
 /** A map counts as full at this fraction of its capacity. */
 const FULL_FRACTION = 0.95
 /**
@@ -429,7 +431,7 @@ export class GarbageCollector {
     const { mono, wall } = this.#engine.now()
     const interval = Math.max(gcIntervalMs(options), this.#minRoundIntervalMs())
     const turnMs = turnDelayMs(options.members)
-    this.#periodicRoundAt = mono + turnMs + interval * (2 + options.random.float())
+    this.#periodicRoundAt = mono + turnMs + interval * (TAKEOVER_INTERVALS + options.random.float())
     this.#overlapsOtherRound ||= this.#isRoundRunning
     this.#pauseUntil = mono + ROUND_PAUSE_MS
     this.#onDemandBackoffUntil = this.#pauseUntil + turnMs
@@ -620,8 +622,11 @@ export class GarbageCollector {
     // Add jitter if another daemon's GC round overlapped this one. Overlapping rounds can put the
     // same daemons into different `IsolatedGroup`s. Unless all agree on one group, they cannot
     // collect the keys that absent members have never seen (E7 collection-fence).
-    const delay = this.#overlapsOtherRound ? options.random.float() : 0
+    const jitter = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
+    // A collector cannot delete the items that it has skipped, so it lets another take over.
+    const yields = replica.memory.isSkippingItems && peers.size > 0 && !this.#isOtherMemberSkipping
+    const delay = yields ? TAKEOVER_INTERVALS + 1 : jitter
     this.#periodicRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
     // Always pause between GC rounds. If this round freed none of the garbage, back off for longer:
     // an immediate retry would fail too.
