@@ -117,7 +117,7 @@ export class Recovery {
       fleet.audit.excuses({
         'memory-full': !hasRoom,
         'no-complete-copy': this.#hasNoCompleteCopy,
-        'format-1': this.#world.format === 'format 1',
+        'format-1': fleet.running.every(({ live }) => live.replica.format === 1),
       })
     if (fleet.running.some((node) => this.#stateOf(node) === 'syncing') && !isExcused()) {
       this.#sim.eventuallyAll(

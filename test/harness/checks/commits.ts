@@ -124,8 +124,8 @@ export class Commits {
       for (let counter = fresh[i]!; counter <= fresh[i + 1]!; counter++) {
         const dot = { actor, counter }
         const known = this.#known.facts.get(dot)
-        // A process that was put back gets dots of its own actor from its peers.
-        const mayBePulled = !isOwn || this.#known.twins.has(actor)
+        // A process that was put back, or has lost its disk, gets its own dots from its peers.
+        const mayBePulled = !isOwn || known !== undefined || this.#known.twins.has(actor)
         if (mayBePulled && !stored.has(dotToLookupKey(dot))) account.untold++
         if (isOwn && (known === undefined || (this.#known.twins.has(actor) && !known.dead))) {
           read.own.push(known ?? this.#known.facts.add(dot))
