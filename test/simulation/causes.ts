@@ -59,6 +59,11 @@ export class Causes implements Observer {
     return this.#incident
   }
 
+  /** Whether a node has lost data in the incident that lasts. */
+  get hasRecentAmnesia(): boolean {
+    return this.#incident !== undefined && this.#incident.amnesic.size > 0
+  }
+
   /** Opens an incident, or prolongs it: a node has lost data or its watermarks, or runs an older release. */
   strike(): Incident {
     this.#incident ??= new Incident()

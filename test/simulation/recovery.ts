@@ -94,7 +94,7 @@ export class Recovery {
   /** A held removal goes from replica to replica if only one of them is its witness (R13). */
   get #holdMs(): number {
     const { nodes, settings } = this.#fleet
-    return (this.#sim.causes.incident?.amnesic.size ?? 0) > 0
+    return this.#sim.causes.hasRecentAmnesia
       ? nodes.length * (settings.repair.removalHold + MINUTE_MS)
       : 0
   }

@@ -71,7 +71,8 @@ export const EXCUSES = {
   },
   'reused-dots': {
     checkers: [...VERDICTS, 'alarms', 'commits', 'Redis replies', 'recovery'],
-    covers: 'the writes of the run that was put back, and the bytes of the repair after it',
+    covers:
+      'the writes of the run that was put back, the items that they replace, and the bytes of the repair after it',
     page: 'operating/storage.md',
     sentence:
       'Never start a daemon on a copy of a data directory, and never replace one by an older copy: two daemons with the same identity can lose writes.',
@@ -304,10 +305,17 @@ export const EXCUSES = {
   'wrong-clock': {
     checkers: ['alarms', 'commits', 'Redis replies', 'fast clock', 'recovery'],
     covers:
-      'one write that had expired by some clock; the counters of a run whose clocks were wrong by days; a wait, by the error',
+      'one write that had expired by some clock; the counters of a run whose clocks were wrong by days',
     page: EXPIRY,
     sentence: 'Wrong clocks can lose an extension or a key without an alarm.',
     mutant: 'R12 doubt',
+  },
+  'dated-ahead': {
+    checkers: ['recovery'],
+    covers: 'one wait for garbage collection, by the largest error of a clock',
+    page: CONSISTENCY,
+    sentence: 'What was written by a clock that was ahead can be freed later by as much.',
+    mutant: 'E8 never',
   },
   evicts: {
     checkers: ['influence'],

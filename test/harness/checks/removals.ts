@@ -37,7 +37,8 @@ export class Removals {
     const item = node.live.replica.held(fact.actor, fact.counter) ?? fact.item
     const observed = writes.observe(fact, item?.key)
     // The facts do not say what a reused dot holds.
-    if (observed && this.#known.twins.has(node.live.actor ?? '')) fact.replacedBy = 'unknown'
+    const isByTwin = observed && this.#known.twins.has(node.live.actor ?? '')
+    if (this.#known.fleet.audit.excuses({ 'reused-dots': isByTwin })) fact.replacedBy = 'unknown'
     if (observed) read.replaced.push(fact)
     if (fact.dead) return
     if (observed) {

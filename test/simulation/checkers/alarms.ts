@@ -157,8 +157,7 @@ export class AlarmChecker implements Observer {
 
   /** Undefined for a code that is no alarm. */
   #causesOf(node: SimNode, fields: Record<string, unknown>): Excuses | undefined {
-    const { incident } = this.#causes
-    const hasAmnesia = (incident?.amnesic.size ?? 0) > 0
+    const { incident, hasRecentAmnesia: hasAmnesia } = this.#causes
     const { mutations } = this.#fleet
     switch (fields['code']) {
       case 'ORDER_BROKEN':

@@ -73,7 +73,7 @@ export class FastClockChecker implements Observer {
     const mayRemove = (): boolean =>
       audit.excuses({
         'wrong-clock': [...this.#fastWalls.keys()].filter(hasReached).length > 1,
-        'after-amnesia': (this.#causes.incident?.amnesic.size ?? 0) > 0,
+        'after-amnesia': this.#causes.hasRecentAmnesia,
       })
     const message = (): string => `${node.id} removes ${short(dot)}, which has not expired`
     audit.judge('fast clock', () => check(!isLive || mayRemove(), 'fast clock', message))

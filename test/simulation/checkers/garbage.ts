@@ -25,7 +25,7 @@ export class GarbageChecker {
 
   /** Absent members hold back only what they can know, and a majority waits only for `expiry.hold`. */
   checkWithAbsentMembers(): void {
-    const { commands, causes, peers, scenario } = this.#sim
+    const { commands, peers, scenario } = this.#sim
     const fleet = this.#fleet
     const node = peers[0]!
     if (scenario.world.workload === 'leases') fleet.pass(LEASE_MS_MAX)
@@ -51,8 +51,7 @@ export class GarbageChecker {
       ({ live }) => live.replica.siblings('fresh').length,
     )
     if (peers.length <= fleet.peers.length / 2) return
-    // A fast clock may have dated the last TTL of an incarnation.
-    const from = Math.max(commands.lastDeadline - fleet.now(node).wall, causes.clockErrorMs)
+    const from = Math.max(commands.lastDeadline - fleet.now(node).wall, this.#datedAheadMs())
     this.#wait(from + fleet.settings.expiry.hold!)
     this.#freed('expired items of a quorum', (one) => this.#expired(one))
   }
@@ -60,12 +59,10 @@ export class GarbageChecker {
   /** Garbage collection is silent, and takes a dot for each item. Items with an expiry of their own are purged without one. */
   checkExpired(): void {
     const { causes, commands, peers, scenario } = this.#sim
-    const { audit } = this.#fleet
     if (this.#mayKeepGarbage) return
     const { replica } = peers[0]!.live
     // With gaps, a record without values is kept by its timestamp, which a fast clock may have set (E11).
-    if (audit.excuses({ 'wrong-clock': replica.context.gapCount > 0 && causes.hadWrongClock }))
-      this.#wait(causes.clockErrorMs)
+    if (replica.context.gapCount > 0 && causes.hadWrongClock) this.#wait(this.#datedAheadMs())
     const total = (): number =>
       replica.context.dots + [...replica.fromKey('')].filter(({ expiry }) => expiry === 0).length
     const before = total()
@@ -83,7 +80,7 @@ export class GarbageChecker {
   }
 
   checkDeleted(): void {
-    const { causes, commands, peers } = this.#sim
+    const { commands, peers } = this.#sim
     const node = peers[0]!
     if (commands.keys.length === 0 || this.#mayKeepGarbage) return
     const registers = keysIn(node.live.replica).filter(isRegisterKey)
@@ -99,7 +96,7 @@ export class GarbageChecker {
       commands.awaitResponses()
     }
     commands.agree()
-    if (node.live.replica.size > 0) this.#wait(TOMBSTONE_MS + causes.clockErrorMs)
+    if (node.live.replica.size > 0) this.#wait(TOMBSTONE_MS + this.#datedAheadMs())
     this.#freed('items of deleted keys', ({ live }) => live.replica.size)
     this.#freed('indexes of deleted keys', ({ live }) => live.replica.orders.byPrefix.size)
     this.#freed('bytes of deleted keys', ({ live }) => live.replica.bytes)
@@ -111,6 +108,12 @@ export class GarbageChecker {
     return this.#fleet.audit.excuses({
       'lone-after-damage': scenario.world.nodes === 1 && causes.hasAmnesia,
     })
+  }
+
+  /** How much later than usual an item may be freed. */
+  #datedAheadMs(): number {
+    const { hadWrongClock, clockErrorMs } = this.#sim.causes
+    return this.#fleet.audit.excuses({ 'dated-ahead': hadWrongClock }) ? clockErrorMs : 0
   }
 
   #expired(node: SimNode): number {
