@@ -16,6 +16,7 @@ import { LEAF_HANDSHAKES_MAX } from './leaves/leaf-server.ts'
 import { LINK_PROTOCOLS, LINK_STREAMS_MAX } from './link/link.ts'
 import { LinkEventHandler } from './link-event-handler.ts'
 import { Links } from './link/links.ts'
+import { drainLink } from './link/surplus-links.ts'
 import { createNode } from './libp2p/node.ts'
 import type { Node } from './libp2p/node.ts'
 import { GossipPayloadChannel } from './gossip/payloads.ts'
@@ -29,7 +30,7 @@ export async function assembleTransport(
   host: TransportHost,
   handlers: TransportHandlers,
 ): Promise<Running> {
-  const { self, options, tuning, counters, gate, own, dialFailures, log } = host
+  const { self, options, tuning, counters, gate, own, log } = host
   const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)
   const { privateKey, listen, announce = [], topic, tls } = options
   const { connectionEncrypters: encrypters } = gate
@@ -95,10 +96,7 @@ export async function assembleTransport(
     nameAndRelease: (peer) => members?.getNameAndRelease(peer) ?? {},
     members,
     learned: (peers) => dialler.onAddressesLearned(peers),
-    leaving: (peer) => {
-      dialler.onLinkPruned(peer)
-      dialFailures.recordSurplusLinkClosed(peer)
-    },
+    leaving: (peer) => drainLink(host, peer),
   })
   const exchangeSchedule = new ExchangeSchedule({
     exchange: tuning.exchangePeers ? exchange : undefined,

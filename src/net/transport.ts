@@ -66,7 +66,7 @@ export interface TransportHandlers {
   progress?(peer: PeerId): void
   /** Gossip for the peer was dropped because its link is behind. The link has room now. */
   gossipSkipped?(peer: PeerId): void
-  /** What is sent to the peer may not arrive, or arrives again. The link stays up. */
+  /** What is sent to the peer may not arrive, or arrives again. The link stays up, unless it is being drained. */
   suspect?(peer: PeerId, isSuspect: boolean): void
   /** `from` is the connected peer that sent it here: the author itself, or another one. */
   gossip(author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict

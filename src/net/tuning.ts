@@ -15,6 +15,8 @@ export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuni
   linkGraceMs: number
   /** How often surplus links are searched for. */
   surplusIntervalMs: number
+  /** How long a pruned link stays open, until all neighbours relay gossip around it. */
+  pruneDrainMs: number
   /** How often the local network is searched for other daemons. */
   discoveryIntervalMs: number
   /** How often the watchdog checks the gossip streams. */
@@ -50,6 +52,7 @@ export const TUNING_DEFAULTS: Libp2pTransportTuning = {
   linksMax: 40,
   linkGraceMs: 30_000,
   surplusIntervalMs: 5_000,
+  pruneDrainMs: 3_000,
   exploreIntervalMs: 5 * 60_000,
   exchangeIntervalMs: 60_000,
   exchangePeers: true,

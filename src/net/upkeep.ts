@@ -20,7 +20,7 @@ export class TransportMaintenance {
       setInterval(() => this.#reopenClosedGossipStreams(), tuning.watchdogIntervalMs),
       setInterval(() => void this.#expireStalePeers(), tuning.sweepIntervalMs),
       setInterval(() => running.exchangeSchedule.broadcastPeerList(), tuning.exchangeIntervalMs),
-      setInterval(() => this.#pruneSurplusLinks(), tuning.surplusIntervalMs),
+      setInterval(() => pruneSurplusLinks(host, running), tuning.surplusIntervalMs),
     ]
   }
 
@@ -62,11 +62,5 @@ export class TransportMaintenance {
     } catch (error) {
       this.#host.log.debug({ err: error }, 'peer store not swept')
     }
-  }
-
-  #pruneSurplusLinks(): void {
-    const { self, dialFailures, counters, tuning, options } = this.#host
-    const parts = { ...this.#running, dialFailures, members: options.members }
-    counters.linksGivenUp += pruneSurplusLinks(self, parts, tuning)
   }
 }

@@ -82,6 +82,11 @@ export class Channels implements ChannelHost {
     if (!link.isPeerLeaf) this.#memberLinks--
   }
 
+  /** The link to this member will be closed, so gossip must go around it. */
+  onLinkDraining(peer: PeerId): void {
+    for (const transport of this.#maps.values()) transport.onLinkDraining(peer)
+  }
+
   /** Ends at once what the roster forbids now. What it allows opens a moment later, because that may call handlers. */
   applyRosterPermissions(): void {
     const links = [...this.#links.values()].filter(

@@ -165,6 +165,11 @@ export class MapTransport implements Transport {
     )
   }
 
+  onLinkDraining(peer: PeerId): void {
+    if (this.#channels.has(peer))
+      this.#callHandler('suspect', (handlers) => handlers.suspect?.(peer, true))
+  }
+
   onMessage({ link }: Channel, bytes: Uint8Array): void {
     this.#counters.messagesReceived++
     this.#counters.bytesReceived += bytes.byteLength

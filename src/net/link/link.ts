@@ -111,6 +111,8 @@ interface Acks {
 export class Link<Carrier extends Connection | MessageStream = Connection> {
   /** It is aborted if the peer is dead. */
   readonly connection: Carrier
+  /** It will be closed, and gossip already goes around it (`surplus-links.ts`). */
+  isDraining = false
   readonly #tuning: LinkTuning
   readonly #events: LinkEvents
   readonly #counters: TransportCounters

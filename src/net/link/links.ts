@@ -111,14 +111,19 @@ export class Links {
     for (const [peer, { link }] of this.#peers) if (link?.state === 'up') yield [peer, link]
   }
 
+  /** The link to a peer, if it is up. */
+  linkTo(peer: PeerId): Link | undefined {
+    const link = this.#peers.get(peer)?.link
+    return link?.state === 'up' ? link : undefined
+  }
+
   isUp(peer: PeerId): boolean {
-    return this.#peers.get(peer)?.link?.state === 'up'
+    return this.linkTo(peer) !== undefined
   }
 
   /** The connection that carries the link to a peer, if the link is up. */
   connectionTo(peer: PeerId): Connection | undefined {
-    const link = this.#peers.get(peer)?.link
-    return link?.state === 'up' ? link.connection : undefined
+    return this.linkTo(peer)?.connection
   }
 
   /** Of the given connections, those on which nothing has arrived for this long, and that no link watches by itself. */

@@ -1,44 +1,49 @@
-/** Prunes links when there are more than necessary; `neighbourhood.ts` says which. */
-import type { DialFailures } from '../dial/dial-failures.ts'
-import type { Dialler } from '../dial/dialler.ts'
-import type { Links } from './links.ts'
+/**
+ * Prunes links when there are more than necessary; `neighbourhood.ts` says which.
+ *
+ * Neighbours relay nothing between two daemons that they know to be linked, and no anti-entropy brings a lost Pub/Sub message.
+ * So a link is drained before it is closed: both ends leave it off their lists of neighbours while it still carries gossip.
+ */
 import { selectLinksToPrune } from '../discovery/neighbourhood.ts'
-import type { PeerExchange } from '../discovery/peer-exchange.ts'
-import type { ExchangeSchedule } from '../discovery/exchange-schedule.ts'
-import type { MemberView } from '../fleet-transport.ts'
+import type { Running, TransportHost } from '../running.ts'
 import type { PeerId } from '../transport.ts'
-import type { Libp2pTransportTuning } from '../tuning.ts'
 
-export interface SurplusParts {
-  links: Links
-  dialler: Dialler
-  exchange: PeerExchange
-  exchangeSchedule: ExchangeSchedule
-  dialFailures: DialFailures
-  members?: MemberView | undefined
-}
-
-/** Returns how many links are pruned. Their peers are notified first, so that they connect to others for a while. */
-export function pruneSurplusLinks(
-  self: PeerId,
-  { links, dialler, exchange, exchangeSchedule, dialFailures, members }: SurplusParts,
-  { linksWanted: wanted, linksMax: max, linkGraceMs: graceMs }: Libp2pTransportTuning,
-): number {
-  const views = [...links.entries()].map(([peer, { establishedAt: upAt }]) => ({
+/** The peers of pruned links are notified, so that they drain them too, and connect to others for a while. */
+export function pruneSurplusLinks(host: TransportHost, running: Running): void {
+  const { self, tuning, counters } = host
+  const { members } = host.options
+  const links = [...running.links.entries()]
+  // Until those have ended, the member list has paths that will be gone.
+  if (links.some(([, link]) => link.isDraining)) return
+  const views = links.map(([peer, { establishedAt: upAt }]) => ({
     peer,
     upAt,
-    links: exchange.linkCountOf(peer),
+    links: running.exchange.linkCountOf(peer),
     isAdvertised: members?.isLinkAdvertised?.(peer) === true,
   }))
-  const bounds = { wanted, max, graceMs }
+  const bounds = { wanted: tuning.linksWanted, max: tuning.linksMax, graceMs: tuning.linkGraceMs }
   const cutsOff = (peers: readonly PeerId[]): boolean => members?.isCutSet?.(peers) === true
   const pruned = selectLinksToPrune(self, views, bounds, performance.now(), Math.random, cutsOff)
   for (const peer of pruned) {
-    dialler.onLinkPruned(peer)
-    void exchangeSchedule.sendPeerListTo(peer, true).then(() => {
-      dialFailures.recordSurplusLinkClosed(peer)
-      links.disconnect(peer, 'there are enough links')
-    })
+    counters.linksGivenUp++
+    void running.exchangeSchedule.sendPeerListTo(peer, true)
+    drainLink(host, peer)
   }
-  return pruned.length
+}
+
+/** Both ends call this when one of them has decided to prune their link. */
+export function drainLink(host: TransportHost, peer: PeerId): void {
+  const running = host.running()
+  if (running === undefined) return
+  const { links, dialler, handlers } = running
+  dialler.onLinkPruned(peer)
+  host.dialFailures.recordSurplusLinkClosed(peer)
+  const link = links.linkTo(peer)
+  if (link === undefined || link.isDraining) return
+  link.isDraining = true
+  host.guard('suspect', () => handlers.suspect?.(peer, true))
+  host.channels.onLinkDraining(peer)
+  setTimeout(() => {
+    if (links.linkTo(peer) === link) links.disconnect(peer, 'there are enough links')
+  }, host.tuning.pruneDrainMs).unref()
 }

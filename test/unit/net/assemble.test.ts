@@ -108,6 +108,7 @@ describe('the peer-to-peer transport', () => {
       linkUp: (peer, address) => events.push(`up ${peer} ${address}`),
       linkDown: (peer, reason) => events.push(`down ${peer} ${reason}`),
       message: (peer, bytes) => events.push(`message ${peer} ${bytes.join()}`),
+      suspect: (peer, isSuspect) => events.push(`suspect ${peer} ${isSuspect}`),
       gossip: () => 'ignore',
     })
     running.node.getConnections = connections
@@ -263,13 +264,42 @@ describe('the peer-to-peer transport', () => {
     await time.pass(MINUTE_MS)
     const given = lines.filter(({ fate }) => fate !== 'open')
     assert.deepEqual(
-      given.map((line) => [line.fate, exchangesOn(line).at(-1)?.leaving]),
+      given.map((line) => [line.fate, exchangesOn(line).some(({ leaving }) => leaving)]),
       [['there are enough links', true]],
     )
     assert.deepEqual(
       [host.counters.linksGivenUp, dialled, failures()],
       [1, [], [`pruned ${given[0]?.remotePeer}`]],
     )
+  })
+
+  it('routes gossip around the links that it prunes before it closes them, and prunes no others meanwhile', async () => {
+    await start({
+      tuning: { linksWanted: 5, linksMax: 4, linkGraceMs: 500, surplusIntervalMs: 500 },
+    })
+    for (let number = 1; number <= 9; number++) await hear(await link(peerId(number)), {})
+    events = []
+    const upkeep = new TransportMaintenance(host, running)
+    await time.pass(500 + TUNING_DEFAULTS.pruneDrainMs - 1)
+    upkeep.stop()
+    const told = lines.filter((line) => exchangesOn(line).some(({ leaving }) => leaving))
+    const peers = told.map(({ remotePeer }) => remotePeer)
+    assert.equal(peers.length, 2)
+    assert.deepEqual(new Set(events), new Set(peers.map((peer) => `suspect ${peer} true`)))
+    await time.pass(1)
+    assert.deepEqual(
+      lines.filter(({ fate }) => fate !== 'open'),
+      told,
+    )
+  })
+
+  it('routes gossip around a link that the peer prunes, and then closes it', async () => {
+    await start()
+    const b = await link(B)
+    await hear(b, { leaving: true })
+    assert.deepEqual([events.at(-1), b.fate], [`suspect ${B} true`, 'open'])
+    await time.pass(TUNING_DEFAULTS.pruneDrainMs)
+    assert.equal(b.fate, 'there are enough links')
   })
 
   it('drops a connection whose gossip stream stays closed after three attempts to reopen it', async () => {

@@ -317,6 +317,7 @@ describe('libp2p transport', () => {
         linksMax: 7,
         linkGraceMs: 300,
         surplusIntervalMs: 100,
+        pruneDrainMs: 50,
         exploreIntervalMs: 1e9,
       }
       const hub = await net.fleetPeer('hub', { tuning })
