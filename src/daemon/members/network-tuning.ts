@@ -8,7 +8,7 @@ import { memoryLimit } from '../memory/memory-monitor.ts'
  * If there are more than this many times the wanted connections, some are closed. The limit is high enough that connections
  * do not open and close all the time.
  */
-const LINKS_MAX_FACTOR = 5 / 3
+export const LINKS_MAX_FACTOR = 5 / 3
 
 /** Connections beyond the limit are accepted for a moment, so that the greeting can say why they are refused. */
 const REFUSED_AT_ONCE_MAX = 16

@@ -42,7 +42,7 @@ const { seed, members, links, count, shapes, fleets, builds } = program(
 
 function describe({ everywhereMs, lostMessages, sentMessages }: Delivery): string {
   const [p50, p99] = [0.5, 0.99].map((fraction) => Math.round(quantile(everywhereMs, fraction)))
-  return `a write everywhere: p50 ${p50} ms, p99 ${p99} ms; ${lostMessages} of ${sentMessages} deliveries of Pub/Sub lost`
+  return `a write everywhere: p50 ${p50} ms, p99 ${p99} ms; ${lostMessages.length} of ${sentMessages} deliveries of Pub/Sub lost`
 }
 
 await campaign(async () => {
@@ -63,9 +63,12 @@ await campaign(async () => {
             hasHubs: shape === 'hubs',
             rootOf: (index) => (isReleased(index) ? released : undefined),
           })
+          // Up to 0.6.0 a daemon does not drain a link that is pruned, and messages are lost.
+          if (shape === 'mesh' && build !== 'new') await sites.untilPruned(links)
           const calm = await broadcast(sites.members, 'calm', count)
           console.log(`${title}\n  no fault: ${describe(calm)}`)
-          isPassed &&= calm.lostMessages === 0
+          for (const lost of calm.lostMessages) console.log(`  lost: ${lost}`)
+          isPassed &&= calm.lostMessages.length === 0
           await sites.losePackets()
           const faulty = await broadcast(sites.survivors, 'faulty', count, () => sites.killTenth())
           console.log(`  1 % loss, a tenth killed: ${describe(faulty)}`)

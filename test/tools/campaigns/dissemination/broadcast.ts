@@ -15,7 +15,8 @@ export interface Delivery {
   everywhereMs: number[]
   /** One for each message and subscriber. */
   sentMessages: number
-  lostMessages: number
+  /** Each names its publisher and its subscriber. */
+  lostMessages: string[]
 }
 
 /** `topic` is new for each call. `halfway` runs beside the writes. Throws if a write does not reach every member. */
@@ -58,9 +59,16 @@ export async function broadcast(
     await eventually('every write on every member', () =>
       [...writes.values()].every(({ seenBy }) => seenBy.size === members.length),
     )
-    const lost = (): number =>
-      subscribers.reduce((sum, one) => sum + count - messagesOf(one, (text) => writes.has(text)), 0)
-    await until('every message', () => lost() === 0, { waitMs: LOST_AFTER_MS }).catch(() => 0)
+    const lost = (): string[] =>
+      subscribers.flatMap((one, to) => {
+        const received = messagesOf(one)
+        return [...writes.keys()].flatMap((key, n) => {
+          const from = members.at(-1 - (n % members.length))!
+          return received.has(key) ? [] : [`${key} from ${from.label} to ${members[to]!.label}`]
+        })
+      })
+    const isComplete = (): boolean => lost().length === 0
+    await until('every message', isComplete, { waitMs: LOST_AFTER_MS }).catch(() => 0)
     return {
       everywhereMs: [...writes.values()].map(({ sentAt, seenAt }) => seenAt - sentAt),
       sentMessages: count * members.length,
@@ -82,12 +90,11 @@ async function untilSubscribed(
     const probe = `probe ${at}`
     await eventually('a first message at every subscriber', async () => {
       await Promise.all([publisher.ask('PUBLISH', topic, probe), rest(EVERY_MS)])
-      return subscribers.every((one) => messagesOf(one, (text) => text === probe) > 0)
+      return subscribers.every((one) => messagesOf(one).has(probe))
     })
   }
 }
 
-/** Counts different ones. */
-function messagesOf({ replies }: WireClient, isWanted: (text: string) => boolean): number {
-  return new Set(replies.map(({ items }) => items?.[2]?.text ?? '').filter(isWanted)).size
+function messagesOf({ replies }: WireClient): Set<string> {
+  return new Set(replies.map(({ items }) => items?.[2]?.text ?? ''))
 }
