@@ -12,7 +12,6 @@ export interface Change {
   last: Dot
   /** It writes the values of its key again, with another TTL. */
   rewrites: boolean
-  removes: boolean
   /** It adds to a key that shows nothing, and replaces nothing. */
   creates: boolean
   /** Of what it writes. The reset of a counter has none. */
@@ -29,7 +28,6 @@ export function changeOf(stamp: Stamp, last: Dot, exchange: Exchange): Change | 
     wall,
     last,
     rewrites: does === 'expire',
-    removes: does === 'remove',
     creates: before.subkeys.size === 0 && does !== 'replace' && does !== 'remove',
     deadline: does === 'remove' ? Infinity : after.deadline,
   }

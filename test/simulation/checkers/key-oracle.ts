@@ -112,6 +112,8 @@ export class KeyOracle {
   mayBeForced = false
   /** Whether increments that a reset has removed may return. */
   mayUndoResets = false
+  /** Whether the node under check may have a command of this key in part, or without an earlier one, in format 1. */
+  mayMisdate = false
   readonly #key: string
   readonly #audit: Audit
   readonly #writes: Write[] = []
@@ -186,9 +188,8 @@ export class KeyOracle {
     }
   }
 
-  /** Checks a read. `mayOutlast`: whether, in format 1, a write that has arrived in part explains a later deadline. */
-  read(reader: Reader, view: View, mayOutlast: (deadline: number) => boolean): void {
-    this.#check(reader.name, reader.wall, view, this.#verdicts(reader), mayOutlast)
+  read(reader: Reader, view: View): void {
+    this.#check(reader.name, reader.wall, view, this.#verdicts(reader))
   }
 
   /**
@@ -315,14 +316,9 @@ export class KeyOracle {
   }
 
   /** Returns the writes that the view is known to show. */
-  #check(
-    who: string,
-    wall: number,
-    view: View,
-    verdicts: Verdict[],
-    mayOutlast?: (deadline: number) => boolean,
-  ): Set<Write> {
+  #check(who: string, wall: number, view: View, verdicts: Verdict[]): Set<Write> {
     const at = (): string => `${who} at ${timeText(wall)} has ${this.#key} = ${viewText(view)}`
+    const mayMisdate = (): boolean => this.#audit.excuses({ 'format-1': this.mayMisdate })
     const shown: Verdict[] = []
     for (const [subkey, text] of view.subkeys) {
       const ofSubkey = verdicts.filter(
@@ -332,6 +328,7 @@ export class KeyOracle {
     }
     for (const { write, ban, mayReturn } of shown) {
       if (mayReturn !== undefined) this.#audit.excuses(mayReturn)
+      if (ban?.[0] === 'outlived' && mayMisdate()) continue
       check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
     }
     const isFixed = shown.some(({ write }) => write.isFixed)
@@ -365,11 +362,16 @@ export class KeyOracle {
     if (view.subkeys.size > 0) {
       const least = Math.max(wall + 1, ...[...live, ...shown].map(({ earliest }) => earliest))
       const most = Math.max(...verdicts.map(({ ban, latest }) => (ban === undefined ? latest : 0)))
-      check(view.deadline >= least, 'TTL too short', () => `${at()}, not ${untilText(least)}`)
-      const isBounded =
-        view.deadline <= most ||
-        this.#audit.excuses({ 'format-1': mayOutlast?.(view.deadline) === true })
-      check(isBounded, 'TTL too long', () => `${at()}, not ${untilText(most)}`)
+      check(
+        view.deadline >= least || mayMisdate(),
+        'TTL too short',
+        () => `${at()}, not ${untilText(least)}`,
+      )
+      check(
+        view.deadline <= most || mayMisdate(),
+        'TTL too long',
+        () => `${at()}, not ${untilText(most)}`,
+      )
     }
     return new Set(shown.map(({ write }) => write))
   }

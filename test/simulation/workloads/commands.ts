@@ -30,7 +30,7 @@ import { checkCounts, keysIn } from '../checkers/counts.ts'
 import { KeyOracle, viewText } from '../checkers/key-oracle.ts'
 import type { Member, Reader } from '../checkers/key-oracle.ts'
 import { Knowledge, surelyKnows, mayKnow } from '../checkers/knowledge.ts'
-import type { FirstDot, Stamp } from '../checkers/knowledge.ts'
+import type { FirstDot, Known, Stamp } from '../checkers/knowledge.ts'
 import { Watchers } from '../checkers/watchers.ts'
 import { DAY_MS } from '../scenario.ts'
 
@@ -51,6 +51,8 @@ interface Key {
   /** A node has written while it lacked its own commands of this key, which a version vector cannot express. */
   isForgotten: boolean
   hasIncrement: boolean
+  /** It was set to a number with a fraction, to which an increment in format 1 is not added (K12). */
+  hasFraction: boolean
   /** It was touched before the last node switched to format 2. */
   isOld: boolean
   hasTtl: boolean
@@ -215,6 +217,7 @@ export class CommandClients implements Observer {
         isInDoubt: false,
         isForgotten: false,
         hasIncrement: false,
+        hasFraction: false,
         isOld,
         hasTtl: false,
         hasFormat2Ttl: false,
@@ -326,7 +329,9 @@ export class CommandClients implements Observer {
       const key = this.#key(words[1]!)
       key.isOld ||= exchange.format === 1
       key.hasIncrement ||= /INCR|DECR/.test(words.join())
+      key.hasFraction ||= words[0]!.endsWith('SET') && words.some((word) => word.includes('.'))
       const stamp = this.#knowledge.stamp(node, first)
+      key.oracle.mayMisdate = inFlightInFormat1(key, stamp.knew, hadApplied).length > 0
       const change = changeOf(stamp, last, exchange)
       if (change !== undefined) {
         for (const earlier of key.changes)
@@ -350,7 +355,8 @@ export class CommandClients implements Observer {
   // The oracle.
 
   /** Whoever has heard of a command that the oracle has left out for this, has also heard of the race. */
-  #mayShowRace(node: SimNode, { isOld, hasTtl, races }: Key): boolean {
+  #mayShowRace(node: SimNode, { isOld, hasTtl, races, hasIncrement, hasFraction }: Key): boolean {
+    if (isOld && hasIncrement && hasFraction) return true
     if (!isOld || !hasTtl) return false
     const known = this.#knowledge.of(node)
     return (
@@ -409,22 +415,13 @@ export class CommandClients implements Observer {
       if (known.includes(node)) this.#knowledge.compare(node, known)
       const reader = this.#reader(node)
       for (const [name, key] of this.#keys) {
-        const isInFlight = ({ stamp, last }: Change): boolean =>
-          !surelyKnows(reader.known, stamp) &&
-          mayKnow(reader.known, stamp) &&
-          !hasApplied(node, last)
-        const inFlight = key.isOld && key.hasTtl ? key.changes.filter(isInFlight) : []
+        const inFlight = inFlightInFormat1(key, reader.known, (dot) => hasApplied(node, dot))
         if (audit.skips('Redis replies', this.#waiversOf(key))) continue
         if (audit.skips('Redis replies', { 'after-amnesia': !known.includes(node) })) continue
         const mayRace = this.#mayShowRace(node, key) || inFlight.some(({ rewrites }) => rewrites)
         if (audit.skips('Redis replies', { 'format-1': mayRace })) continue
-        const mayOutlast = (shown: number): boolean =>
-          inFlight.some(({ deadline, removes }) =>
-            shown === Infinity
-              ? deadline !== Infinity
-              : removes && !node.live.replica.watermarks.isOrderGuaranteed,
-          )
-        const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name), mayOutlast)
+        key.oracle.mayMisdate = inFlight.length > 0
+        const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name))
         audit.judge('Redis replies', read, { 'reader-diverged': this.#hasLostWriteOf(node, key) })
       }
     }
@@ -484,6 +481,18 @@ export class CommandClients implements Observer {
       )
     }
   }
+}
+
+/** The commands of which a node may have seen a part, or a consequence, without having all that they wrote. */
+function inFlightInFormat1(
+  key: Key,
+  known: Known,
+  isApplied: (dot: FirstDot) => boolean,
+): Change[] {
+  if (!key.isOld || !key.hasTtl) return []
+  return key.changes.filter(
+    ({ stamp, last }) => !surelyKnows(known, stamp) && mayKnow(known, stamp) && !isApplied(last),
+  )
 }
 
 function hasApplied(node: SimNode, dot: FirstDot): boolean {
