@@ -59,7 +59,9 @@ export class Recovery {
     if (faults.hasMemoryLimits && !this.#fleet.audit.excuses({ poison })) this.#checkFullMaps()
     faults.endMemoryLimits()
     this.#checkPoison()
-    if (this.#world.workload === 'batches') this.#checkOrderUnderLoad()
+    // A lone survivor has no peer to return to order with: it does once the departed are removed.
+    if (this.#world.workload === 'batches' && this.#sim.peers.length > 1)
+      this.#checkOrderUnderLoad()
     this.#checkAgreement()
     if (this.#world.isLegacy === true) return
     this.#refound()
