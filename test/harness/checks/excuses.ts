@@ -258,6 +258,15 @@ export const EXCUSES = {
       'or if the daemon that made that write was removed or forgotten before it had spread. The same holds if that daemon has lost the write, and only one that is away still has it.',
     mutant: 'S3 writers',
   },
+  'unknown-writer': {
+    checkers: ['sessions'],
+    covers:
+      'one write that a session has read on a reader, while the next node has not heard of its writer',
+    page: 'concepts/sessions.md',
+    sentence:
+      'After a read on a leaf that only reads, it can also miss the writes of a member that the next daemon has not heard of yet.',
+    mutant: 'S3 writers',
+  },
   'session-fetches': {
     checkers: ['recovery'],
     covers: 'the bytes of the pulls for waiting sessions',

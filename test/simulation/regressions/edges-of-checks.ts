@@ -17,6 +17,20 @@ export const EDGES_OF_CHECKS: Regression[] = [
     ]),
   ],
   [
+    'a session that comes from a reader can miss the write of a member that its next daemon does not know',
+    formedScenario(
+      841_006_946,
+      { readers: 1, isFormed: false, hidden: 0, endMs: 581, faults: { linkDelay: [1, 20] } },
+      [
+        [0, 7, write(1, put(3, 4))],
+        [78, 11, { do: 'partition', side: [0, 2], ms: 749 }],
+        [104, 72, { do: 'session', session: 1, node: 2 }],
+        [47, 79, write(0, put(2, 8), put(2, 0))],
+        [105, 79, { do: 'session', session: 1, node: 0 }],
+      ],
+    ),
+  ],
+  [
     'a copy of a disk brings back a command that was never acknowledged',
     formedScenario(
       760002601,

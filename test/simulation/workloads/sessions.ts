@@ -115,10 +115,17 @@ export class Sessions implements Observer {
       const present = [writer, ...componentOf(fleet.network, node)]
       return writer.lostDataAt > -Infinity && isLost(present, dot)
     }
+    const isUnheardOf = (dot: Dot): boolean =>
+      role === 'reader' &&
+      judge?.awake === true &&
+      fleet.roster.lists.of(judge).get(fleet.mutations.get(dot)!.writer.id) === undefined
     const ofWrite = (dot: Dot): Excuses =>
       isLost(fleet.nodes, dot)
         ? { 'lost-disk': gone || isLostWithWriter(dot), 'reader-diverged': role === 'reader' }
-        : { 'forgotten-holder': isLost(remembered, dot) || isAwayAndLostByWriter(dot) }
+        : {
+            'forgotten-holder': isLost(remembered, dot) || isAwayAndLostByWriter(dot),
+            'unknown-writer': isUnheardOf(dot),
+          }
     fleet.audit.judge('sessions', () =>
       checkHasAll(fleet, 'session sees its past', node, seen, ofWrite),
     )
