@@ -28,7 +28,7 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
     name: 'verdict founder',
     what: 'a founder that has found a peer ahead ends its sync after a few items, and names an early time',
     file: 'self/completeness.js',
-    find: `this.#assumedAsOf ??= { wall };`,
+    find: `this.#assumedAsOf ??= { wall: this.syncedAsOf || wall };`,
     replace: `this.#assumedAsOf = { wall: 1 };`,
     also: [
       {
