@@ -59,9 +59,7 @@ export class Recovery {
     if (faults.hasMemoryLimits && !this.#fleet.audit.excuses({ poison })) this.#checkFullMaps()
     faults.endMemoryLimits()
     this.#checkPoison()
-    // A lone survivor has no peer to return to order with: it does once the departed are removed.
-    if (this.#world.workload === 'batches' && this.#sim.peers.length > 1)
-      this.#checkOrderUnderLoad()
+    if (this.#world.workload === 'batches') this.#checkOrderUnderLoad()
     this.#checkAgreement()
     if (this.#world.isLegacy === true) return
     this.#refound()
@@ -146,6 +144,7 @@ export class Recovery {
   #checkOrderUnderLoad(): void {
     const { causes, registers, peers } = this.#sim
     const { audit, mutations, random } = this.#fleet
+    if (audit.excuses({ 'lone-survivor': peers.length <= 1 })) return
     const isLost = (actor: ActorId): boolean =>
       audit.excuses({
         ...mutations.excusesOfActor(actor),

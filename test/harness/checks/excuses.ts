@@ -183,6 +183,14 @@ export const EXCUSES = {
     sentence: 'Within some minutes a daemon logs `ORDER_BROKEN`, and all say `kept` again.',
     mutant: 'O9 time',
   },
+  'lone-survivor': {
+    checkers: ['recovery'],
+    covers: 'the return to order of a node without peers, until the departed are removed',
+    page: ORDER_PAGE,
+    sentence:
+      'A daemon that had already shown later writes stays in `catching-up` for that writer.',
+    mutant: 'O9 time',
+  },
   'order-presumed': {
     checkers: [...ORDER, 'alarms'],
     covers: 'the writes that a node had at its alarm, which is justified only during an incident',
