@@ -51,6 +51,7 @@ interface Key {
   /** A node has written while it lacked its own commands of this key, which a version vector cannot express. */
   isForgotten: boolean
   hasIncrement: boolean
+  hasFormat1Increment: boolean
   /** It was set to a number with a fraction, to which an increment in format 1 is not added (K12). */
   hasFraction: boolean
   /** It was touched before the last node switched to format 2. */
@@ -217,6 +218,7 @@ export class CommandClients implements Observer {
         isInDoubt: false,
         isForgotten: false,
         hasIncrement: false,
+        hasFormat1Increment: false,
         hasFraction: false,
         isOld,
         hasTtl: false,
@@ -328,7 +330,9 @@ export class CommandClients implements Observer {
       )
       const key = this.#key(words[1]!)
       key.isOld ||= exchange.format === 1
-      key.hasIncrement ||= /INCR|DECR/.test(words.join())
+      const isIncrement = /INCR|DECR/.test(words.join())
+      key.hasIncrement ||= isIncrement
+      key.hasFormat1Increment ||= isIncrement && exchange.format === 1
       key.hasFraction ||= words[0]!.endsWith('SET') && words.some((word) => word.includes('.'))
       const stamp = this.#knowledge.stamp(node, first)
       key.oracle.mayMisdate = inFlightInFormat1(key, stamp.knew, hadApplied).length > 0
@@ -355,8 +359,9 @@ export class CommandClients implements Observer {
   // The oracle.
 
   /** Whoever has heard of a command that the oracle has left out for this, has also heard of the race. */
-  #mayShowRace(node: SimNode, { isOld, hasTtl, races, hasIncrement, hasFraction }: Key): boolean {
-    if (isOld && hasIncrement && hasFraction) return true
+  #mayShowRace(node: SimNode, key: Key): boolean {
+    const { isOld, hasTtl, races } = key
+    if (key.hasFormat1Increment && key.hasFraction) return true
     if (!isOld || !hasTtl) return false
     const known = this.#knowledge.of(node)
     return (
