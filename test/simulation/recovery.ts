@@ -117,7 +117,9 @@ export class Recovery {
       fleet.audit.excuses({
         'memory-full': !hasRoom,
         'no-complete-copy': this.#hasNoCompleteCopy,
-        'format-1': fleet.running.every(({ live }) => live.replica.format === 1),
+        'format-1':
+          this.#world.format !== 'format 2' &&
+          fleet.running.every(({ live }) => live.replica.format === 1),
       })
     if (fleet.running.some((node) => this.#stateOf(node) === 'syncing') && !isExcused()) {
       this.#sim.eventuallyAll(
@@ -144,7 +146,6 @@ export class Recovery {
   #checkOrderUnderLoad(): void {
     const { causes, registers, peers } = this.#sim
     const { audit, mutations, random } = this.#fleet
-    if (audit.excuses({ 'lone-survivor': peers.length <= 1 })) return
     const isLost = (actor: ActorId): boolean =>
       audit.excuses({
         ...mutations.excusesOfActor(actor),
@@ -164,9 +165,11 @@ export class Recovery {
         this.#fleet.pass(random.int(1, 200))
       }
       const late = peers.find((node) => !isInOrder(node))
-      return late && !audit.excuses({ 'no-complete-copy': this.#hasNoCompleteCopy })
-        ? late.id
-        : undefined
+      const excuses = {
+        'no-complete-copy': this.#hasNoCompleteCopy,
+        'lone-survivor': peers.length === 1,
+      }
+      return late && !audit.excuses(excuses) ? late.id : undefined
     })
   }
 

@@ -50,13 +50,13 @@ interface Key {
   isInDoubt: boolean
   /** A node has written while it lacked its own commands of this key, which a version vector cannot express. */
   isForgotten: boolean
-  hasIncrement: boolean
   hasFormat1Increment: boolean
   /** It was set to a number with a fraction, to which an increment in format 1 is not added (K12). */
   hasFraction: boolean
   /** It was touched before the last node switched to format 2. */
   isOld: boolean
-  hasTtl: boolean
+  /** The earliest deadline that it has had. */
+  firstDeadline: number
   /** A command in format 2 has left it with a TTL. */
   hasFormat2Ttl: boolean
   /** The commands that had an effect. */
@@ -93,6 +93,8 @@ export class CommandClients implements Observer {
   readonly #failedStores = new Set<SimNode>()
   /** When each node had last lost data, as of its latest start. */
   readonly #lostDataAt = new Map<SimNode, number>()
+  /** The latest time that any clock has shown. */
+  #latestWall = 0
   #hasSwitched = false
   #commands = 0
 
@@ -129,8 +131,9 @@ export class CommandClients implements Observer {
       'bad-memory': this.#hasSpreadBadMemory && has('bad-memory'),
       'reused-dots': this.#causes.hasReusedDots && has('reused-dots'),
       'after-amnesia': key.isForgotten,
-      'wrong-clock': this.#causes.clockErrorMs > DAY_MS && key.hasIncrement,
+      'wrong-clock': this.#causes.clockErrorMs > DAY_MS && key.mutations.some(freesTombstone),
       'unknown-outcome': key.isInDoubt,
+      'format-1': key.hasFormat1Increment && key.hasFraction,
     }
   }
 
@@ -217,11 +220,10 @@ export class CommandClients implements Observer {
         mutations: [],
         isInDoubt: false,
         isForgotten: false,
-        hasIncrement: false,
         hasFormat1Increment: false,
         hasFraction: false,
         isOld,
-        hasTtl: false,
+        firstDeadline: Infinity,
         hasFormat2Ttl: false,
         changes: [],
         races: [],
@@ -330,9 +332,7 @@ export class CommandClients implements Observer {
       )
       const key = this.#key(words[1]!)
       key.isOld ||= exchange.format === 1
-      const isIncrement = /INCR|DECR/.test(words.join())
-      key.hasIncrement ||= isIncrement
-      key.hasFormat1Increment ||= isIncrement && exchange.format === 1
+      key.hasFormat1Increment ||= /INCR|DECR/.test(words.join()) && exchange.format === 1
       key.hasFraction ||= words[0]!.endsWith('SET') && words.some((word) => word.includes('.'))
       const stamp = this.#knowledge.stamp(node, first)
       key.oracle.mayMisdate = inFlightInFormat1(key, stamp.knew, hadApplied).length > 0
@@ -343,15 +343,15 @@ export class CommandClients implements Observer {
         key.changes.push(change)
       }
       if (after.deadline !== Infinity) {
-        key.hasTtl = true
+        key.firstDeadline = Math.min(key.firstDeadline, after.deadline)
         key.hasFormat2Ttl ||= exchange.format === 2
         this.lastDeadline = Math.max(this.lastDeadline, after.deadline)
       }
       key.stamps.push(stamp)
       key.latest.set(node, { stamp, exchange })
       const { audit } = this.#fleet
-      const waivers = { ...this.#waiversOf(key), 'format-1': this.#mayShowRace(node, key) }
-      if (audit.skips('Redis replies', waivers)) continue
+      if (audit.skips('Redis replies', this.#waiversOf(key))) continue
+      if (audit.skips('Redis replies', { 'format-1': this.#mayShowRace(node, key) })) continue
       audit.judge('Redis replies', () => key.oracle.acknowledged(node.id, stamp, label, exchange))
     }
   }
@@ -360,13 +360,12 @@ export class CommandClients implements Observer {
 
   /** Whoever has heard of a command that the oracle has left out for this, has also heard of the race. */
   #mayShowRace(node: SimNode, key: Key): boolean {
-    const { isOld, hasTtl, races } = key
-    if (key.hasFormat1Increment && key.hasFraction) return true
-    if (!isOld || !hasTtl) return false
+    const { isOld, firstDeadline, races } = key
+    if (!isOld || firstDeadline === Infinity) return false
+    // Each node purges by its own clock.
+    if (this.#causes.hadWrongClock && firstDeadline <= this.#latestWall) return true
     const known = this.#knowledge.of(node)
-    return (
-      this.#causes.hadWrongClock || races.some((pair) => pair.every((one) => mayKnow(known, one)))
-    )
+    return races.some((pair) => pair.every((one) => mayKnow(known, one)))
   }
 
   #reader(node: SimNode): Reader {
@@ -380,6 +379,7 @@ export class CommandClients implements Observer {
     for (const node of fleet.running) this.#knowledge.readContext(node)
     const members = fleet.peers.filter((node) => !this.#fleet.roster.removed.has(node))
     const walls = fleet.nodes.map((node) => fleet.now(node).wall)
+    this.#latestWall = Math.max(this.#latestWall, ...walls)
     const readers = members.map((node) => this.#member(node, walls))
     // A reader raises no alarm, and can carry the knowledge of an extension from one member to another.
     const mayAlarmFollow =
@@ -494,7 +494,7 @@ function inFlightInFormat1(
   known: Known,
   isApplied: (dot: FirstDot) => boolean,
 ): Change[] {
-  if (!key.isOld || !key.hasTtl) return []
+  if (!key.isOld || key.firstDeadline === Infinity) return []
   return key.changes.filter(
     ({ stamp, last }) => !surelyKnows(known, stamp) && mayKnow(known, stamp) && !isApplied(last),
   )
