@@ -4,6 +4,7 @@ import { LENGTH_BYTES, offsetOf, SlabAllocator } from '../../../../src/core/map/
 import type { Address } from '../../../../src/core/map/slabs.ts'
 
 const SLAB_BYTES_MAX = 64 * 1024
+const CONTENTS_BYTES_MAX = 2048
 
 /** What is stored in slabs, and the contents that each record should have. */
 class Tenants {
@@ -40,12 +41,14 @@ class Tenants {
     const bytes = [...this.all.values()].reduce((sum, { length }) => sum + length, 0)
     const { liveBytes } = this.slabs
     assert.ok(liveBytes >= bytes && liveBytes <= bytes + 5 * this.all.size)
-    assert.ok(room <= 2 * liveBytes + SLAB_BYTES_MAX, `${room} bytes for ${bytes}`)
+    // A full slab ends with a tail that the next record did not fit into. Only the newest can be sparse.
+    const tails = used.size * (LENGTH_BYTES + CONTENTS_BYTES_MAX)
+    assert.ok(room <= 2 * liveBytes + tails + SLAB_BYTES_MAX, `${room} bytes for ${bytes}`)
   }
 }
 
 const step = fc.record({
-  adds: fc.array(fc.nat(2048), { maxLength: 30 }),
+  adds: fc.array(fc.nat(CONTENTS_BYTES_MAX), { maxLength: 30 }),
   releases: fc.array(fc.nat(), { maxLength: 30 }),
 })
 
