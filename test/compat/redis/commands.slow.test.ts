@@ -6,9 +6,9 @@ import type { WireClient, WireReply } from '../../harness/redis.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { drawCommand, drawOrderedCommand } from './random-commands.ts'
 import { SCALE } from '../../harness/scale.ts'
+import { SEED as FIRST_SEED } from '../../harness/seed.ts'
 
 const SEEDS = 10 * SCALE
-const FIRST_SEED = Number(process.env['HEARSAY_SEED'] ?? 1)
 const DRAWS = [
   { subject: 'strings, hashes and sets', draw: drawCommand, batches: 40, batchMax: 8 },
   { subject: 'sorted sets, lists and floats', draw: drawOrderedCommand, batches: 25, batchMax: 24 },

@@ -3,7 +3,6 @@
  * that is wrong. The daemon survives, counts the errors, and continues with the other peers.
  */
 import assert from 'node:assert/strict'
-import { randomBytes, randomInt } from 'node:crypto'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -22,6 +21,8 @@ import { RawPeer } from '../../unit/net/libp2p-support.ts'
 import { bytes, converged, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { SCALE } from '../../harness/scale.ts'
+import { SEED } from '../../harness/seed.ts'
+import { Seeded } from '../../harness/seeded.ts'
 
 /** Connections by the peer that sends well-formed frames with random contents. */
 const GARBAGE_LINKS = 25 * SCALE
@@ -29,10 +30,12 @@ const MESSAGES_PER_LINK = 20
 const TYPES_MAX = 18
 const RSS_GROWTH_BYTES_MAX = 256 * 1024 * 1024
 
+const random = new Seeded(SEED)
+
 describe('a peer of the fleet that sends garbage', () => {
   const fleet = useFleet()
   const { map, hash } = deriveClusterIdentity(undefined)
-  const encrypters = () => admissionEncrypters([], randomBytes(16), () => undefined)
+  const encrypters = () => admissionEncrypters([], random.bytes(16), () => undefined)
 
   async function rawPeer(): Promise<RawPeer> {
     const raw = await RawPeer.start(await generateKeyPair('Ed25519'), encrypters())
@@ -68,7 +71,7 @@ describe('a peer of the fleet that sends garbage', () => {
         versionMin: 1,
         versionMax: 1,
         map: map as Uint8Array<ArrayBuffer>,
-        nonce: randomBytes(8),
+        nonce: Buffer.from(random.bytes(8)),
         name: 'garbage',
       }),
     )
@@ -103,7 +106,7 @@ describe('a peer of the fleet that sends garbage', () => {
     const rssBefore = (await a.client.status()).memory.rssBytes
     const piece = encodeFrame('bulk', false, new Uint8Array(PIECE_BYTES))
     const kinds: [what: string, send: (stream: Stream) => Promise<void> | void][] = [
-      ['no frames', (stream) => write(stream, randomBytes(100_000).fill(0xff, 0, 8))],
+      ['no frames', (stream) => write(stream, random.bytes(100_000).fill(0xff, 0, 8))],
       ['a length above the largest', (stream) => write(stream, Buffer.from('ffffff7f00', 'hex'))],
       ['an empty frame', (stream) => write(stream, Uint8Array.of(0))],
       ['an unknown header', (stream) => write(stream, Uint8Array.of(2, 0xf0, 1))],
@@ -183,7 +186,7 @@ describe('a peer of the fleet that sends garbage', () => {
     const [a, b] = await honest()
     const publish = await gossiper(a)
     await until('garbage to be refused', async () => {
-      for (const size of [0, 1, 100, 10_000]) await publish(randomBytes(size))
+      for (const size of [0, 1, 100, 10_000]) await publish(random.bytes(size))
       await publish(garbage().subarray(1))
       return (await a.client.status()).transport.gossipRejected >= 20
     })
@@ -198,7 +201,7 @@ describe('a peer of the fleet that sends garbage', () => {
     let sent = 0
     await until('gossip to be refused', async () => {
       await publish(gossipOf(`key ${sent++}`))
-      await publish(randomBytes(100))
+      await publish(random.bytes(100))
       return (await a.client.status()).transport.gossipRejected >= 3
     })
     // By then, everything that came before is in the map, or never will be.
@@ -207,7 +210,7 @@ describe('a peer of the fleet that sends garbage', () => {
   })
 
   function gossipOf(key: string): Uint8Array {
-    const dot = { actor: toBinaryString(randomBytes(16)), counter: 1 }
+    const dot = { actor: toBinaryString(random.bytes(16)), counter: 1 }
     const at = { ...dot, ms: Date.now(), tick: 0, expiry: 0 }
     const item = makeRegister({ ...at, key, value: bytes('value') }, hash)
     return encodeGossip([{ dot, item, supersedes: [], announcedBytes: 0 }], 1_000, 60_000)[0]!
@@ -216,22 +219,22 @@ describe('a peer of the fleet that sends garbage', () => {
 
 /** A type byte, and fields that are valid protobuf but have random numbers and bytes. */
 function garbage(): Buffer {
-  return Buffer.concat([Buffer.of(randomInt(1, TYPES_MAX)), fields(2)])
+  return Buffer.concat([Buffer.of(random.int(1, TYPES_MAX - 1)), fields(2)])
 }
 
 function fields(depth: number): Buffer {
-  const parts: Buffer[] = []
-  for (let left = randomInt(0, 8); left > 0; left--) {
-    const number = randomInt(1, 11)
-    if (randomInt(2) === 0) {
+  const parts: Uint8Array[] = []
+  for (let left = random.int(0, 7); left > 0; left--) {
+    const number = random.int(1, 10)
+    if (random.chance(1 / 2)) {
       // Small ones among them: session numbers.
-      const value = randomInt(2) === 0 ? randomInt(4) : randomInt(2 ** 47)
+      const value = random.chance(1 / 2) ? random.int(0, 3) : random.int(0, 2 ** 47)
       parts.push(Buffer.of(number << 3), varint(value))
     } else {
       const body =
-        depth > 0 && randomInt(3) === 0
+        depth > 0 && random.chance(1 / 3)
           ? fields(depth - 1)
-          : randomBytes([0, 8, 16, 33][randomInt(4)]!)
+          : random.bytes(random.pick([0, 8, 16, 33]))
       parts.push(Buffer.of((number << 3) | 2), varint(body.length), body)
     }
   }

@@ -22,10 +22,10 @@ import { WAIT_MS } from '../../harness/waits.ts'
 import { batchOf, randomOf } from './store-batches.ts'
 import { contentOf, isCode, Model, put, textKey } from '../../integration/contract/store-model.ts'
 import { unsyncedAcknowledgements } from './store-trace.ts'
+import { SEED } from '../../harness/seed.ts'
 
 const run = promisify(execFile)
 const CHILD = fileURLToPath(new URL('store-child.js', import.meta.url))
-const SEED = Number(process.env['HEARSAY_SEED'] ?? Math.floor(Math.random() * 2 ** 31))
 
 /** How much of a store's tables is in the memory of this process, in KiB. */
 async function tablesResidentKiB(directory: string): Promise<number> {
