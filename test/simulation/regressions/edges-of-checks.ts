@@ -234,4 +234,13 @@ export const EDGES_OF_CHECKS: Regression[] = [
       ],
     ),
   ],
+  [
+    "a full member can evict right after a reader's message",
+    formedScenario(1, { nodes: 3, readers: 2, endMs: 182_303 }, [
+      [22, 0, { do: 'limitMemory', node: 2, bytes: 20_000 }],
+      [37, 4_750, write(1, ...puts(10_055, 5, 8_000))],
+      [24, 8_774, { do: 'move', node: 4, member: 2 }],
+      [23, 18_795, { do: 'churn', node: 0, counters: 60 }],
+    ]),
+  ],
 ]
