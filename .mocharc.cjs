@@ -15,5 +15,9 @@ module.exports = {
   // For --parallel: test files side by side.
   jobs: Math.min(availableParallelism() + SPARE_JOBS, JOBS_MAX),
   'node-option': ['enable-source-maps'],
-  require: ['./dist/src/util/with-resolvers.js', './dist/test/harness/failures.js', './dist/test/harness/seed.js'],
+  require: [
+    './dist/src/util/with-resolvers.js',
+    './dist/test/harness/failures.js',
+    './dist/test/harness/seed.js',
+  ],
 }
