@@ -243,4 +243,12 @@ export const EDGES_OF_CHECKS: Regression[] = [
       [23, 18_795, { do: 'churn', node: 0, counters: 60 }],
     ]),
   ],
+  [
+    'the last member returns to order once one of an older release that has left is removed',
+    formedScenario(
+      1,
+      { format: 'format 1', kinds: ['older release'], workload: 'batches', endMs: 40_000 },
+      [[0, 100, { do: 'leave', node: 0 }]],
+    ),
+  ],
 ]
