@@ -1,4 +1,5 @@
 /** Injects the faults of networks, processes, clocks and memory limits. A step that is impossible is skipped. */
+import type { CoreEffect } from '../../src/core/contract/events.ts'
 import type { FleetChecks } from '../harness/fleet-checks.ts'
 import type { Observer } from '../harness/fleet-options.ts'
 import type { RedisFleet } from '../harness/redis-fleet.ts'
@@ -166,8 +167,16 @@ export class FaultInjector implements Observer {
     for (const node of this.#limits.keys()) this.#limitMemory(node, Infinity)
   }
 
+  /** Like an operator, asks again while the answer is that the member cannot be reached. */
   resync(reader: SimNode): void {
-    this.#damage.inject({ id: 0, do: 'resync', node: reader.index })
+    const fleet = this.#fleet
+    const ask = (): void => this.#damage.inject({ id: 0, do: 'resync', node: reader.index })
+    fleet.observers.push({
+      after: (node, _event, effects) => {
+        if (node === reader && effects.some(isResyncWithoutMember)) fleet.schedule(1_000, ask)
+      },
+    })
+    ask()
   }
 
   suspendAll(ms: number): void {
@@ -314,4 +323,8 @@ function setLimit({ engine }: SimNode, bytes: number): void {
   if (engine === undefined) return
   engine.replica.memory.set({ writes: bytes, peers: 2 * bytes })
   engine.replica.memory.heapShareBytes = bytes / 16
+}
+
+function isResyncWithoutMember(effect: CoreEffect): boolean {
+  return effect.type === 'resynced' && effect.result.outcome === 'no-member'
 }

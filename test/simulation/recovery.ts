@@ -206,9 +206,17 @@ export class Recovery {
 
   /** A reader equals its member, or reports that it has diverged and is equal after a resync (L8). */
   #checkReaders(): void {
-    const { readers } = this.#fleet
+    const fleet = this.#fleet
+    const { readers } = fleet
     const isEqual = (reader: SimNode): boolean => holdTheSame(reader, reader.member!)
     const ms = this.#agreeMs + SETTLE_MS
+    // A write that the members have lost makes a reader differ only once it is no longer held back.
+    this.#sim.eventuallyAll(
+      'held back for ever',
+      ms + holdBackTimeoutMs(fleet.settings),
+      readers,
+      (one) => one.live.status(fleet.now(one)).order.waitingWrites === 0,
+    )
     this.#sim.eventuallyAll(
       'equal or diverged',
       ms,
@@ -216,7 +224,7 @@ export class Recovery {
       (one) => isEqual(one) || one.live.divergence !== undefined,
     )
     for (const reader of readers) {
-      if (this.#fleet.audit.excuses({ 'reader-diverged': !isEqual(reader) }))
+      if (fleet.audit.excuses({ 'reader-diverged': !isEqual(reader) }))
         this.#sim.faults.resync(reader)
     }
     this.#sim.eventuallyAll('equal after resync', ms, readers, isEqual)

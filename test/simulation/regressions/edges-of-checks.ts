@@ -251,4 +251,41 @@ export const EDGES_OF_CHECKS: Regression[] = [
       [[0, 100, { do: 'leave', node: 0 }]],
     ),
   ],
+  [
+    'a reader whose link breaks during a resync is equal after the next one (L8)',
+    formedScenario(
+      844_012_429,
+      { nodes: 1, readers: 2, endMs: 730_934, faults: { linkDelay: [1, 1] } },
+      [
+        [36, 10_934, { do: 'partition', side: [1, 0], ms: 720_000 }],
+        [32, 35_519, { do: 'copyDisk', node: 0 }],
+        [35, 49_510, { do: 'throttle', node: 0, bandwidth: 8_000 }],
+        [37, 71_526, write(0, put(9_999, 4))],
+        [33, 125_141, { do: 'restoreDisk', node: 0, copy: 32, downMs: 1 }],
+      ],
+    ),
+  ],
+  [
+    'a reader that holds back a lost write diverges only when it stops waiting (L8)',
+    formedScenario(
+      841_004_560,
+      {
+        nodes: 3,
+        readers: 2,
+        isFormed: false,
+        joiners: 1,
+        endMs: 24_468,
+        faults: { linkDelay: [1, 10_000] },
+        repair: { interval: 30_000, removalHold: 60_000 },
+        expiry: { hold: 15_000 },
+        orderWait: 120_000,
+      },
+      [
+        [18, 23, { do: 'churn', node: 0, counters: 60 }],
+        [7, 1_712, { do: 'command', node: 0, line: 'ZADD window * c; PEXPIRE window 2000' }],
+        [11, 1_725, { do: 'putBack', node: 0, downMs: 3_000 }],
+        [10, 7_501, { do: 'putBack', node: 0, downMs: 1 }],
+      ],
+    ),
+  ],
 ]
