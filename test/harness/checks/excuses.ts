@@ -322,7 +322,7 @@ export const EXCUSES = {
   'wrong-clock': {
     checkers: ['alarms', 'commits', 'Redis replies', 'fast clock', 'recovery'],
     covers:
-      'one write that had expired by some clock; a counter with a freed tombstone, after clocks were wrong by days',
+      'one write that had expired by some clock; a counter whose tombstone is freed, or has expired on one node, after clocks were wrong by days',
     page: EXPIRY,
     sentence: 'Wrong clocks can lose an extension or a key without an alarm.',
     mutant: 'R12 doubt',

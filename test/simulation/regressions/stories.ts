@@ -69,6 +69,12 @@ export const STORIES: readonly Story[] = [
     steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
   },
   {
+    name: 'a reset holds again once a clock that was past its tombstone has been set',
+    nodes: 3,
+    steps:
+      '1: INCRBY k * | pass 500 | split 1 | 1: INCRBY k * | 0: DEL k | clock 1 3110400000 | pass 500 | heal | pass 20000 | 1: INCRBY k * | pass 500 | clock 1 0 | pass 20000 | expect k 20',
+  },
+  {
     name: 'a single node does not delete keys right after its clock jumps forward',
     nodes: 1,
     steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,

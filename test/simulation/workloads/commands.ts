@@ -6,6 +6,7 @@
  */
 import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/contract/events.ts'
 import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
+import { isVisible } from '../../../src/core/data-types/read/reading.ts'
 import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
@@ -50,6 +51,8 @@ interface Key {
   isInDoubt: boolean
   /** A node has written while it lacked its own commands of this key, which a version vector cannot express. */
   isForgotten: boolean
+  /** A command has run on a node whose wrong clock hid a tombstone of this key. */
+  hasMissedReset: boolean
   hasFormat1Increment: boolean
   /** It was set to a number with a fraction, to which an increment in format 1 is not added (K12). */
   hasFraction: boolean
@@ -131,10 +134,21 @@ export class CommandClients implements Observer {
       'bad-memory': this.#hasSpreadBadMemory && has('bad-memory'),
       'reused-dots': this.#causes.hasReusedDots && has('reused-dots'),
       'after-amnesia': key.isForgotten,
-      'wrong-clock': this.#causes.clockErrorMs > DAY_MS && key.mutations.some(freesTombstone),
+      'wrong-clock':
+        key.hasMissedReset ||
+        (this.#causes.clockErrorMs > DAY_MS && key.mutations.some(freesTombstone)),
       'unknown-outcome': key.isInDoubt,
       'format-1': key.hasFormat1Increment && key.hasFraction,
     }
+  }
+
+  #hidesTombstone(node: SimNode, { mutations }: Key): boolean {
+    if (this.#causes.clockErrorMs <= DAY_MS) return false
+    const { wall } = this.#fleet.now(node)
+    return mutations.some(({ actor, counter }) => {
+      const item = node.live.replica.held(actor, counter)
+      return item !== undefined && isTombstone(item) && !isVisible(item, wall)
+    })
   }
 
   #doubtCommandsOf(node: SimNode): void {
@@ -220,6 +234,7 @@ export class CommandClients implements Observer {
         mutations: [],
         isInDoubt: false,
         isForgotten: false,
+        hasMissedReset: false,
         hasFormat1Increment: false,
         hasFraction: false,
         isOld,
@@ -331,6 +346,7 @@ export class CommandClients implements Observer {
         () => `** ${node.id} ${label} -> ${answer}   (${viewText(before)} => ${viewText(after)})`,
       )
       const key = this.#key(words[1]!)
+      key.hasMissedReset ||= this.#hidesTombstone(node, key)
       key.isOld ||= exchange.format === 1
       key.hasFormat1Increment ||= /INCR|DECR/.test(words.join()) && exchange.format === 1
       key.hasFraction ||= words[0]!.endsWith('SET') && words.some((word) => word.includes('.'))
@@ -427,7 +443,10 @@ export class CommandClients implements Observer {
         if (audit.skips('Redis replies', { 'format-1': mayRace })) continue
         key.oracle.mayMisdate = inFlight.length > 0
         const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name))
-        audit.judge('Redis replies', read, { 'reader-diverged': this.#hasLostWriteOf(node, key) })
+        audit.judge('Redis replies', read, {
+          'reader-diverged': this.#hasLostWriteOf(node, key),
+          'wrong-clock': this.#hidesTombstone(node, key),
+        })
       }
     }
   }
