@@ -116,9 +116,10 @@ export class RedisFleet extends SimCluster {
     for (const a of side) for (const b of this.nodes) if (!side.includes(b)) this.partition(a, b)
   }
 
-  /** Waits until all running nodes hold the same. */
+  /** Waits until all running nodes hold the same, and read it by the rules of one data format. */
   agree(): void {
     const isAgreed = (): boolean =>
+      new Set(this.running.map(({ live }) => live.replica.format)).size <= 1 &&
       this.running.every((node, _at, [first]) => node.live.idle && holdTheSame(node, first!))
     check(this.until(isAgreed, AGREE_MS), 'convergence', () => 'the fleet does not agree')
   }

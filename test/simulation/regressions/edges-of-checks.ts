@@ -252,6 +252,26 @@ export const EDGES_OF_CHECKS: Regression[] = [
     ),
   ],
   [
+    'members show the same TTL once the switch to format 2 has reached the last of them',
+    formedScenario(
+      847_003_582,
+      {
+        nodes: 3,
+        topology: 'chain',
+        format: 'upgrade',
+        endMs: 4_744,
+        faults: { linkDelay: [1, 1_000] },
+      },
+      [
+        [18, 310, { do: 'upgrade', node: 2 }],
+        [17, 924, { do: 'upgrade', node: 1 }],
+        [4, 1_182, { do: 'command', node: 1, line: 'SET cache *' }],
+        [16, 2_375, { do: 'upgrade', node: 0 }],
+        [12, 4_740, { do: 'command', node: 0, line: 'SET cache * PX 3000' }],
+      ],
+    ),
+  ],
+  [
     'a reader whose link breaks during a resync is equal after the next one (L8)',
     formedScenario(
       844_012_429,
