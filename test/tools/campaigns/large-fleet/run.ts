@@ -74,6 +74,7 @@ export async function run(cluster: LargeCluster, history: History, seed: number)
       cluster.heal()
       await untilReach(cluster, members)
     })
+    await phase('surplus links are pruned', () => untilPruned(cluster))
     await phase('every kind of verdict is given', () => collectVerdicts(stage, observed))
     await Promise.all([stage.workload.quiesce(), renewals.stop()])
     await phase('sessions expire, and are freed', () => endLeases(stage))
@@ -100,6 +101,20 @@ async function untilReach(cluster: LargeCluster, group: readonly string[]): Prom
       await eventually(what, reachesGroup, () => `it reaches ${reached.join()}`)
     }
   }
+}
+
+/** After a heal each member dials its former neighbours at once, which can make a small fleet a full mesh for a while. */
+async function untilPruned(cluster: LargeCluster): Promise<void> {
+  let links: number[] = []
+  const arePruned = async (): Promise<boolean> => {
+    const statuses = await Promise.all(
+      cluster.members.map((name) => cluster.daemon(name).client.status()),
+    )
+    links = statuses.map(({ peers }) => peers.length)
+    return Math.max(...links) <= cluster.linksMax
+  }
+  const what = `each member to have at most ${cluster.linksMax} links`
+  await eventually(what, arePruned, () => `they have ${links.join(', ')}`)
 }
 
 /** A lease outlasts the run. A session often expires before its renewal, so garbage collection has work. */
