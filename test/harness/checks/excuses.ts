@@ -321,11 +321,19 @@ export const EXCUSES = {
   },
   'wrong-clock': {
     checkers: ['alarms', 'commits', 'Redis replies', 'fast clock', 'recovery'],
-    covers:
-      'one write that had expired by some clock; a counter whose tombstone is freed, or has expired on one node, after clocks were wrong by days',
+    covers: 'one write that had expired by some clock',
     page: EXPIRY,
     sentence: 'Wrong clocks can lose an extension or a key without an alarm.',
     mutant: 'R12 doubt',
+  },
+  'clock-past-reset': {
+    checkers: ['Redis replies'],
+    covers:
+      'a counter whose tombstone is freed, or has expired on one node, after a clock was wrong by seven days',
+    page: DATA_TYPES,
+    sentence:
+      'Only a deleted or overwritten counter can get a part of its old total back, after a partition of more than seven days, from a disk that is older than that, or under a clock that is wrong by as much.',
+    mutant: 'K18 repeat',
   },
   'dated-ahead': {
     checkers: ['recovery'],

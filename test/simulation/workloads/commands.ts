@@ -6,6 +6,7 @@
  */
 import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/contract/events.ts'
 import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
+import { TOMBSTONE_RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { isVisible } from '../../../src/core/data-types/read/reading.ts'
 import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
@@ -33,7 +34,6 @@ import type { Member, Reader } from '../checkers/key-oracle.ts'
 import { Knowledge, surelyKnows, mayKnow } from '../checkers/knowledge.ts'
 import type { FirstDot, Known, Stamp } from '../checkers/knowledge.ts'
 import { Watchers } from '../checkers/watchers.ts'
-import { DAY_MS } from '../scenario.ts'
 
 /** Powers of four in a counter. */
 const VALUES_MAX = 31
@@ -123,10 +123,12 @@ export class CommandClients implements Observer {
     return this.#fleet.peers.some((one) => this.#causes.badMemory.has(one))
   }
 
-  /**
-   * The oracle needs to know what each command has seen. Counters are exact only while
-   * clocks are wrong by less than tombstones last.
-   */
+  /** Counters are exact only while clocks are wrong by less than tombstones last. */
+  get #hadClockPastRetention(): boolean {
+    return this.#causes.clockErrorMs >= TOMBSTONE_RETENTION_MS
+  }
+
+  /** The oracle needs to know what each command has seen. */
   #waiversOf(key: Key): Excuses {
     const has = (cause: 'bad-memory' | 'reused-dots'): boolean =>
       key.mutations.some((one) => this.#fleet.mutations.falseClaimOf(one) === cause)
@@ -134,16 +136,15 @@ export class CommandClients implements Observer {
       'bad-memory': this.#hasSpreadBadMemory && has('bad-memory'),
       'reused-dots': this.#causes.hasReusedDots && has('reused-dots'),
       'after-amnesia': key.isForgotten,
-      'wrong-clock':
-        key.hasMissedReset ||
-        (this.#causes.clockErrorMs > DAY_MS && key.mutations.some(freesTombstone)),
+      'clock-past-reset':
+        key.hasMissedReset || (this.#hadClockPastRetention && key.mutations.some(freesTombstone)),
       'unknown-outcome': key.isInDoubt,
       'format-1': key.hasFormat1Increment && key.hasFraction,
     }
   }
 
   #hidesTombstone(node: SimNode, { mutations }: Key): boolean {
-    if (this.#causes.clockErrorMs <= DAY_MS) return false
+    if (!this.#hadClockPastRetention) return false
     const { wall } = this.#fleet.now(node)
     return mutations.some(({ actor, counter }) => {
       const item = node.live.replica.held(actor, counter)
@@ -445,7 +446,7 @@ export class CommandClients implements Observer {
         const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name))
         audit.judge('Redis replies', read, {
           'reader-diverged': this.#hasLostWriteOf(node, key),
-          'wrong-clock': this.#hidesTombstone(node, key),
+          'clock-past-reset': this.#hidesTombstone(node, key),
         })
       }
     }
