@@ -1,5 +1,5 @@
 /** Injects the faults of networks, processes, clocks and memory limits. A step that is impossible is skipped. */
-import type { CoreEffect } from '../../src/core/contract/events.ts'
+import type { CoreEffect, CoreEvent } from '../../src/core/contract/events.ts'
 import type { FleetChecks } from '../harness/fleet-checks.ts'
 import type { Observer } from '../harness/fleet-options.ts'
 import type { RedisFleet } from '../harness/redis-fleet.ts'
@@ -29,6 +29,8 @@ export class FaultInjector implements Observer {
   readonly #partitions = new Map<string, number>()
   /** Memory limits, which outlast restarts. */
   readonly #limits = new Map<SimNode, number>()
+  /** Readers that the operator has asked to resync. */
+  readonly #resyncing = new Set<SimNode>()
   readonly #wakes: (() => void)[] = []
   #hasEnded = false
 
@@ -169,14 +171,13 @@ export class FaultInjector implements Observer {
 
   /** Like an operator, asks again while the answer is that the member cannot be reached. */
   resync(reader: SimNode): void {
-    const fleet = this.#fleet
-    const ask = (): void => this.#damage.inject({ id: 0, do: 'resync', node: reader.index })
-    fleet.observers.push({
-      after: (node, _event, effects) => {
-        if (node === reader && effects.some(isResyncWithoutMember)) fleet.schedule(1_000, ask)
-      },
-    })
-    ask()
+    this.#resyncing.add(reader)
+    this.#damage.inject({ id: 0, do: 'resync', node: reader.index })
+  }
+
+  after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
+    if (this.#resyncing.has(node) && effects.some(isResyncWithoutMember))
+      this.#fleet.schedule(1_000, () => this.resync(node))
   }
 
   suspendAll(ms: number): void {
