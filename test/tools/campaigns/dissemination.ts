@@ -14,6 +14,7 @@ import { campaign, withFleet } from './campaign.ts'
 import { broadcast } from './dissemination/broadcast.ts'
 import type { Delivery } from './dissemination/broadcast.ts'
 import { TwoSites } from './dissemination/two-sites.ts'
+import { untilPruned } from './pruning.ts'
 import { built } from './upgrade/builds.ts'
 
 const SHAPES = ['mesh', 'hubs']
@@ -64,7 +65,7 @@ await campaign(async () => {
             rootOf: (index) => (isReleased(index) ? released : undefined),
           })
           // Up to 0.6.0 a daemon does not drain a link that is pruned, and messages are lost.
-          if (shape === 'mesh' && build !== 'new') await sites.untilPruned(links)
+          if (shape === 'mesh' && build !== 'new') await untilPruned(sites.members, links)
           const calm = await broadcast(sites.members, 'calm', count)
           console.log(`${title}\n  no fault: ${describe(calm)}`)
           for (const lost of calm.lostMessages) console.log(`  lost: ${lost}`)

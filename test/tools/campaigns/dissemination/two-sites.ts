@@ -1,7 +1,6 @@
 /** Embedded members on two sites, with a line between them that delays packets and can lose them. */
 import path from 'node:path'
 import { ControlClient } from '../../../../src/control/client/client.ts'
-import { LINKS_MAX_FACTOR } from '../../../../src/daemon/members/network-tuning.ts'
 import { joinSites } from '../../../harness/bad-link.ts'
 import type { BadLink } from '../../../harness/bad-link.ts'
 import { DaemonHost } from '../../../harness/daemon-host.ts'
@@ -104,14 +103,6 @@ export class TwoSites {
         return reached.length === group.length
       })
     }
-  }
-
-  /** Until no member has more links than it keeps when it wants `links`. */
-  async untilPruned(links: number): Promise<void> {
-    await eventually('the end of all surplus links', async () => {
-      const statuses = await Promise.all(this.members.map(({ client }) => client.status()))
-      return statuses.every(({ peers }) => peers.length <= Math.ceil(links * LINKS_MAX_FACTOR))
-    })
   }
 
   losePackets(): Promise<void> {

@@ -1,7 +1,6 @@
 /** Many members with a roster and a named map, embedded in three processes, each in a network namespace. */
 import path from 'node:path'
 import { ControlClient } from '../../../../src/control/client/client.ts'
-import { LINKS_MAX_FACTOR } from '../../../../src/daemon/members/network-tuning.ts'
 import { DaemonHost } from '../../../harness/daemon-host.ts'
 import type { HostedSettings } from '../../../harness/daemon-host.ts'
 import type { ProcessCluster } from '../../../harness/daemons.ts'
@@ -32,8 +31,7 @@ interface Member extends Reachable {
 export class LargeCluster implements Cast {
   readonly members: string[]
   readonly hosts: DaemonHost[]
-  /** A member with more links prunes some. */
-  readonly linksMax: number
+  readonly linksWanted: number
   readonly #members = new Map<string, Member>()
   readonly #fleet: ProcessCluster
   readonly #network: Namespaces
@@ -45,7 +43,7 @@ export class LargeCluster implements Cast {
     this.#fleet = fleet
     this.#network = network
     this.#history = history
-    this.linksMax = Math.ceil(options.links * LINKS_MAX_FACTOR)
+    this.linksWanted = options.links
     this.hosts = HOSTS.map((host) => new DaemonHost({ wrap: network.options(host).wrap }))
     fleet.onClose(async () => void (await Promise.all(this.hosts.map((host) => host.kill()))))
     this.members = Array.from({ length: options.members }, (_, index) => `m${index}`)

@@ -10,6 +10,7 @@ import { prepareRaces } from '../guarantees/races.ts'
 import { readFinals } from '../guarantees/run.ts'
 import { Stage } from '../guarantees/stage.ts'
 import { Loops } from '../guarantees/workload.ts'
+import { untilPruned } from '../pruning.ts'
 import { eventually } from '../timeouts.ts'
 import type { LargeCluster } from './cluster.ts'
 
@@ -74,7 +75,9 @@ export async function run(cluster: LargeCluster, history: History, seed: number)
       cluster.heal()
       await untilReach(cluster, members)
     })
-    await phase('surplus links are pruned', () => untilPruned(cluster))
+    // After the heal each member dials its former neighbours at once, which can make a small fleet a full mesh.
+    const daemons = members.map((name) => cluster.daemon(name))
+    await phase('surplus links are pruned', () => untilPruned(daemons, cluster.linksWanted))
     await phase('every kind of verdict is given', () => collectVerdicts(stage, observed))
     await Promise.all([stage.workload.quiesce(), renewals.stop()])
     await phase('sessions expire, and are freed', () => endLeases(stage))
@@ -101,20 +104,6 @@ async function untilReach(cluster: LargeCluster, group: readonly string[]): Prom
       await eventually(what, reachesGroup, () => `it reaches ${reached.join()}`)
     }
   }
-}
-
-/** After a heal each member dials its former neighbours at once, which can make a small fleet a full mesh for a while. */
-async function untilPruned(cluster: LargeCluster): Promise<void> {
-  let links: number[] = []
-  const arePruned = async (): Promise<boolean> => {
-    const statuses = await Promise.all(
-      cluster.members.map((name) => cluster.daemon(name).client.status()),
-    )
-    links = statuses.map(({ peers }) => peers.length)
-    return Math.max(...links) <= cluster.linksMax
-  }
-  const what = `each member to have at most ${cluster.linksMax} links`
-  await eventually(what, arePruned, () => `they have ${links.join(', ')}`)
 }
 
 /** A lease outlasts the run. A session often expires before its renewal, so garbage collection has work. */
