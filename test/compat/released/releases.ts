@@ -6,6 +6,7 @@ export const RELEASES = [
   { version: '0.4.0', commit: '578bb72f' },
   { version: '0.5.0', commit: '0c35e695' },
   { version: '0.6.0', commit: '3fd2143b' },
+  { version: '0.7.0', commit: '90ac8cb8' },
 ]
 
 export const VERSIONS = RELEASES.map(({ version }) => version)
