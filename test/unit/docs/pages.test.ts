@@ -6,6 +6,7 @@ import path from 'node:path'
 import { program } from '../../../src/cli/program.ts'
 import { VERSION } from '../../../src/version.ts'
 import { VERSIONS } from '../../compat/released/releases.ts'
+import { anchorsOf } from '../../harness/anchors.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
 
 const read = (file: string): string => readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
@@ -13,21 +14,6 @@ const filesOf = (folder: string, ending: string): string[] =>
   readdirSync(path.join(PROJECT_ROOT, folder), { encoding: 'utf8', recursive: true })
     .filter((name) => name.endsWith(ending))
     .map((name) => path.join(folder, name))
-
-/** As GitHub makes them of headings. The heading of a rule has an explicit one. */
-function anchorsOf(page: string): Set<string> {
-  const headings = [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) => heading)
-  return new Set(
-    headings.map(
-      (heading) =>
-        /^<a id="(\w+)">/.exec(heading)?.[1] ??
-        heading
-          .toLowerCase()
-          .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
-          .replaceAll(' ', '-'),
-    ),
-  )
-}
 
 describe('documentation pages', () => {
   const pages = ['README.md', 'CHANGELOG.md', ...filesOf('docs', '.md')]
@@ -153,8 +139,11 @@ describe('documentation pages', () => {
     const old = new RegExp(`\\b(${versions}|(old|older|earlier)\\sreleases?|format\\s1)\\b`, 'gi')
     const manual = pages.filter((page) => !/CHANGELOG|upgrade\.md|internals/.test(page))
     assert.match(read('docs/operating/upgrade.md'), old)
+    // The known limits end with those of an upgrade.
+    const textOf = (page: string): string =>
+      page.endsWith('known-limits.md') ? read(page).split('\n## Upgrades\n')[0]! : read(page)
     assert.deepEqual(
-      manual.flatMap((page) => (read(page).match(old) ?? []).map((found) => `${page}: ${found}`)),
+      manual.flatMap((page) => (textOf(page).match(old) ?? []).map((found) => `${page}: ${found}`)),
       [],
     )
   })
