@@ -11,6 +11,7 @@ import type { Answer, Call as HttpCall, Endpoint } from './http.ts'
 import type { SessionTracker } from './session.ts'
 import * as header from '../format/headers.ts'
 import { isMapScopedPath } from '../format/map-path.ts'
+import { findRoute } from '../format/routes.ts'
 import { parseObject } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
 import { CLIENT_IDLE_CONNECTIONS_MAX, CLIENT_IDLE_MS, CLIENT_TIMEOUT_MS } from '../format/limits.ts'
@@ -167,8 +168,7 @@ export class RequestSender {
 }
 
 function isKeyRead({ method, path }: Call): boolean {
-  if (method === 'POST') return path === '/v1/read'
-  return (method === 'GET' || method === 'HEAD') && /^\/v1\/(keys|export)/.test(path)
+  return findRoute(method, path)?.takesView === true
 }
 
 export function parseJsonResponse(body: Buffer): JsonObject {

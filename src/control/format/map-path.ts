@@ -2,19 +2,17 @@
  * A path chooses its map: `/v1/maps/NAME/keys` is `/v1/keys` of that map (N7 map-routing). A header
  * would not do, because 0.3.0 ignores it, and would write to `default`.
  */
+import { scopeOfPath } from './routes.ts'
 
 const MAPS = '/v1/maps/'
-/** The routes that concern one map. All others concern the daemon. */
-const OF_A_MAP =
-  /^\/v1\/(?:keys|read|page|export|watch|views|batch|append|write|ready|status|converged|repair|removals|resync|verify|snapshot)(?:[/?]|$)/
 
 export function isMapScopedPath(path: string): boolean {
-  return OF_A_MAP.test(path)
+  return scopeOfPath(path) !== 'daemon'
 }
 
 /** Whether the route reads or writes keys, and so takes part in a session. */
 export function isSessionPath(path: string): boolean {
-  return /^\/v1\/(?:keys|read|page|export|watch|views|batch|append|write)(?:[/?]|$)/.test(path)
+  return scopeOfPath(path) === 'keys'
 }
 
 /** The path of a request for this map. That of a request for the daemon stays as it is. */

@@ -46,7 +46,8 @@ import {
   ndjsonLineOrErrorSchema,
 } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
-import { KEY_ROUTE, parseRequestKey } from '../server/key-path.ts'
+import { KEY_ROUTE } from '../format/routes.ts'
+import { parseRequestKey } from '../server/key-path.ts'
 import { sendNdjson } from './streams.ts'
 
 const WINNER_HEADERS = {

@@ -27,7 +27,8 @@ import {
 } from '../schemas/responses.ts'
 import { awaitConfirmations } from '../server/confirm.ts'
 import type { ControlContext } from '../server/context.ts'
-import { KEY_ROUTE, parseRequestKey } from '../server/key-path.ts'
+import { KEY_ROUTE } from '../format/routes.ts'
+import { parseRequestKey } from '../server/key-path.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
 const IfMatch = z.object({

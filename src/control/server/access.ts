@@ -1,62 +1,14 @@
-/** Which routes a read-only socket, the socket of one map and a bearer token may use. A route that is not listed is refused, so a new one is closed. */
+/** Which routes a read-only socket, the socket of one map and a bearer token may use, by `access` in `format/routes.ts`. */
 import type { FastifyRequest } from 'fastify'
 import type { TokenFile } from '../../config/config.ts'
 import { HearsayError } from '../../errors.ts'
-import { KEY_ROUTE, stripOrigin } from './key-path.ts'
+import { stripOrigin } from './key-path.ts'
 import { restrictToMap } from './map-choice.ts'
-
-/**
- * For GET and HEAD, unless a method is named. `/v1/snapshot` is left out: it copies the daemon's own
- * records too, and pins files of the store.
- * A route about the whole daemon answers a client of one map by `map-scoped-status.ts`.
- */
-const READS = new Set([
-  KEY_ROUTE,
-  '/v1/keys',
-  'POST /v1/read',
-  '/v1/page',
-  '/v1/export',
-  '/v1/watch',
-  'POST /v1/views',
-  'DELETE /v1/views/:view',
-  '/v1/ready',
-  '/v1/status',
-  '/v1/last-hour',
-  '/v1/id',
-  '/v1/metrics',
-  '/v1/converged',
-  '/v1/converged/fleet',
-  '/v1/converged/leaves',
-  '/v1/maps',
-  '/v1/members',
-  '/v1/peers',
-  '/v1/openapi.json',
-])
-
-/** Reads that belong to administration. A read-only socket answers them, and the TCP port does not. */
-const ADMINISTRATION_READS = new Set([
-  '/v1/peers/known',
-  '/v1/roster',
-  '/v1/roster/copy',
-  '/v1/leaves',
-  '/v1/allow',
-  '/v1/network-key',
-  '/v1/removals',
-])
-
-/** What a token with `access: write` may do besides reading. */
-const WRITES = new Set([
-  `PUT ${KEY_ROUTE}`,
-  `DELETE ${KEY_ROUTE}`,
-  'POST /v1/append',
-  'POST /v1/batch',
-  'POST /v1/write',
-])
+import { rowOf } from './route-rows.ts'
 
 /** The READ_ONLY error, unless the route of the request only reads. */
 export function checkReadOnlyAccess(request: FastifyRequest): HearsayError | undefined {
-  if (matchesAnyRoute(request, READS) || matchesAnyRoute(request, ADMINISTRATION_READS))
-    return undefined
+  if (isRead(request) || rowOf(request)?.access === 'inspect') return undefined
   const message = `this socket is read-only, and does not accept ${methodAndPath(request)}: use the daemon's main socket`
   return new HearsayError('READ_ONLY', message)
 }
@@ -66,8 +18,7 @@ export function checkMapSocketAccess(
   request: FastifyRequest,
   map: string,
 ): HearsayError | undefined {
-  if (matchesAnyRoute(request, READS) || isWrite(request))
-    return restrictToMap(request, map, 'socket')
+  if (isRead(request) || isWrite(request)) return restrictToMap(request, map, 'socket')
   const message = `${methodAndPath(request)} is administration, and this socket is only for the map ${map}: use the daemon's main socket`
   return new HearsayError('NEEDS_SOCKET', message)
 }
@@ -77,7 +28,7 @@ export function checkTokenAccess(
   request: FastifyRequest,
   { access, map }: Required<Omit<TokenFile, 'file'>>,
 ): HearsayError | undefined {
-  if (matchesAnyRoute(request, READS) || (access === 'write' && isWrite(request)))
+  if (isRead(request) || (access === 'write' && isWrite(request)))
     return restrictToMap(request, map, 'token')
   if (!isWrite(request)) {
     const message = `${methodAndPath(request)} is administration, which no token allows: it needs the unix socket, on the machine of the daemon`
@@ -87,13 +38,12 @@ export function checkTokenAccess(
   return new HearsayError('READ_ONLY', message)
 }
 
-function isWrite({ method, routeOptions }: FastifyRequest): boolean {
-  return WRITES.has(`${method} ${routeOptions.url}`)
+function isRead(request: FastifyRequest): boolean {
+  return rowOf(request)?.access === 'read'
 }
 
-function matchesAnyRoute({ method, routeOptions }: FastifyRequest, routes: Set<string>): boolean {
-  const { url = '' } = routeOptions
-  return routes.has(method === 'GET' || method === 'HEAD' ? url : `${method} ${url}`)
+function isWrite(request: FastifyRequest): boolean {
+  return rowOf(request)?.access === 'write'
 }
 
 function methodAndPath({ method, originalUrl }: FastifyRequest): string {

@@ -13,10 +13,9 @@ import { KEY_BYTES_MAX } from '../../api/limits.ts'
 import { SENT_PATH_HEADER } from '../format/headers.ts'
 import { splitMapPath } from '../format/map-path.ts'
 import { percentDecode } from '../format/percent.ts'
+import { KEY_ROUTE } from '../format/routes.ts'
 
 const KEYS = '/v1/keys/'
-
-export const KEY_ROUTE = `${KEYS}:key`
 
 /** A server must also accept a whole URL in place of the path (RFC 9112, section 3.2.2). */
 const ORIGIN = /^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i

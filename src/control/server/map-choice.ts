@@ -2,16 +2,12 @@
 import { unescape } from 'node:querystring'
 import type { FastifyRequest, onRequestHookHandler } from 'fastify'
 import { HearsayError } from '../../errors.ts'
-import { isMapScopedPath, splitMapPath } from '../format/map-path.ts'
+import { splitMapPath } from '../format/map-path.ts'
 import { stripOrigin } from './key-path.ts'
+import { rowOf } from './route-rows.ts'
 
 /** The only map that a request may use. */
 const permittedMapByRequest = new WeakMap<FastifyRequest, string>()
-
-/** Routes about the daemon whose answers depend on no named map. */
-const WITHOUT_MAPS = new Set(['/v1/id', '/v1/members', '/v1/openapi.json'])
-/** It is about one map, but also counts the others. */
-const STATUS = '/v1/status'
 
 /** The name or pattern in the path of a request. */
 export function mapInPath(request: FastifyRequest): string | undefined {
@@ -48,10 +44,10 @@ export function createWaitForOpenMapsHook(
   socketMap: string,
 ): onRequestHookHandler {
   return (request, _reply, proceed) => {
-    const { url = '' } = request.routeOptions
-    if (WITHOUT_MAPS.has(url)) return proceed()
+    const { scope = 'daemon', awaitsMaps } = rowOf(request) ?? {}
+    if (awaitsMaps === 'none') return proceed()
     const map = mapInPath(request) ?? onlyPermittedMapOf(request) ?? socketMap
-    const isOfOne = isMapScopedPath(url) && url !== STATUS && !map.endsWith('*')
+    const isOfOne = scope !== 'daemon' && awaitsMaps !== 'all' && !map.endsWith('*')
     const opened = isOfOne ? opening(map) : opening()
     if (opened === undefined) proceed()
     else opened.then(() => proceed(), proceed)

@@ -4,7 +4,7 @@
  * - `routes/` has one file for each group of routes. GET /v1/openapi.json describes them all.
  * - Every response has Hearsay-Version, and every answer about the map has Hearsay-Completeness.
  * - Errors are {code, message}. `errors.ts` has the codes, `http-errors.ts` their statuses.
- * - Everybody who can open the socket may do everything, or on a read-only one what `access.ts` lists. The mode and group
+ * - Everybody who can open the socket may do everything, or on a read-only one what `format/routes.ts` allows. The mode and group
  *   of its file decide who can (`socket-file.ts`). `../port` serves the same API on TCP, with tokens.
  * - No caller can make the daemon keep more in memory than `limits.ts` allows: input is counted before it is kept, and
  *   output is made only as fast as it is read.
@@ -28,7 +28,8 @@ import {
 import { onRequestEnd } from './request-end.ts'
 import { toHttpError } from '../format/http-errors.ts'
 import { parseJson as parseJsonText } from '../format/json.ts'
-import { KEY_ROUTE, rewriteKeyPath } from './key-path.ts'
+import { KEY_ROUTE } from '../format/routes.ts'
+import { rewriteKeyPath } from './key-path.ts'
 import {
   BODY_STALL_MS,
   CONNECTIONS_MAX,
@@ -62,6 +63,7 @@ import { mapsMatching, worstSyncStateOf } from './many-maps.ts'
 import { createWaitForOpenMapsHook } from './map-choice.ts'
 import type { MapOpening } from './map-choice.ts'
 import { sendNoRouteError, refuseMalformed } from './no-route.ts'
+import { requireRows } from './route-rows.ts'
 import { installSessions } from './sessions.ts'
 
 type Hook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
@@ -228,11 +230,25 @@ function createApp(
   return app
 }
 
+/** The groups of routes whose responses say how complete their map is, and carry a session. */
+const MAP_ROUTES = [
+  keyReadRoute,
+  manyKeysRoute,
+  keyWriteRoutes,
+  streamRoutes,
+  pointInTimeViewRoutes,
+  storeRoutes,
+  writeRoute,
+  batchRoute,
+  appendRoute,
+]
+
 function registerRoutes(app: FastifyInstance, context: ControlContext): void {
   const { daemon } = context
   const openapi = installSchemaSupport(app, context.version)
   // Routes are registered in their own scopes, after the hook of the description, and with their own body parsers.
   app.register((scope, _options, done) => {
+    requireRows(scope, { hasSessions: false })
     nodeRoutes(scope, context)
     membershipRoutes(scope, context)
     removalRoutes(scope, context)
@@ -240,18 +256,7 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
     scope.get('/v1/openapi.json', { schema: { hide: true } }, openapi)
     done()
   })
-  const mapRoutes = [
-    keyReadRoute,
-    manyKeysRoute,
-    keyWriteRoutes,
-    streamRoutes,
-    pointInTimeViewRoutes,
-    storeRoutes,
-    writeRoute,
-    batchRoute,
-    appendRoute,
-  ]
-  for (const routes of mapRoutes) {
+  for (const routes of MAP_ROUTES) {
     app.register((scope, _options, done) => {
       // The first hook, so that errors have the header as well.
       scope.addHook('onRequest', (request, reply, next) => {
@@ -264,6 +269,7 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
         next()
       })
       installSessions(scope, context)
+      requireRows(scope, { hasSessions: true })
       routes(scope, context)
       done()
     })

@@ -11,13 +11,12 @@ import { WAIT_MS_MAX, WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { NDJSON, SESSION_HEADER } from '../format/headers.ts'
 import { badRequest } from '../format/json.ts'
+import { KEY_ROUTE } from '../format/routes.ts'
 import type { ControlContext } from './context.ts'
-import { KEY_ROUTE } from './key-path.ts'
+import { rowOf } from './route-rows.ts'
 
 /** The requests whose wait has ended. No other gets a token, because that would replace the one that it brought. */
 const admitted = new WeakMap<FastifyRequest, DaemonMap['waits']>()
-
-const STREAMS = new Set(['/v1/keys', '/v1/page', '/v1/export', '/v1/watch'])
 
 export function installSessions(app: FastifyInstance, context: ControlContext): void {
   app.addHook('preHandler', (request, _reply, done) => {
@@ -50,7 +49,7 @@ export function beginStreamOfSession({ request, raw }: FastifyReply): () => void
 function isReadWhileSent(reply: FastifyReply): boolean {
   const { url = '' } = reply.request.routeOptions
   return (
-    STREAMS.has(url) ||
+    rowOf(reply.request)?.streams === true ||
     (url === KEY_ROUTE && String(reply.getHeader('content-type')).startsWith(NDJSON))
   )
 }
