@@ -4,7 +4,7 @@
  *
  * A daemon loads some 900 modules. Two thirds of the CPU time of its start went into finding, reading and linking
  * them: 1.7 CPU seconds from separate files, 0.8 seconds bundled (Node 20; 22 and 24 are alike). V8's compile cache saves
- * only a twentieth of that, needs a directory that it can trust, and does not exist in Node 20. With
+ * about a tenth of the rest. Only the tests use it: it is code in a directory that the user can write, which root must not trust. With
  * `node --enable-source-maps bin/hearsayd` stack traces name the source files.
  *
  * A process keeps the text of its program in memory, with two bytes for each character if a single one is not Latin-1. So

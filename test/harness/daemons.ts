@@ -9,6 +9,7 @@ import path from 'node:path'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import type { NetworkKey } from '../../src/config/key-file.ts'
 import { digestText } from './daemon-maps.ts'
+import { EmbeddedTestDaemon } from './embedded-test-daemon.ts'
 import { freePort } from './free-port.ts'
 import { merge, TestDaemon } from './test-daemon.ts'
 import type { DaemonOptions, Settings } from './test-daemon.ts'
@@ -31,7 +32,8 @@ export class ProcessCluster {
     const name = options.name ?? String.fromCharCode(97 + this.daemons.length)
     const dir = path.join(this.dir, `${this.daemons.length}${name}`)
     mkdirSync(dir)
-    const daemon = new TestDaemon(dir, options.port ?? (await freePort()), { ...options, name })
+    const Kind = options.isEmbedded === true ? EmbeddedTestDaemon : TestDaemon
+    const daemon = new Kind(dir, options.port ?? (await freePort()), { ...options, name })
     this.daemons.push(daemon)
     return daemon
   }
@@ -56,6 +58,16 @@ export class ProcessCluster {
     await Promise.all(daemons.map((one) => one.start()))
     await linked(daemons)
     return daemons
+  }
+
+  /** `start` for a test that needs no process. */
+  embed(options: DaemonOptions = {}): Promise<TestDaemon> {
+    return this.start({ ...options, isEmbedded: true })
+  }
+
+  /** `startMany` for a test that needs no process. */
+  embedMany(count: number, settings: Settings = {}): Promise<TestDaemon[]> {
+    return this.startMany(count, settings, () => ({ isEmbedded: true }))
   }
 
   /** A key file and its contents. */
@@ -85,7 +97,7 @@ export class ProcessCluster {
 
   /** Ends every daemon and removes everything. Throws if one has ended by itself, or has logged a secret, or an error without its cause. */
   async close(): Promise<void> {
-    await Promise.all(this.daemons.filter((one) => one.running).map((one) => one.kill()))
+    await Promise.all(this.daemons.filter((one) => one.running).map((one) => one.discard()))
     for (const cleanup of this.#cleanups.splice(0).reverse()) await cleanup()
     const secrets = secretsIn(this.dir)
     rmSync(this.dir, { recursive: true, force: true })

@@ -9,6 +9,7 @@ import { statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { ControlClient } from '../../src/control/client/client.ts'
 import type { DigestView, PeerStatus } from '../../src/api/daemon.ts'
+import { COMPILE_CACHE } from './compile-cache.ts'
 import { until, WAIT_MS, within } from './waits.ts'
 
 /** Where package.json, bin and node_modules are: this file is compiled to dist/test/harness. */
@@ -40,6 +41,8 @@ export interface DaemonOptions {
   socket?: string
   /** Written before the program, such as `ip netns exec NAME`. It must keep the process id that was started. */
   wrap?: string[]
+  /** Whether it runs in the process of the test: see `EmbeddedTestDaemon`. */
+  isEmbedded?: boolean
   /** Another build's hearsayd. */
   program?: string
   /** Where the daemon listens. */
@@ -169,9 +172,8 @@ export class TestDaemon {
     return this.log.slice(before)
   }
 
-  /** Starts a run without waiting for anything. */
-  launch(settings: Settings = {}): void {
-    if (this.#child !== undefined) throw new Error(`${this.name} runs already`)
+  /** Adds to the settings of earlier runs. Returns the path of their file. */
+  protected writeSettings(settings: Settings): string {
     this.#settings = merge(this.#settings, settings)
     const config = path.join(this.dir, 'config.yaml')
     const own = {
@@ -181,6 +183,13 @@ export class TestDaemon {
       name: this.name,
     }
     writeFileSync(config, JSON.stringify(merge(own, this.#settings)))
+    return config
+  }
+
+  /** Starts a run without waiting for anything. */
+  launch(settings: Settings = {}): void {
+    if (this.#child !== undefined) throw new Error(`${this.name} runs already`)
+    const config = this.writeSettings(settings)
     const command = [
       ...(this.#options.wrap ?? []),
       process.execPath,
@@ -188,17 +197,19 @@ export class TestDaemon {
       '--config',
       config,
     ]
+    // A wrapper may trace, limit or fail the accesses to files, and the test counts on which there are.
+    const cache = this.#options.wrap === undefined && COMPILE_CACHE
     const child = spawn(command[0]!, command.slice(1), {
       cwd: this.dir,
-      env: { PATH: process.env['PATH'], HOME: this.dir },
+      env: { PATH: process.env['PATH'], HOME: this.dir, ...cache },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     running.add(child)
     this.#child = child
     this.#told = false
-    child.stdout.on('data', (chunk: Buffer) => this.#take(chunk))
-    child.stderr.on('data', (chunk: Buffer) => this.#take(chunk))
-    child.on('error', (error) => this.#take(Buffer.from(String(error))))
+    child.stdout.on('data', (chunk: Buffer) => this.appendToLog(chunk))
+    child.stderr.on('data', (chunk: Buffer) => this.appendToLog(chunk))
+    child.on('error', (error) => this.appendToLog(Buffer.from(String(error))))
     this.#exit = new Promise((resolve) => {
       child.once('close', (code, signal) => {
         running.delete(child)
@@ -228,6 +239,11 @@ export class TestDaemon {
 
   kill(): Promise<Exit> {
     return this.#end('SIGKILL')
+  }
+
+  /** Ends a run in the quickest way, when its test is over. */
+  async discard(): Promise<void> {
+    await this.kill()
   }
 
   async restart(settings: Settings = {}): Promise<this> {
@@ -269,7 +285,7 @@ export class TestDaemon {
     return exit
   }
 
-  #take(chunk: Buffer): void {
+  protected appendToLog(chunk: Buffer): void {
     this.#log.push(chunk.toString())
     this.#logBytes += chunk.length
     while (this.#logBytes > LOG_BYTES_MAX) this.#logBytes -= this.#log.shift()?.length ?? 0

@@ -4,8 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
+import { SLOW_NOTICE } from '../../src/cli/output/slow-notice.ts'
 import { run } from '../../src/cli/run.ts'
 import { replacements } from './replacements.ts'
+
+const LONGEST_TIMER_MS = 2 ** 31 - 1
 
 export interface Shown {
   code: number
@@ -45,6 +48,8 @@ export async function shownBy(
 ): Promise<Shown> {
   const { terminals = [], input, slowReader = false } = streams
   const { replace, restore } = replacements()
+  // Only a test with fake timers gets the notice about a slow daemon. For others it would depend on the speed of the machine.
+  if (!('clock' in setTimeout)) replace(SLOW_NOTICE, 'afterMs', LONGEST_TIMER_MS)
   const shown = { out: '', err: '' }
   const reader = new SlowReader()
   for (const [to, stream] of [

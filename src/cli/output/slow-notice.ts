@@ -1,11 +1,12 @@
 /** While a command gets no answer, it says after a second what it is waiting for. */
 import type { ControlClient } from '../../control/client/client.ts'
 
-const SILENCE_MS = 1000
+/** Tests that compare the output of a command raise this, so that a busy machine adds no line to it. */
+export const SLOW_NOTICE = { afterMs: 1000 }
 
 /** Calls `whenSlow` if the answer takes more than a second. */
 export async function notifyIfSlow<T>(answer: Promise<T>, whenSlow: () => void): Promise<T> {
-  const timer = setTimeout(whenSlow, SILENCE_MS)
+  const timer = setTimeout(whenSlow, SLOW_NOTICE.afterMs)
   try {
     return await answer
   } finally {

@@ -107,7 +107,7 @@ describe('Redis clients of a fleet', () => {
   })
 
   it('receive SPUBLISH messages from other machines through SSUBSCRIBE, but not through PSUBSCRIBE', async () => {
-    const daemons = await fleet().startMany(2)
+    const daemons = await fleet().embedMany(2)
     const [sender, listener] = daemons.map(clientOf) as [WireClient, WireClient]
     await listener.all([
       ['PSUBSCRIBE', '*'],
@@ -121,7 +121,7 @@ describe('Redis clients of a fleet', () => {
   })
 
   it('block in WAIT until other machines have their writes', async () => {
-    const daemons = await fleet().startMany(3)
+    const daemons = await fleet().embedMany(3)
     const client = clientOf(daemons[0]!)
     await client.all([
       ['SET', 'a', 1],
@@ -139,7 +139,7 @@ describe('Redis clients of a fleet', () => {
   })
 
   it('receive Pub/Sub messages and keyspace notifications on every machine', async () => {
-    const daemons = await fleet().startMany(3)
+    const daemons = await fleet().embedMany(3)
     const clients = daemons.map(clientOf)
     const listeners = daemons.map(clientOf)
     for (const listener of listeners) {

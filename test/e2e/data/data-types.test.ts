@@ -23,11 +23,11 @@ async function refused(daemon: TestDaemon, code: string, ...args: string[]): Pro
   return ran.code
 }
 
-describe('counters, hashes and sets on real daemon processes', () => {
+describe('counters, hashes and sets on real daemons', () => {
   const fleet = useFleet()
 
   it('support their CLI commands and expiry, and reject commands of another type', async () => {
-    const a = await fleet().start()
+    const a = await fleet().embed()
     assert.equal(await ok(a, 'incr', 'visits'), '1\n')
     assert.equal(await ok(a, 'incr', 'visits', '9007199254740993'), '9007199254740994\n')
     assert.equal(await ok(a, 'decr', 'visits', '9007199254740990'), '4\n')
@@ -82,7 +82,7 @@ describe('counters, hashes and sets on real daemon processes', () => {
   })
 
   it('can be overwritten by a string, and the key then supports siblings as usual', async () => {
-    const a = await fleet().start()
+    const a = await fleet().embed()
     await ok(a, 'incr', 'k', '5')
     const tokenOf = async (): Promise<string> =>
       (JSON.parse(await ok(a, 'get', 'k', '--json')) as Written).token
@@ -107,7 +107,7 @@ describe('counters, hashes and sets on real daemon processes', () => {
   })
 
   it('support binary keys, fields and members', async () => {
-    const a = await fleet().start()
+    const a = await fleet().embed()
     await ok(a, 'hset', '--hex', '0061ff', '00ff', 'cafe')
     assert.equal(await ok(a, 'hgetall', '--hex', '0061ff'), '00ff\tcafe\n')
     const shown = (await ok(a, 'list')).trim()
@@ -234,7 +234,7 @@ describe('counters, hashes and sets on real daemon processes', () => {
   })
 
   it('return the same results for streamed and for batched writes', async () => {
-    const [a] = (await fleet().startMany(1)) as [TestDaemon]
+    const [a] = (await fleet().embedMany(1)) as [TestDaemon]
     const key = bytes('jobs')
     const elements = [bytes('{"id":1}\n'), Uint8Array.of(0xff), bytes('x')]
     const lines: Operation[] = [
@@ -285,7 +285,7 @@ describe('counters, hashes and sets on real daemon processes', () => {
   })
 
   it('change atomically in a batch', async () => {
-    const a = await fleet().start()
+    const a = await fleet().embed()
     await ok(a, 'sadd', 'open', '42')
     const client = a.client
     const move: Operation[] = [

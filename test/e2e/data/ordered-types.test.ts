@@ -25,7 +25,7 @@ describe('sorted sets, lists and float counters', () => {
   const fleet = useFleet()
 
   it('work on the command line', async () => {
-    const a = await fleet().start()
+    const a = await fleet().embed()
     await ok(a, 'zadd z 120 anna -1.5 ben inf carla')
     await ok(a, 'zadd z --greater 110 anna')
     assert.equal(await ok(a, 'zincr z ben 0.25'), '-1.25\n')
@@ -65,7 +65,7 @@ describe('sorted sets, lists and float counters', () => {
   })
 
   it('appear in the "restore --dry-run" report if they were deleted after the backup', async () => {
-    const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
+    const [a, b] = (await fleet().embedMany(2)) as [TestDaemon, TestDaemon]
     await until('format 2', async () => (await a.client.status()).format?.active === 2)
     const [here, there] = [await connect({ socket: a.socket }), await connect({ socket: b.socket })]
     await there.incrFloat('float', 0.5)
@@ -81,7 +81,7 @@ describe('sorted sets, lists and float counters', () => {
   })
 
   it('work in the Node client, also with a watch', async () => {
-    const map = await connect({ socket: (await fleet().start()).socket })
+    const map = await connect({ socket: (await fleet().embed()).socket })
     const watch = map.watch()
     assert.equal(await map.zadd('z', { anna: 5, ben: -Infinity }, { greater: true }), 2)
     assert.deepEqual((await watch.next()).value, { key: 'z', value: '', kind: 'zset' })

@@ -95,7 +95,7 @@ describe('export, then import', () => {
   it('reproduces a map of pathological keys, values and siblings', async () => {
     const networkKey = fleet().networkKey().file
     const own = { settings: { networkKey } }
-    const [a, b] = [await fleet().start(own), await fleet().start(own)]
+    const [a, b] = [await fleet().embed(own), await fleet().embed(own)]
     const later = Date.now() + 3_600_000
     await write(
       a,
@@ -123,7 +123,7 @@ describe('export, then import', () => {
     const crowded = before.find((line) => line.includes(`"key":"${CROWDED}"`))
     assert.equal(crowded?.match(/"value":/g)?.length, 2 * SIBLINGS_MAX)
 
-    const empty = await fleet().start({ settings: { limits: { siblings: 2 } } })
+    const empty = await fleet().embed({ settings: { limits: { siblings: 2 } } })
     await home.ok('--socket', empty.socket, 'import', home.path('before'))
     const after = await exported(empty, 'after')
     for (const [n, line] of before.entries()) {

@@ -23,7 +23,7 @@ describe('write ordering across replicas', () => {
   }
 
   async function pair(): Promise<{ writer: WireClient; reader: WireClient; peer: TestDaemon }> {
-    const daemons = await fleet().startMany(2, { order: { wait: '10m' } })
+    const daemons = await fleet().embedMany(2, { order: { wait: '10m' } })
     const [writer, reader] = daemons.map(clientOf) as [WireClient, WireClient]
     await writer.say('SET live none')
     await converged(daemons)

@@ -17,7 +17,7 @@ describe('repair without gossip', () => {
   }
 
   it('replicates every change between two daemons', async () => {
-    const daemons = await fleet().startMany(2, NO_GOSSIP)
+    const daemons = await fleet().embedMany(2, NO_GOSSIP)
     const [a, b] = daemons
     assert.ok(a !== undefined && b !== undefined)
     const ledger = new Ledger()
@@ -85,7 +85,7 @@ describe('repair without gossip', () => {
   })
 
   it('runs on demand, and returns a report', async () => {
-    const [a, b] = await fleet().startMany(2, { ...NO_GOSSIP, ...NO_REPAIR })
+    const [a, b] = await fleet().embedMany(2, { ...NO_GOSSIP, ...NO_REPAIR })
     assert.ok(a !== undefined && b !== undefined)
     await until('the comparison of the new link', async () => {
       return (await b.peer(a))?.lastDigest !== undefined && !(await b.peer(a))!.repairing
