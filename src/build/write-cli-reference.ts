@@ -1,6 +1,6 @@
 /** `npm run cli-reference` */
 import { writeFileSync } from 'node:fs'
 
-import { CLI_REFERENCE, renderCliReference } from './cli-reference.ts'
+import { renderReferencePages } from './reference-pages.ts'
 
-writeFileSync(CLI_REFERENCE, await renderCliReference())
+for (const [file, text] of await renderReferencePages()) writeFileSync(file, text)

@@ -16,7 +16,11 @@ export class EmbeddedTestDaemon extends TestDaemon {
 
   override async start(settings: Settings = {}): Promise<this> {
     // Most users of the harness start only processes, and should not pay for loading the daemon.
-    const [{ createDaemon }, { resolveConfigSources }, { pino }] = await Promise.all([import('../../src/daemon.ts'), import('../../src/config/resolve.ts'), import('pino')])
+    const [{ createDaemon }, { resolveConfigSources }, { pino }] = await Promise.all([
+      import('../../src/daemon.ts'),
+      import('../../src/config/resolve.ts'),
+      import('pino'),
+    ])
     const at = { ...processEnvironment(), env: {} }
     const { config } = resolveConfigSources({ file: this.writeSettings(settings), at })
     const log = pino({}, { write: (line: string) => this.appendToLog(Buffer.from(line)) })

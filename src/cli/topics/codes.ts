@@ -188,10 +188,9 @@ const LOGGED: Record<string, string> = {
     'A daemon of 0.4.0 or older cannot write its store, so it sends no watchdog ping. If this lasts, systemd restarts it.',
 }
 
-const ALL = [
-  ...ERROR_CODES.map((code) => [code, MEANINGS[code]] as const),
-  ...Object.entries(LOGGED),
-]
+export const ERROR_MEANINGS = ERROR_CODES.map((code) => [code, MEANINGS[code]] as const)
+export const LOGGED_MEANINGS = Object.entries(LOGGED)
+const ALL = [...ERROR_MEANINGS, ...LOGGED_MEANINGS]
 
 export function errorCodesTopic(): string {
   return `
@@ -202,11 +201,11 @@ meaning; messages may be reworded. Commands print "message (CODE)",
 with --json {"error":{"code","message"}}; the control socket answers
 {"code","message"} with a fitting HTTP status.
 
-${formatDefinitions(ERROR_CODES.map((code) => [code, MEANINGS[code]]))}
+${formatDefinitions(ERROR_MEANINGS)}
 
 ONLY IN THE LOG OF A DAEMON
 
-${formatDefinitions(Object.entries(LOGGED))}
+${formatDefinitions(LOGGED_MEANINGS)}
 `
 }
 

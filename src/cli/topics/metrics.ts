@@ -3,14 +3,15 @@ import { METRIC_GROUPS } from '../../daemon/metrics/groups.ts'
 import type { Metric } from '../../daemon/metrics/metric.ts'
 import { formatDefinitions } from './layout.ts'
 
-function define({ name, labels = {}, help }: Metric) {
+export function formatMetricName({ name, labels = {} }: Metric): string {
   const pairs = Object.entries(labels).map(([label, value]) => `${label}="${value}"`)
-  return [pairs.length === 0 ? name : `${name}{${pairs.join(',')}}`, help] as const
+  return pairs.length === 0 ? name : `${name}{${pairs.join(',')}}`
 }
 
 export function metricsTopic(): string {
   const groups = METRIC_GROUPS.map(
-    ({ title, metrics }) => `${title}\n\n${formatDefinitions(metrics.map(define))}`,
+    ({ title, metrics }) =>
+      `${title.toUpperCase()}\n\n${formatDefinitions(metrics.map((one) => [formatMetricName(one), one.help]))}`,
   )
   return `
 METRICS

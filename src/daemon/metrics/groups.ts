@@ -8,14 +8,14 @@ import type { Metric } from './metric.ts'
 import { REDIS_METRICS } from './redis-metrics.ts'
 
 export const METRIC_GROUPS: readonly { title: string; metrics: readonly Metric[] }[] = [
-  { title: 'GAUGES', metrics: [...GAUGES, ...FLEET_GAUGES] },
-  { title: 'GAUGES OF EACH CONNECTED PEER', metrics: PEER_GAUGES },
-  { title: 'GAUGES OF EACH DAEMON THAT IS MISSING', metrics: MEMBER_GAUGES },
-  { title: 'COUNTERS', metrics: COUNTERS },
-  { title: 'LEAVES AND NAMED MAPS', metrics: MAP_METRICS },
-  { title: 'REDIS CLIENTS', metrics: REDIS_METRICS },
+  { title: 'Gauges', metrics: [...GAUGES, ...FLEET_GAUGES] },
+  { title: 'Gauges of each connected peer', metrics: PEER_GAUGES },
+  { title: 'Gauges of each daemon that is missing', metrics: MEMBER_GAUGES },
+  { title: 'Counters', metrics: COUNTERS },
+  { title: 'Leaves and named maps', metrics: MAP_METRICS },
+  { title: 'Redis clients', metrics: REDIS_METRICS },
   { title: 'TLS', metrics: CERTIFICATE_METRICS },
-  { title: 'THE HTTP PORT', metrics: HTTP_METRICS },
+  { title: 'The HTTP port', metrics: HTTP_METRICS },
 ]
 
 export const METRICS = METRIC_GROUPS.flatMap(({ metrics }) => metrics)

@@ -25,7 +25,9 @@ describe('the CLI', function () {
     await until(`an end of ${words}`, () => Promise.resolve(terminal.code))
     assert.equal(terminal.code, code, terminal.out)
     // On a busy machine any command can give this notice. It has a test of its own.
-    return terminal.out.replaceAll('\r', '').replace(/^hearsay: waiting for the daemon at .*\n/m, '')
+    return terminal.out
+      .replaceAll('\r', '')
+      .replace(/^hearsay: waiting for the daemon at .*\n/m, '')
   }
 
   it('confirms each command with a message on a terminal', async () => {

@@ -65,9 +65,6 @@ describe('documentation:', function () {
         WITH_POSTGRES.includes(page) ? await startPostgres(this) : {},
       )
       const blocks = [page, ...(CONTINUED_BY[page] ?? [])].flatMap(blocksOf)
-      // Its first screen shows a program before the quick start has started a daemon.
-      if (page === 'README.md')
-        blocks.sort((a, b) => Number(a.language === 'ts') - Number(b.language === 'ts'))
       for (const block of blocks) {
         if (block.language === 'console') await terminals.run(block)
         if (block.language === 'ts') await terminals.runProgram(block)

@@ -4,15 +4,24 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 
-import { CLI_REFERENCE, renderCliReference } from '../../../src/build/cli-reference.ts'
+import { renderReferencePages } from '../../../src/build/reference-pages.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
 
-describe('docs/reference/cli.md', () => {
-  const page = readFileSync(CLI_REFERENCE, 'utf8')
-
-  it('is up to date with the help', async () => {
-    assert.equal(page, await renderCliReference(), 'it is stale: run "npm run cli-reference"')
+describe('the generated pages', () => {
+  it('are up to date with the help, the error codes and the metrics', async () => {
+    const pages = await renderReferencePages()
+    assert.equal(pages.size, 3)
+    for (const [file, text] of pages)
+      assert.equal(
+        readFileSync(file, 'utf8'),
+        text,
+        `${file} is stale: run "npm run cli-reference"`,
+      )
   })
+})
+
+describe('docs/reference/cli.md', () => {
+  const page = readFileSync(path.join(PROJECT_ROOT, 'docs/reference/cli.md'), 'utf8')
 
   for (const name of ['hearsayd', 'hearsay put', 'hearsay fleet invite']) {
     it(`has the options and examples that "${name} --help" prints`, () => {

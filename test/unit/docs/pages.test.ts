@@ -137,7 +137,10 @@ describe('documentation pages', () => {
       .join('|')
       .replaceAll('.', '\\.')
     const old = new RegExp(`\\b(${versions}|(old|older|earlier)\\sreleases?|format\\s1)\\b`, 'gi')
-    const manual = pages.filter((page) => !/CHANGELOG|upgrade\.md|internals/.test(page))
+    // The pages of error codes and metrics repeat what the programs print.
+    const manual = pages.filter(
+      (page) => !/CHANGELOG|upgrade\.md|internals|errors\.md|metrics\.md/.test(page),
+    )
     assert.match(read('docs/operating/upgrade.md'), old)
     // The known limits end with those of an upgrade.
     const textOf = (page: string): string =>
@@ -164,11 +167,12 @@ describe('documentation pages', () => {
     assert.deepEqual(missing, [])
   })
 
-  it('are all reachable from README.md', () => {
-    const readme = read('README.md')
-    // These only point to the new places of two pages.
-    const redirects = ['docs/redis.md', 'docs/store.md']
-    for (const page of filesOf('docs', '.md').filter((name) => !redirects.includes(name)))
-      assert.ok(readme.includes(`](${page})`), page)
+  it('are all listed in the index, to which README.md leads', () => {
+    assert.ok(read('README.md').includes('](docs/README.md)'))
+    const index = read('docs/README.md')
+    // Released programs print the last two paths, which only point to the new places of their pages.
+    const unlisted = ['docs/README.md', 'docs/redis.md', 'docs/store.md']
+    for (const page of filesOf('docs', '.md').filter((name) => !unlisted.includes(name)))
+      assert.ok(index.includes(`](${path.relative('docs', page)})`), page)
   })
 })
