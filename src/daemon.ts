@@ -16,7 +16,7 @@ import {
   ignoreNonexistentNetworkKeyFile,
 } from './config/roster-settings.ts'
 import { toBinaryString, toHex } from './core/dots/bytes.ts'
-import { hasDeparted } from './core/members/member-list.ts'
+import { hasDeparted } from './core/members/member-entry.ts'
 import type { EngineOptions } from './core/contract/settings.ts'
 import { rehashStoreForNetworkKey, assertStoreCanJoin } from './daemon/engine/adoption.ts'
 import { AllowList } from './daemon/members/allow-list.ts'

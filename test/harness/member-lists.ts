@@ -1,6 +1,7 @@
 /** Member lists for simulated fleets, kept over restarts as a daemon keeps them. */
 import { MemberList } from '../../src/core/members/member-list.ts'
-import type { MapWriter, MemberListOptions } from '../../src/core/members/member-list.ts'
+import type { MapWriter } from '../../src/core/members/member-entry.ts'
+import type { MemberListOptions } from '../../src/core/members/member-list.ts'
 import type { Now } from '../../src/core/base/now.ts'
 import type { SimNetwork } from './sim-network.ts'
 import type { SimNode } from './sim-node.ts'

@@ -1,7 +1,8 @@
 /** The roles and member lists of a simulated fleet, and the engine options that a daemon derives from them. */
 import type { CoreEvent } from '../../src/core/contract/events.ts'
 import { MemberCensus } from '../../src/core/members/census.ts'
-import type { MapWriter, MemberList } from '../../src/core/members/member-list.ts'
+import type { MapWriter } from '../../src/core/members/member-entry.ts'
+import type { MemberList } from '../../src/core/members/member-list.ts'
 import type { Now } from '../../src/core/base/now.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/contract/settings.ts'
 import {

@@ -5,8 +5,9 @@
  * Rules: docs/internals/protocol.md#who-else-is-there
  */
 import type { Now } from '../base/now.ts'
-import { hasDeparted } from './member-list.ts'
-import type { MemberEntry, MemberList } from './member-list.ts'
+import { hasDeparted } from './member-entry.ts'
+import type { MemberEntry } from './member-entry.ts'
+import type { MemberList } from './member-list.ts'
 
 /** What only the shell knows of the fleet of `default`. After a change, it calls `invalidate`. */
 export interface FleetFacts {

@@ -1,14 +1,7 @@
 /**
- * The member list: one record per member (`record.ts`), and which members are reachable from here.
- * The list survives an engine restart. The daemon persists it, `member-gossip.ts` replicates it,
+ * The member list: one record per member (`record.ts`), and which members are reachable from here
+ * (`reachability.ts`). The list survives an engine restart. The daemon persists it, `member-gossip.ts` replicates it,
  * and `census.ts` does its upkeep.
- *
- * There are no heartbeats. As in link-state routing, each record advertises links to neighbours. A
- * member is reachable if these links form a path to it. So when a hub fails, each daemon can work
- * out that the members behind the hub are unreachable too. A leaf (a restricted daemon) can only be
- * the end of a path.
- *
- * Only some links are advertised (`advertised-links.ts`).
  *
  * A member that is unreachable for `forgetAfterMs` is dropped from the list, unless the `keeps`
  * callback retains it. A dropped member may still be running, so this daemon notes it in a
@@ -21,7 +14,9 @@
 import { evictOldest } from '../base/evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
 import type { Now } from '../base/now.ts'
-import { completePaths, linksToAdvertise } from './advertised-links.ts'
+import { hasDeparted, silentMsOf } from './member-entry.ts'
+import type { MapWriter, MemberAges, MemberEntry, NameAndRelease, StoredMember } from './member-entry.ts'
+import { findPaths } from './reachability.ts'
 import {
   emptyMemberFields,
   decodeRecord,
@@ -46,69 +41,6 @@ const RESENT_AFTER = 0.5
  * They are remembered because they may still be running, and have writes that are missing here.
  */
 export const DROPPED_MEMBERS_MAX = 100
-
-/** A member or a leaf that may write a map. */
-export interface MapWriter {
-  peer: string
-  name: string
-  isLeaf: boolean
-  /** Whether the writer has left the fleet, according to the member list of the map `default`. */
-  isGone: boolean
-}
-
-export interface MemberEntry {
-  record: MemberRecord
-  shortId: string
-  /** Whether this is a leaf (a daemon with access to only some maps) that may write this map. */
-  isLeaf?: boolean
-  isReachable: boolean
-  /** Whether an operator has told this daemon to stop waiting for the member (see `forget`). */
-  isForgotten: boolean
-  /**
-   * Whether the member has been unreachable for longer than `forgetAfterMs`. It stays in the list
-   * only if the `keeps` callback retains it, or until `dropOverdue`.
-   */
-  isOverdue: boolean
-  /** Wall-clock times. `lastSeen` is not updated while the member is reachable. */
-  firstSeen: number
-  lastSeen: number
-  /**
-   * Monotonic times. `seenAt` is `lastSeen` for the purpose of timeouts: a restart moves it forward
-   * by this daemon's downtime, so that the downtime does not count as the member's absence.
-   * `unreachableAt` is when the member became unreachable.
-   */
-  seenAt: number
-  unreachableAt: number
-}
-
-/** A persisted entry. `record` is absent in lists written by releases without member records. */
-export interface StoredMember extends NameAndRelease {
-  peer: string
-  record?: Uint8Array | undefined
-  isForgotten?: boolean | undefined
-  isOverdue?: boolean | undefined
-  /**
-   * Whether the member was dropped after being unreachable for too long. If so, loading restores it
-   * to the separate list of dropped members, not to the member list.
-   */
-  isSilent?: boolean | undefined
-  firstSeen: number
-  lastSeen: number
-}
-
-export interface NameAndRelease {
-  name?: string | undefined
-  release?: string | undefined
-}
-
-/**
- * Sent with a member's record. `knownMs` is the time since the sender first saw the member, and
- * `silentMs` the time since the sender last saw the member. Durations need no synchronized clocks.
- */
-export interface MemberAges {
-  knownMs: number
-  silentMs: number
-}
 
 export interface Neighbours {
   /** The linked daemons whose member lists have been merged into the local one. */
@@ -509,42 +441,16 @@ export class MemberList {
    */
   settle({ synced, waiting, legacy }: Neighbours, now: Now): void {
     this.#upsertOldReleaseMembers(legacy, now)
-    const reached = new Set([this.#self.shortId])
-    const seen = new Set<string>()
-    const walk = (from: string): void => {
-      for (const todo = [from]; todo.length > 0;) {
-        const id = todo.pop()!
-        const entry = reached.has(id) ? undefined : this.#byShortId.get(id)
-        if (entry === undefined) continue
-        reached.add(id)
-        if (entry.isLeaf === true) continue
-        todo.push(...entry.record.links)
-        for (const leaf of entry.record.leaves) seen.add(leaf)
-      }
-    }
-    const { record: own, shortId: self } = this.#self
-    const neighbours = synced
-      .flatMap((peer) => this.#entries.get(peer) ?? [])
-      .map(({ shortId: id, isLeaf = false, record }) => ({
-        id,
-        isLeaf,
-        advertisesSelf: record.links.includes(self),
-        mayWait: waiting?.has(record.peer) === true,
-      }))
-    const links = linksToAdvertise(
-      { id: self, links: own.links, hash: this.#options.hash },
-      neighbours,
-      { has: (id) => reached.has(id), add: walk },
-    )
-    for (const { id } of neighbours) walk(id)
-    const isPresent = (id: string): boolean => reached.has(id) || seen.has(id)
-    const heard = new Set(
-      [...legacy.keys(), ...this.#legacyReported.keys()].flatMap(
-        (peer) => this.#entries.get(peer)?.shortId ?? [],
-      ),
-    )
-    const kept = own.leaves.filter((id) => heard.has(id))
-    const leaves = completePaths(kept, heard, { has: isPresent, add: (id) => seen.add(id) })
+    const entriesOf = (peers: readonly string[]): Entry[] =>
+      peers.flatMap((peer) => this.#entries.get(peer) ?? [])
+    const { links, leaves, isPresent } = findPaths({
+      self: this.#self,
+      byShortId: this.#byShortId,
+      synced: entriesOf(synced),
+      waiting,
+      legacy: entriesOf([...legacy.keys(), ...this.#legacyReported.keys()]),
+      hash: this.#options.hash,
+    })
     this.#updateRecord(this.#self, { links, leaves })
     for (const entry of this.#entries.values())
       this.#setReachable(entry, isPresent(entry.shortId), now)
@@ -698,20 +604,4 @@ export class MemberList {
     this.#droppedMembers.set(member.record.peer, member)
     evictOldest(this.#droppedMembers, DROPPED_MEMBERS_MAX)
   }
-}
-
-/**
- * Whether the member has left, was replaced, or was forgotten by an operator, and has not returned.
- */
-export function hasDeparted({ record, isReachable, isForgotten }: MemberEntry): boolean {
-  return !isReachable && (record.isGone || isForgotten)
-}
-
-/**
- * Peers need the true time since the member was seen, or they would add a long-dead member to their
- * lists again. The age by `seenAt` leaves out this daemon's downtime, but the age by the wall clock
- * includes it, so take the larger.
- */
-function silentMsOf({ isReachable, lastSeen, seenAt }: MemberEntry, now: Now): number {
-  return isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
 }

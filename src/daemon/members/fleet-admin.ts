@@ -1,7 +1,7 @@
 /** What an operator sees and changes of the fleet on a running daemon: its members, the allow list and the network key. */
 import { readKeyFile } from '../../config/key-file.ts'
 import type { NetworkKey } from '../../config/key-file.ts'
-import type { MemberEntry } from '../../core/members/member-list.ts'
+import type { MemberEntry } from '../../core/members/member-entry.ts'
 import type { PeerState } from '../../core/engine/status.ts'
 import { HearsayError } from '../../errors.ts'
 import type {

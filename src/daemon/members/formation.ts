@@ -5,7 +5,7 @@
  * A daemon may call its empty map complete when enough new daemons have met, no member has ever been complete, and every
  * bootstrap address has answered. An address that is silent may belong to an existing fleet behind a partition.
  */
-import type { MemberEntry } from '../../core/members/member-list.ts'
+import type { MemberEntry } from '../../core/members/member-entry.ts'
 import type { Formation } from '../../api/membership.ts'
 import type { Endpoint } from '../../net/dial/bootstrap.ts'
 import { isHiddenFromLists } from './member-states.ts'

@@ -7,7 +7,7 @@
  */
 import * as z from 'zod'
 import { DROPPED_MEMBERS_MAX } from '../../core/members/member-list.ts'
-import type { StoredMember } from '../../core/members/member-list.ts'
+import type { StoredMember } from '../../core/members/member-entry.ts'
 import { MEMBERS_MAX } from '../../core/members/record.ts'
 import type { Log } from '../../log.ts'
 import { CacheFile } from '../../store/state-file.ts'

@@ -6,7 +6,7 @@
  * a neighbour has lost it, or it was dialled and did not answer.
  */
 import { isMemberUnreachable } from '../../api/membership.ts'
-import type { MemberEntry } from '../../core/members/member-list.ts'
+import type { MemberEntry } from '../../core/members/member-entry.ts'
 import type { Now } from '../../core/base/now.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { BookEntry } from '../../net/address/address-book.ts'

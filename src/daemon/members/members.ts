@@ -4,7 +4,8 @@
  */
 import { MemberCensus } from '../../core/members/census.ts'
 import { MemberList } from '../../core/members/member-list.ts'
-import type { MemberEntry, MemberListOptions } from '../../core/members/member-list.ts'
+import type { MemberEntry } from '../../core/members/member-entry.ts'
+import type { MemberListOptions } from '../../core/members/member-list.ts'
 import { isCutSet } from '../../core/members/spanning-tree.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { NamedPeer } from '../../api/roster.ts'

@@ -134,7 +134,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     find: `const earliestClock = Math.min(`,
     replace: `const earliestClock = Math.max(`,
     also: [
-      { file: 'expiry/gc/collector.js', find: `Math.min(clock, `, replace: `Math.max(clock, ` },
+      { file: 'expiry/gc/gc-members.js', find: `Math.min(clock, `, replace: `Math.max(clock, ` },
     ],
   },
   {
@@ -154,7 +154,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 turn',
     what: 'only the participants of one round confirm',
-    file: 'expiry/gc/collector.js',
+    file: 'expiry/gc/gc-members.js',
     find: `this.#confirmations.retainMembers(ids)`,
     replace: `this.#confirmations.retainMembers(new Set([...ids].filter((id) => presentIds.has(id))))`,
   },
@@ -325,14 +325,14 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E16 clock',
     what: 'a fast clock confirms the future',
-    file: 'expiry/gc/collector.js',
+    file: 'expiry/gc/gc-members.js',
     find: `Math.min(clock, present[0].clock)`,
     replace: `clock`,
   },
   {
     name: 'E16 members',
     what: 'a member confirms for all although it expects others',
-    file: 'expiry/gc/collector.js',
+    file: 'expiry/gc/gc-members.js',
     find: `hasSameMemberList: sameBytes(members, hash)`,
     replace: `hasSameMemberList: true`,
   },

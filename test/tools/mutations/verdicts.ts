@@ -89,8 +89,8 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'verdict lone',
     what: 'a daemon that never had a peer waits for unknown members before it frees keys',
-    file: 'expiry/gc/collector.js',
-    find: `return this.history.hadFleet || hasPeers;`,
+    file: 'expiry/gc/gc-members.js',
+    find: `return this.#history.hadFleet || hasPeers;`,
     replace: `return true;`,
     also: [
       {

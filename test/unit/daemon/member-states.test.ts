@@ -1,6 +1,6 @@
 /** How the state of each member is derived from the member list and local observations. */
 import assert from 'node:assert/strict'
-import type { MemberEntry } from '../../../src/core/members/member-list.ts'
+import type { MemberEntry } from '../../../src/core/members/member-entry.ts'
 import { emptyMemberFields, makeRecord } from '../../../src/core/members/record.ts'
 import type { MemberFields } from '../../../src/core/members/record.ts'
 import { buildMemberList, summariseMembers } from '../../../src/daemon/members/member-states.ts'

@@ -1,7 +1,8 @@
 /**
  * Garbage collection of expired keys. Any member may have extended a key's TTL, so the collector
  * first has the members confirm the expiry, in a GC round (`round.ts`). This module schedules the
- * rounds, determines who must take part, and deletes what a round allows (`deletion-rules.ts`).
+ * rounds, and deletes what a round allows (`deletion-rules.ts`). `gc-members.ts` determines who
+ * must take part.
  *
  * Expired values are hidden at once, so none of this changes what clients read. Any member can be
  * the collector. A member that joins another's round postpones its own, so the collector rarely
@@ -19,7 +20,7 @@ import type { GarbageSize } from '../../data-types/incarnations/key-incarnation-
 import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
 import { userKeyOf } from '../../data-types/keys/subkeys.ts'
-import { sameBytes, toBinaryString } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
 import type { Change } from '../../map/change.ts'
 import type { GcHistory } from '../../map/records/record-layout.ts'
@@ -28,7 +29,6 @@ import type { Peer } from '../../peers/peer.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { LocalWrites } from '../../writes/local-writes.ts'
-import { ExpiryConfirmations, isExpiryConfirmed } from './confirmations.ts'
 import {
   lastDotCountersBeforeIsolation,
   GARBAGE_HIGH_FRACTION,
@@ -37,10 +37,11 @@ import {
   findGarbage,
   isLeftToWriters,
 } from './deletion-rules.ts'
-import type { GcRoundAttendance, GcCandidate } from './deletion-rules.ts'
+import type { GcCandidate } from './deletion-rules.ts'
 import { GarbageEvictor } from './eviction.ts'
 import type { EvictionScope } from './eviction.ts'
 import { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
+import { GcMembers } from './gc-members.ts'
 import { IsolatedGroup } from './isolated-group.ts'
 import { LostTtlExtensionDetector } from './lost-ttl-extensions.ts'
 import { MemberWatcher } from './member-changes.ts'
@@ -86,7 +87,7 @@ export class GarbageCollector {
   readonly #lostExtensions: LostTtlExtensionDetector
   readonly #forcedGcMark: ForcedGcHighWaterMark
   readonly #evictor: GarbageEvictor
-  readonly #confirmations = new ExpiryConfirmations()
+  readonly #members: GcMembers
   readonly #memberWatcher: MemberWatcher | undefined
   readonly #reconnectRound: ReconnectRound
   #isRoundRunning = false
@@ -105,13 +106,10 @@ export class GarbageCollector {
   #onDemandBackoffUntil = -Infinity
   #wantsOnDemandRound = false
   /**
-   * The state at the last GC round: the bytes of garbage left, the revision of the member list, the
-   * absent members, and whether another skipped items.
+   * The state at the last GC round: the bytes of garbage left, and the revision of the member list.
    */
   #garbageLeftBytes = 0
   #memberListRevision = -1
-  #absentMembers: ReadonlySet<string> = new Set()
-  #isOtherMemberSkipping = false
   /**
    * The number of clock jumps so far, and the last dot that this daemon wrote before the latest
    * jump. Writes with later dots got their deadlines from the current clock.
@@ -134,6 +132,7 @@ export class GarbageCollector {
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.membersBlockingGc = () =>
       this.garbageState(engine.now().wall).waitsFor.map(({ peer, name }) => name || peer)
+    this.#members = new GcMembers(engine, history)
     this.#isolatedGroup = new IsolatedGroup(options.peerId, NO_ROUND_ID)
     this.#lostExtensions = new LostTtlExtensionDetector(engine)
     this.#forcedGcMark = new ForcedGcHighWaterMark(engine, history)
@@ -157,14 +156,7 @@ export class GarbageCollector {
   garbageState(wall: number): GarbageState {
     const { incarnations } = this.#engine.replica
     const oldest = incarnations.iterateGarbage(wall).next().value
-    const waitsFor = []
-    for (const { isReachable, record } of this.#engine.options.members?.expected() ?? []) {
-      const { peer, name } = record
-      if (oldest === undefined || (isReachable && !this.#absentMembers.has(peer))) continue
-      const confirmation = this.#confirmations.latestFrom(peer)
-      if (confirmation?.hasSameMemberList !== true || !isExpiryConfirmed(confirmation, oldest))
-        waitsFor.push({ peer, name })
-    }
+    const waitsFor = oldest === undefined ? [] : this.#members.absentUnconfirmed(oldest)
     return { ...incarnations.garbageSize(wall), waitsFor }
   }
 
@@ -176,7 +168,7 @@ export class GarbageCollector {
   get isAwaitingPeerClockCheck(): boolean {
     const { clock, options, policy } = this.#engine
     if (clock.isConfirmedByPeers || policy.followsUpstream) return false
-    return options.hasPeers || this.history.hadFleet || this.#memberIds().size > 1
+    return options.hasPeers || this.history.hadFleet || this.#members.memberIds().size > 1
   }
 
   onLinkUp({ id }: Peer): void {
@@ -184,13 +176,13 @@ export class GarbageCollector {
   }
 
   onPeerHello(peer: Peer): void {
-    this.#setHadOtherMembers(true)
+    this.#members.setHadOtherMembers(true)
     this.#forcedGcMark.sendTo(peer)
   }
 
   /** The last member of a named map may still have writing leaves. */
   onLastMember(): void {
-    if (!this.#engine.policy.isNamedMap) this.#setHadOtherMembers(false)
+    if (!this.#engine.policy.isNamedMap) this.#members.setHadOtherMembers(false)
   }
 
   onLinkDown(peer: Peer): void {
@@ -213,12 +205,6 @@ export class GarbageCollector {
       this.#forcedGcMark.raiseAndBroadcast(body.forcedAt, peer)
     else return 'malformed'
     return 'done'
-  }
-
-  #setHadOtherMembers(hadFleet: boolean): void {
-    if (this.history.hadFleet === hadFleet) return
-    this.history.hadFleet = hadFleet
-    if (this.#engine.replica.format > 1) this.#engine.persistMeta()
   }
 
   /**
@@ -326,7 +312,7 @@ export class GarbageCollector {
     this.#periodicRoundAt ??=
       mono +
       turnDelayMs(options.members) +
-      (this.#isAnyMemberUnreachable() ? Math.min(interval, ROUND_PAUSE_MS) : interval) *
+      (this.#members.isAnyMemberUnreachable() ? Math.min(interval, ROUND_PAUSE_MS) : interval) *
         (0.5 + options.random.float() / 2)
     const isScheduled = mono >= Math.min(this.#periodicRoundAt, this.#nextOnDemandGcAt())
     if (!this.#reconnectRound.takeTurn(mono) && !isScheduled) return
@@ -349,7 +335,7 @@ export class GarbageCollector {
     for (const { incarnation } of findGarbage(
       this.#engine.replica,
       wall,
-      this.#isOtherMemberSkipping,
+      this.#members.isOtherMemberSkipping,
     ))
       if (isOwn(incarnation)) return true
     return false
@@ -363,7 +349,7 @@ export class GarbageCollector {
   #createOwnGarbageFilter(): (incarnation: KeyIncarnation) => boolean {
     const { replica, options, peers } = this.#engine
     const { members, peerHashOf } = options
-    const isAnySkipping = this.#isOtherMemberSkipping || replica.memory.isSkippingItems
+    const isAnySkipping = this.#members.isOtherMemberSkipping || replica.memory.isSkippingItems
     if (!isAnySkipping || peerHashOf === undefined) return () => true
     const reachable = members?.expected().filter(({ isReachable }) => isReachable) ?? []
     const others = [...reachable.map(({ record }) => record.peer), ...peers.keys()]
@@ -377,7 +363,7 @@ export class GarbageCollector {
     if (changes === undefined) return
     const { replica, options, peers } = this.#engine
     const { mono, wall } = this.#engine.now()
-    if (changes.hasRemovedMember) this.#confirmations.markMemberListChanged()
+    if (changes.hasRemovedMember) this.#members.onMemberRemoved()
     // A forgotten member may return with a TTL extension for a key that GC has deleted without it.
     // Raise `#forcedGcMark`, so that the member logs the loss (E17 lost-extension-alarm). A writing
     // leaf skips this: it stores no member list, and would forget the same members on each restart.
@@ -401,10 +387,6 @@ export class GarbageCollector {
     this.#reconnectRound.plan(mono)
   }
 
-  #isAnyMemberUnreachable(): boolean {
-    return this.#engine.options.members?.expected().some(({ isReachable }) => !isReachable) === true
-  }
-
   /**
    * Evicts expired keys and counter tombstones if local writes wait for memory, or if values from
    * peers do not fit. Unlike a GC round, eviction does not ask whether another member has extended
@@ -422,7 +404,7 @@ export class GarbageCollector {
     // Only expired keys are evicted, but a fast clock makes live keys look expired. So if linked
     // peers could confirm the clock and have not done so, evict no key.
     if (peers.size > 0 && !clock.isConfirmedByPeers) return 'none'
-    return this.#memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
+    return this.#members.memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
   }
 
   /** Backs off because another daemon is running GC rounds. This daemon takes over if they stop. */
@@ -435,11 +417,11 @@ export class GarbageCollector {
     this.#overlapsOtherRound ||= this.#isRoundRunning
     this.#pauseUntil = mono + ROUND_PAUSE_MS
     this.#onDemandBackoffUntil = this.#pauseUntil + turnMs
-    if (this.#isAnyMemberUnreachable()) this.#reconnectRound.onJoinedRemoteRound()
+    if (this.#members.isAnyMemberUnreachable()) this.#reconnectRound.onJoinedRemoteRound()
     else this.#reconnectRound.cancel()
     this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
     this.#memberListRevision = options.members?.revision ?? -1
-    this.#absentMembers = new Set()
+    this.#members.forgetAbsences()
   }
 
   /**
@@ -461,28 +443,13 @@ export class GarbageCollector {
     return {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#engine.now().wall)),
-      members: this.#hashMemberIds(this.#memberIds()),
+      members: this.#members.hashMemberIds(this.#members.memberIds()),
       ...this.#isolatedGroup.describeForGcReport(this.#writes.lastDot?.actor),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
       ...(isSkippingItems && { isSkipping: true }),
       idleMs: this.#minRoundIntervalMs(),
     }
-  }
-
-  /**
-   * The members that are asked to confirm a key's expiry before it is deleted, including this
-   * daemon.
-   */
-  #memberIds(): Set<string> {
-    const { options, peers } = this.#engine
-    const expected = options.members?.expected().map(({ record }) => record.peer) ?? []
-    return new Set([options.peerId, ...expected, ...peers.keys()])
-  }
-
-  #hashMemberIds(peers: ReadonlySet<string>): Uint8Array<ArrayBuffer> {
-    const text = [...peers].sort().join('\n')
-    return Uint8Array.from(this.#engine.options.hash(new TextEncoder().encode(text)).subarray(0, 8))
   }
 
   #startGcRound(maySkipMeteredLinks: boolean): void {
@@ -497,7 +464,8 @@ export class GarbageCollector {
       const idleMs = Math.max(0, ...participants.map((one) => one.idleMs))
       if (present[0]?.peer !== options.peerId || clock.jumpCount !== jumps)
         return this.#finishGcRound(0, idleMs, false)
-      const { attendance, hasAllMembers } = this.#recordRoundAttendance(present, version)
+      this.#handleMemberChanges()
+      const { attendance, hasAllMembers } = this.#members.recordRoundAttendance(present, version)
       if (!hasAllMembers && lastDotCountersBeforeIsolation(present) === undefined)
         this.#rounds.announceIsolatedGroup(
           id,
@@ -523,62 +491,6 @@ export class GarbageCollector {
   }
 
   /**
-   * Records a confirmation for each participant of a GC round: this daemon now has every TTL
-   * extension that the participant made before `confirmedAt`. It covers only keys unchanged since
-   * the round began, when `replica.incarnations` had the version `indexVersion`.
-   */
-  #recordRoundAttendance(
-    present: readonly Participant[],
-    indexVersion: number,
-  ): { attendance: GcRoundAttendance; hasAllMembers: boolean } {
-    this.#handleMemberChanges()
-    const ids = this.#memberIds()
-    const hash = this.#hashMemberIds(ids)
-    for (const { peer, clock, members } of present) {
-      // Use the earlier of the member's clock and this daemon's (`present[0]`). A fast clock could
-      // confirm an expiry too early and then be set back. The key would be live again, and its TTL
-      // could still be extended (E16 exact-confirmation).
-      const earlier = Math.min(clock, present[0]!.clock)
-      this.#confirmations.add(peer, {
-        indexVersion,
-        confirmedAt: earlier,
-        hasSameMemberList: sameBytes(members, hash),
-      })
-    }
-    const presentIds = new Set(present.map(({ peer }) => peer))
-    this.#absentMembers = new Set([...ids].filter((peer) => !presentIds.has(peer)))
-    this.#isOtherMemberSkipping = present.slice(1).some(({ isSkipping }) => isSkipping === true)
-    const members = ids.size === 1 && this.#mayHaveUnknownMembers() ? Infinity : ids.size
-    const hasAllMembers =
-      members === presentIds.size && present.every((one) => sameBytes(one.members, hash))
-    return {
-      attendance: {
-        present,
-        confirmations: this.#confirmations.retainMembers(ids),
-        memberCount: members,
-      },
-      hasAllMembers,
-    }
-  }
-
-  /**
-   * Whether other members may exist although the member list has no other active member. This
-   * happens if unreachable members were dropped from the list, or after a restore from a backup,
-   * which has no member list.
-   */
-  #mayHaveUnknownMembers(): boolean {
-    const { members, hasPeers } = this.#engine.options
-    const others = [...members!.entries()].filter((entry) => entry !== members!.self)
-    const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
-    if (members!.silent().length > 0) return true
-    if (this.#engine.policy.isNamedMap) return !haveLeft
-    if (this.#engine.completeness.isLastMember) return false
-    if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
-    this.#setHadOtherMembers(false)
-    return false
-  }
-
-  /**
    * The garbage that this GC round may delete. A key that was written after the round began is left
    * out, because the participants may not have seen that write.
    */
@@ -595,7 +507,7 @@ export class GarbageCollector {
     // deadlines came from the same clock, so the clock's error cancels out.
     const distrustsClock =
       present.length === 1 && clock.state(now).doubt && !(hasAllMembers && present[0]!.isFull)
-    return [...findGarbage(replica, now.wall, this.#isOtherMemberSkipping)].filter(
+    return [...findGarbage(replica, now.wall, this.#members.isOtherMemberSkipping)].filter(
       ({ incarnation: { id, valueCount: values, changedInVersion: changedAt } }) =>
         changedAt <= indexVersion &&
         (values === 0 ||
@@ -625,7 +537,7 @@ export class GarbageCollector {
     const jitter = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
     // A collector cannot delete the items that it has skipped, so it lets another take over.
-    const yields = replica.memory.isSkippingItems && peers.size > 0 && !this.#isOtherMemberSkipping
+    const yields = replica.memory.isSkippingItems && peers.size > 0 && !this.#members.isOtherMemberSkipping
     const delay = yields ? TAKEOVER_INTERVALS + 1 : jitter
     this.#periodicRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
     // Always pause between GC rounds. If this round freed none of the garbage, back off for longer:
