@@ -17,6 +17,10 @@ type Rule =
   | 'O2 hold-back'
   | 'O4 atomic-pull'
   | 'O6 exact-watermarks'
+  | 'S2 ask-the-issuer'
+  | 'S5 bounded-token'
+  | 'V3 cold-slabs'
+  | 'V4 collected-logs'
   | 'L6 no-reader-dots'
   | 'L7 defer-early-removals'
 

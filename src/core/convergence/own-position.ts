@@ -11,7 +11,7 @@ import type { SessionPosition } from '../contract/query-results.ts'
 export class OwnPosition {
   readonly #engine: EngineContext
   readonly #nonce: () => string
-  /** Each is computed once for a state, or for a revision of the member list. */
+  /** Caches: the position of the latest state, and the hash of the writers in one revision of the member list. */
   #latest: SessionPosition | undefined
   #writers = { revision: -1, hash: UNKNOWN_WRITERS }
 
@@ -23,7 +23,7 @@ export class OwnPosition {
   get current(): SessionPosition {
     const { replica, options } = this.#engine
     const { context, changes, watermarks } = replica
-    // Its latest dot may not stand for its earlier writes, so S3 must not do without this daemon.
+    // The latest dot of an unverified replica may not cover its earlier writes, so S3 must ask this daemon itself.
     const writers = watermarks.state.isVerified ? this.#writersHash() : UNKNOWN_WRITERS
     const latest = this.#latest
     if (
@@ -45,11 +45,14 @@ export class OwnPosition {
     })
   }
 
-  /** `searchesLog`: the log is long, and gains no earlier state while a client waits. */
+  /**
+   * Whether this replica includes the position by its own evidence. A wait sets `searchesLog` only
+   * once: the search of the change log is slow, and the log gains no earlier state meanwhile.
+   */
   includes(position: SessionPosition, searchesLog: boolean): boolean {
     const { issuer, run, dots, digest } = this.current
     if (position.digest === digest) return true
-    // A resync and a revoked purge take dots out of the context.
+    // Even a position of this run can be ahead, because a resync and a revoked purge take dots out of the context.
     if (position.issuer !== issuer || (position.dots > dots && position.dots !== OPEN)) return false
     if (position.run === run) return true
     return searchesLog && this.#engine.replica.changes.leadsFrom(position.state)

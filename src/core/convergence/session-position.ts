@@ -4,6 +4,7 @@
  *
  * Rules: docs/internals/sessions.md#the-rules
  */
+import { invariant } from '../base/invariant.ts'
 import type { SessionPosition } from '../contract/query-results.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import { ACTOR_BYTES, isValidCounter } from '../dots/dot.ts'
@@ -16,18 +17,18 @@ const COUNTER_BYTES = 6
 const CHECKSUM_BYTES = 4
 const BYTES_WITHOUT_DOT = Object.values(POSITION_BYTES).reduce((sum, n) => sum + n, FORMAT.length)
 
-/** In place of `dots`, in a position that also stands for all later states of its run (S4 open-position). */
+/** The value of `dots` in an open position, which also stands for all later states of its run (S4 open-position). */
 export const OPEN = 256 ** COUNTER_BYTES - 1
 
 /** A position that is cut off after its run stands for an open one (S5 bounded-token). */
 export const SHORT_POSITION_BYTES = FORMAT.length + POSITION_BYTES.issuer + POSITION_BYTES.run
-/** In the positions of a reader, which has no member list and is on none. */
+/** The issuer in the positions of a read-only leaf, which no member list names. */
 export const NO_ISSUER = '\0'.repeat(POSITION_BYTES.issuer)
 
-/** In place of the hash of writers, in a position whose issuer no other daemon can stand in for (S3 all-writers). */
+/** The value of `writers` that matches no member list, so that S3 all-writers needs the issuer itself. */
 export const UNKNOWN_WRITERS = '\xff'.repeat(POSITION_BYTES.writers)
 
-/** Nothing that describes the present state holds for later ones, so it must match no other. */
+/** An open position stands for later states too. So the fields that describe one state get values that match no replica. */
 export function openPosition(
   position: Pick<SessionPosition, 'issuer' | 'run' | 'lastDot'>,
 ): SessionPosition {
@@ -54,6 +55,9 @@ export function encodePosition(
   const { issuer, run, dots, state, digest, writers, lastDot } = position
   const dot = lastDot === undefined ? '' : lastDot.actor + encodeCounter(lastDot.counter)
   const body = FORMAT + issuer + run + encodeCounter(dots) + state + digest + writers + dot
+  // The fields have no separators, so one of another length would shift all that follow it.
+  const hasFixedLength = body.length - dot.length === BYTES_WITHOUT_DOT
+  invariant(hasFixedLength, 'S5 bounded-token', 'a field of a position has the wrong length')
   return fromBinaryString(body + checksumOf(body, seal))
 }
 
@@ -85,7 +89,7 @@ function checksumOf(body: string, { hash, map }: PositionSeal): string {
   return toBinaryString(sum.subarray(0, CHECKSUM_BYTES))
 }
 
-/** Big-endian. Only invented dots exceed the range, and then nothing depends on their number. */
+/** Encodes a counter big-endian. Only a corrupt context has more dots than fit, and its position then counts as open. */
 function encodeCounter(counter: number): string {
   let text = ''
   let rest = Math.min(counter, OPEN)

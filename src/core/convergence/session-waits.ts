@@ -8,6 +8,7 @@
  *
  * Rules: docs/internals/sessions.md#the-rules
  */
+import { invariant } from '../base/invariant.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { SessionOutcome, SessionPosition } from '../contract/query-results.ts'
 import { nextHopTowards } from '../members/spanning-tree.ts'
@@ -19,13 +20,16 @@ import { TIMEOUT_MS_MAX } from './peer-convergence-check.ts'
 import { decodePosition, encodePosition, NO_ISSUER, OPEN } from './session-position.ts'
 import type { SharedFleetChecks } from './shared-fleet-checks.ts'
 
-/** For clients, and again for members and for leaves. The oldest gives way, since most that last are in vain. */
+/**
+ * The most waits of one origin: clients, members or leaves. A further one makes the oldest fail,
+ * because a wait that has lasted long probably needs a daemon that is down.
+ */
 export const SESSION_WAITS_MAX = 4096
 /** Further questions of one leaf are ignored, so that it cannot displace those of others. */
 const WAITS_PER_LEAF_MAX = 256
-/** Ends the routing loops that arise while member lists differ. */
+/** How often a question is forwarded. The limit ends the routing loops that arise while member lists differ. */
 const HOPS_MAX = 16
-/** An issuer that has not answered by then may be dead, although its links are not closed yet. */
+/** After this long a wait also tries S3 all-writers: a silent issuer may be dead although its links are still open. */
 const ISSUER_PATIENCE_MS = 1_000
 const RETRY_MS_MIN = 250
 const RETRY_MS_MAX = 2_000
@@ -44,11 +48,11 @@ interface Wait {
   retryMs: number
   /** The neighbour that was asked, and whether it has answered. */
   asked: { peer: Peer; includes: boolean } | undefined
-  /** S3 is the last resort, because it cannot see the writes that a writer has lost. */
+  /** Whether S3 all-writers may end the wait. It is the last resort, because it misses a write that its writer has lost. */
   triesWriters: boolean
-  /** The daemons of which this replica has all that they had when the wait began. */
+  /** The daemons with which a catch-up check has succeeded since the wait began. */
   caughtUp: Set<string>
-  /** Those with which a check runs. The fleet-wide one stands for all that are not linked. */
+  /** The catch-up checks in progress. One fleet-wide check covers all writers that are not linked. */
   checking: Set<Peer | 'fleet'>
   done(outcome: SessionOutcome): void
 }
@@ -58,7 +62,7 @@ export class SessionWaits {
   readonly #own: OwnPosition
   readonly #catchUpChecks: CatchUpChecks
   readonly #fleetChecks: SharedFleetChecks
-  /** By the id in `sessionAsk`. */
+  /** The waits in progress, by the id that their `sessionAsk` carries. */
   readonly #waits = new Map<number, Wait>()
   readonly #byOrigin = { client: new Set<Wait>(), member: new Set<Wait>(), leaf: new Set<Wait>() }
   readonly #countByLeaf = new Map<string, number>()
@@ -82,13 +86,16 @@ export class SessionWaits {
     )
   }
 
-  /** `isLinked` tells the link that has asked from a later one of the same peer. */
+  /**
+   * Waits on behalf of a neighbour, and answers on success. `isLinked` is false once the link that
+   * asked has closed: after a restart of the peer, the same id can belong to another wait.
+   */
   onAsk(
     from: { id: string; isLeaf: boolean; isLinked(): boolean },
     { id, withinMs, hops, position: bytes }: LinkBodies['sessionAsk'],
   ): void {
     const position = decodePosition(bytes, this.#engine.options)
-    // It may have a format of a later release.
+    // A position that cannot be decoded may come from a later release, so it is no protocol violation.
     if (position === undefined) return
     if ((this.#countByLeaf.get(from.id) ?? 0) >= WAITS_PER_LEAF_MAX) return
     if (from.isLeaf) this.#countForLeaf(from.id, 1)
@@ -104,6 +111,7 @@ export class SessionWaits {
 
   #countForLeaf(leaf: string, by: number): void {
     const count = (this.#countByLeaf.get(leaf) ?? 0) + by
+    invariant(count >= 0, 'S2 ask-the-issuer', 'a question of a leaf has ended twice')
     if (count === 0) this.#countByLeaf.delete(leaf)
     else this.#countByLeaf.set(leaf, count)
   }
@@ -175,7 +183,7 @@ export class SessionWaits {
 
   // S2 ask-the-issuer.
 
-  /** A leaf asks its member, whoever has issued the position. */
+  /** The neighbour to ask: the next on the way to the issuer. A leaf always asks its member. */
   #nextHop({ origin, position, hops }: Wait): Peer | undefined {
     const { peers, options, policy, self } = this.#engine
     const usable = (peer: string): Peer | undefined =>
@@ -212,7 +220,7 @@ export class SessionWaits {
 
   // S3 all-writers.
 
-  /** Only the first member on the way does, because each further one would repeat its checks. */
+  /** Whether this daemon tries S3 for the wait. Only the first member on the way does, because further ones would repeat its checks. */
   #checksWriters({ origin }: Wait): boolean {
     return this.#engine.policy.forwardsGossip && origin !== 'member'
   }
@@ -220,6 +228,7 @@ export class SessionWaits {
   #catchUpWithWriters(wait: Wait): void {
     const { peers, options } = this.#engine
     const open = this.#checksWriters(wait) ? this.#unconfirmedWriters(wait) : []
+    // S3 needs every writer, so no check is worth its traffic while one is unreachable.
     if (open.some((id) => !peers.has(id) && options.members?.get(id)?.isReachable !== true)) return
     const check = (source: Peer | 'fleet', run: (end: (ids: string[]) => void) => void): void => {
       if (wait.checking.has(source)) return
@@ -241,7 +250,7 @@ export class SessionWaits {
       const reachable = options.members!.expected().filter(({ isReachable }) => isReachable)
       const withinMs = wait.deadlineAt - this.#engine.now().mono
       this.#fleetChecks.request(withinMs, ({ converged, members, count }) => {
-        // One outcome names only so many.
+        // An outcome lists a limited number of members. If it is cut off, its count shows whether all took part.
         const coversAll = members.length < count && count > reachable.length
         end(converged ? (coversAll ? reachable.map(({ record }) => record.peer) : members) : [])
       })
@@ -249,9 +258,10 @@ export class SessionWaits {
   }
 
   /**
-   * The issuer has only its own writes and those of the others. But if it expected other writers than
-   * this daemon does, one of them may be unknown here. And while write ordering is off, its latest
-   * write does not stand for those of its earlier runs.
+   * The writers with which this replica must still catch up. The issuer is normally not one of them,
+   * because its latest dot and the other writers cover all that it had. It is needed if it expected
+   * other writers than this daemon does, since one of those may be unknown here. It is also needed
+   * while write ordering is off, since its latest dot then does not cover its earlier runs.
    */
   #unconfirmedWriters({ position, caughtUp }: Wait): string[] {
     const { options, peers, replica } = this.#engine
@@ -269,7 +279,7 @@ export class SessionWaits {
     if (!this.#checksWriters(wait) || this.#lacksWriteOfIssuer(wait)) return false
     if (this.#needsIssuerItself(wait)) return false
     if (!completeness.hasFinishedInitialSync || loss.detectedAt !== 0) return false
-    // A daemon that is cut off for so long that it expects nobody can vouch for nothing.
+    // A daemon that has been cut off for very long expects no writers. That empty list proves nothing.
     const isCutOff =
       wait.caughtUp.size === 0 &&
       !completeness.isOnlyMember &&
@@ -278,8 +288,9 @@ export class SessionWaits {
   }
 
   /**
-   * One that is not listed may have just joined, and have seen the writes of others that are unknown
-   * here too. An open position has no latest write, so its issuer is needed also when it is forgotten.
+   * Whether no other daemon can stand in for the issuer. An issuer that is not listed here may have
+   * just joined, and seen the writes of other unknown members. An open position has no latest dot,
+   * so its issuer is needed even if an operator has forgotten it.
    */
   #needsIssuerItself({ position, caughtUp }: Wait): boolean {
     const { options, self } = this.#engine
@@ -301,7 +312,8 @@ export class SessionWaits {
 
   #end(wait: Wait, isReached: boolean): void {
     if (!this.#waits.delete(wait.id)) return
-    this.#byOrigin[wait.origin].delete(wait)
+    const wasListed = this.#byOrigin[wait.origin].delete(wait)
+    invariant(wasListed, 'S2 ask-the-issuer', 'a wait is missing from the waits of its origin')
     if (isReached) return wait.done(REACHED)
     const { position } = wait
     wait.done({

@@ -9,7 +9,7 @@ import type { Item } from './item.ts'
 
 /** A map with values that are on a disk, or could go there. */
 export interface DiskUsage {
-  /** The values that are there. */
+  /** The bytes of the values that are on the disk. */
   bytes: number
   spillableBytes: number
   roomBytes: number

@@ -6,15 +6,16 @@ import type { SessionOutcome, SessionPosition } from '../../core/contract/query-
 import { HearsayError } from '../../errors.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 
+/** How many members an error message names. */
 const NAMED_MAX = 5
-/** So that a long token does not displace the waits of other sessions. */
+/** How many positions of a token are awaited together. Otherwise a long token would displace the waits of other sessions. */
 const WAITS_AT_ONCE = 4
 
 export function issueSessionToken({ view }: CoreDriver, isOpen: boolean): string {
   return Buffer.from(view.sessionPosition(isOpen)).toString('base64url')
 }
 
-/** Throws BAD_TOKEN, NOT_HERE_YET. */
+/** Resolves when this replica includes every position of the token. Throws BAD_TOKEN, NOT_HERE_YET. */
 export async function awaitSession(
   driver: CoreDriver,
   token: string,
@@ -24,6 +25,7 @@ export async function awaitSession(
   const { view } = driver
   const decode = (text: string): SessionPosition => {
     const bytes = Buffer.from(text, 'base64url')
+    // Node's decoder skips invalid characters, so only a round trip shows that the text is intact.
     const position = bytes.toString('base64url') === text && view.decodeSessionPosition(bytes)
     if (!position) throw badSessionToken()
     return position

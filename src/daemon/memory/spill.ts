@@ -16,7 +16,7 @@ const MiB = 1024 * 1024
  * that holds most gives some up, so a commit has to only in a burst.
  */
 export const SPILL_SHARES = { background: 0.65, commit: 0.7 }
-/** It takes about 10 ms with large values, and 100 ms with the smallest. */
+/** What one background step moves at most. That takes about 10 ms with large values, and 100 ms with the smallest. */
 const BACKGROUND_BYTES_MAX = 4 * MiB
 /** Compaction keeps logs below twice their live size. Beyond this, the rest waits for a garbage collection. */
 const FILE_BYTES_MAX = { factor: 2.25, margin: 16 * MiB }

@@ -15,6 +15,11 @@ const filesOf = (folder: string, ending: string): string[] =>
     .filter((name) => name.endsWith(ending))
     .map((name) => path.join(folder, name))
 
+/** The first letter of a rule says which part of the protocol it belongs to. */
+const RULE_LETTERS = 'AEFKLNORSV'
+const RULE = `[${RULE_LETTERS}][1-9]\\d?`
+const NAMED_RULE = new RegExp(`\\b${RULE} [a-z]+(?:-[a-z]+)+`, 'g')
+
 describe('documentation pages', () => {
   const pages = ['README.md', 'CHANGELOG.md', ...filesOf('docs', '.md')]
 
@@ -55,24 +60,27 @@ describe('documentation pages', () => {
   })
 
   it('define every numbered protocol rule that the code cites', () => {
-    const entries = new Set(
-      ['protocol', 'data-types', 'expiry', 'order', 'sessions'].flatMap((page) => [
-        ...anchorsOf(`docs/internals/${page}.md`),
-      ]),
+    // A rule is defined by a heading, a row of a table or an item of a list.
+    const definition = new RegExp(`^(?:#+ <a id="\\w+"></a>|\\| |- \\*\\*)(${RULE})\\b`, 'gm')
+    const defined = new Set(
+      filesOf('docs/internals', '.md').flatMap((page) =>
+        Array.from(read(page).matchAll(definition), ([, rule]) => rule!),
+      ),
     )
-    const cited = new Set<string>()
-    for (const file of [...filesOf('src', '.ts'), ...filesOf('test', '.ts')])
-      for (const [rule] of read(file).matchAll(/\b[ROKES][1-9]\d?\b/g)) cited.add(rule)
-    assert.ok(cited.size >= 15, 'found too few rules to be right')
+    const letters = [...new Set([...defined].map((rule) => rule[0]))].sort().join('')
+    assert.equal(letters, RULE_LETTERS)
+    const files = [...filesOf('src', '.ts'), ...filesOf('test', '.ts')]
+    const cited = new Set(files.flatMap((file) => read(file).match(new RegExp(`\\b${RULE}\\b`, 'g')) ?? []))
+    assert.ok(cited.size >= 100, 'found too few rules to be right')
     assert.deepEqual(
-      [...cited].filter((rule) => !entries.has(rule.toLowerCase())),
+      [...cited].filter((rule) => !defined.has(rule)),
       [],
     )
   })
 
   it('give each rule one name, and the code cites it by that name', () => {
     const namedRulesIn = (files: string[]): Set<string> =>
-      new Set(files.flatMap((file) => read(file).match(/\b[RKEOLNS]\d+ [a-z]+(?:-[a-z]+)+/g) ?? []))
+      new Set(files.flatMap((file) => read(file).match(NAMED_RULE) ?? []))
     const defined = namedRulesIn(filesOf('docs/internals', '.md'))
     const numbers = new Set([...defined].map((rule) => rule.split(' ')[0]))
     assert.equal(numbers.size, defined.size, 'a rule has two names')
