@@ -4,11 +4,9 @@
  */
 import type { Socket } from 'node:net'
 import { MemoryReservation, SMALL_REQUEST_BYTES } from '../core/map/request-memory.ts'
+import { SLOW_READERS_SHARE } from '../core/map/memory-shares.ts'
 import type { RequestMemoryBudget } from '../core/map/request-memory.ts'
 import { streamingSockets } from '../util/uncounted-memory.ts'
-
-/** Slow readers get one part in this many. The rest of the smallest budget is enough to write the largest value. */
-const BUDGET_PARTS = 4
 
 /** So many sockets may always stream, so that an operator can list and delete keys. */
 const STREAMING_SOCKETS_MIN = 32
@@ -36,7 +34,7 @@ export class UnreadMemory {
     this.release()
     const { ledger } = this.#budget
     // The budget already has the bytes of the other readers once.
-    const external = BUDGET_PARTS * (ledger.unreadBytes + bytes) - ledger.unreadBytes
+    const external = (ledger.unreadBytes + bytes) / SLOW_READERS_SHARE - ledger.unreadBytes
     if (needsRoom && !this.#budget.fits({ heap: 0, external })) return false
     if (!this.#reservation.grow({ heap: 0, external: bytes })) return !needsRoom
     this.#bytes = bytes

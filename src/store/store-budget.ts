@@ -7,6 +7,7 @@
  * buffer manager: one that has outgrown its map's share, and the largest while all together are
  * near the limit. Above the limit, commits stall until a flush has made room.
  */
+import { daemonCaps, NAMED_MEMTABLES_BYTES_MAX } from '../core/map/memory-shares.ts'
 import { HearsayError } from '../errors.ts'
 import { lastIoAt, queueIo, queuePriorityIo } from './io-threads.ts'
 import type { IoQueue } from './io-threads.ts'
@@ -14,11 +15,7 @@ import { LEVEL_OPTIONS } from './level-open.ts'
 import { FILES_PER_STORE, FILES_RESERVED, openFilesLimit } from './open-files.ts'
 
 const KiB = 1024
-const MiB = 1024 * KiB
 
-/** All memtables together may take this share of the daemon's memory, up to a maximum. */
-const MEMORY_SHARE = 1 / 8
-const TOTAL_BYTES_MAX = 64 * MiB
 /** Flushing begins at this share of the total, so that commits seldom stall. */
 const FLUSH_SHARE = 3 / 4
 /** One memtable may take this share of its map's size, between these bounds. */
@@ -70,7 +67,7 @@ export class StoreResourceBudget {
 
   /** @param memoryBytes how much memory the daemon may use */
   constructor(memoryBytes: number, filesMax = openFilesLimit()) {
-    this.#bytesMax = Math.min(MEMORY_SHARE * memoryBytes, TOTAL_BYTES_MAX)
+    this.#bytesMax = daemonCaps(memoryBytes).namedMemtables
     this.#filesMax = filesMax
   }
 
@@ -89,7 +86,7 @@ export class StoreResourceBudget {
     /** When the latest commit left the queue; undefined while it waits there. */
     let dequeuedAt: number | undefined = 0
     return {
-      writeBufferBytes: TOTAL_BYTES_MAX,
+      writeBufferBytes: NAMED_MEMTABLES_BYTES_MAX,
       io: queueIo,
       commit: (write, bytes, flush) => {
         memtable.flush = flush

@@ -1,7 +1,7 @@
 /**
  * The cap of each log, cache and queue of a map, in bytes. None of them counts in the size of the
  * map, and deletes fill them also when all else is full. A new one gets a row here.
- * `memory-plan.test.ts` bounds their sum.
+ * `memory-plan.test.ts` bounds their sum, together with the caps of the daemon in `memory-shares.ts`.
  */
 
 const MiB = 1024 * 1024

@@ -15,7 +15,13 @@ import { evictOldest } from '../base/evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
 import type { Now } from '../base/now.ts'
 import { hasDeparted, silentMsOf } from './member-entry.ts'
-import type { MapWriter, MemberAges, MemberEntry, NameAndRelease, StoredMember } from './member-entry.ts'
+import type {
+  MapWriter,
+  MemberAges,
+  MemberEntry,
+  NameAndRelease,
+  StoredMember,
+} from './member-entry.ts'
 import { findPaths } from './reachability.ts'
 import {
   emptyMemberFields,

@@ -31,36 +31,34 @@ interface Paths extends Pick<MemberFields, 'links' | 'leaves'> {
 }
 
 export function findPaths(graph: LinkGraph): Paths {
-    const reached = new Set([graph.self.shortId])
-    const seen = new Set<string>()
-    const walk = (from: string): void => {
-      for (const todo = [from]; todo.length > 0;) {
-        const id = todo.pop()!
-        const entry = reached.has(id) ? undefined : graph.byShortId.get(id)
-        if (entry === undefined) continue
-        reached.add(id)
-        if (entry.isLeaf === true) continue
-        todo.push(...entry.record.links)
-        for (const leaf of entry.record.leaves) seen.add(leaf)
-      }
+  const reached = new Set([graph.self.shortId])
+  const seen = new Set<string>()
+  const walk = (from: string): void => {
+    for (const todo = [from]; todo.length > 0;) {
+      const id = todo.pop()!
+      const entry = reached.has(id) ? undefined : graph.byShortId.get(id)
+      if (entry === undefined) continue
+      reached.add(id)
+      if (entry.isLeaf === true) continue
+      todo.push(...entry.record.links)
+      for (const leaf of entry.record.leaves) seen.add(leaf)
     }
-    const { record: own, shortId: self } = graph.self
-    const neighbours = graph.synced
-      .map(({ shortId: id, isLeaf = false, record }) => ({
-        id,
-        isLeaf,
-        advertisesSelf: record.links.includes(self),
-        mayWait: graph.waiting?.has(record.peer) === true,
-      }))
-    const links = linksToAdvertise(
-      { id: self, links: own.links, hash: graph.hash },
-      neighbours,
-      { has: (id) => reached.has(id), add: walk },
-    )
-    for (const { id } of neighbours) walk(id)
-    const isPresent = (id: string): boolean => reached.has(id) || seen.has(id)
-    const heard = new Set(graph.legacy.map(({ shortId }) => shortId))
-    const kept = own.leaves.filter((id) => heard.has(id))
-    const leaves = completePaths(kept, heard, { has: isPresent, add: (id) => seen.add(id) })
+  }
+  const { record: own, shortId: self } = graph.self
+  const neighbours = graph.synced.map(({ shortId: id, isLeaf = false, record }) => ({
+    id,
+    isLeaf,
+    advertisesSelf: record.links.includes(self),
+    mayWait: graph.waiting?.has(record.peer) === true,
+  }))
+  const links = linksToAdvertise({ id: self, links: own.links, hash: graph.hash }, neighbours, {
+    has: (id) => reached.has(id),
+    add: walk,
+  })
+  for (const { id } of neighbours) walk(id)
+  const isPresent = (id: string): boolean => reached.has(id) || seen.has(id)
+  const heard = new Set(graph.legacy.map(({ shortId }) => shortId))
+  const kept = own.leaves.filter((id) => heard.has(id))
+  const leaves = completePaths(kept, heard, { has: isPresent, add: (id) => seen.add(id) })
   return { links, leaves, isPresent }
 }

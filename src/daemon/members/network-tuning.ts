@@ -1,6 +1,7 @@
 /** What the settings say about the network, as the transport takes it. */
 import { FORGET_AFTER_MS, LEAVES_MAX, PING_AFTER_MS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
+import { daemonCaps } from '../../core/map/memory-shares.ts'
 import type { Libp2pTransportTuning } from '../../net/tuning.ts'
 import { memoryLimit } from '../memory/memory-monitor.ts'
 
@@ -12,9 +13,6 @@ export const LINKS_MAX_FACTOR = 5 / 3
 
 /** Connections beyond the limit are accepted for a moment, so that the greeting can say why they are refused. */
 const REFUSED_AT_ONCE_MAX = 16
-
-/** Of the daemon's memory limit. */
-const PAYLOAD_CACHE_SHARE = 1 / 32
 
 const MiB = 1024 * 1024
 
@@ -51,7 +49,7 @@ export function networkTuning({
   const linksWanted = Math.min(wanted, max)
   return {
     heartbeatIntervalMs: gossip.heartbeat,
-    payloadCacheBytes: PAYLOAD_CACHE_SHARE * memoryLimit(limits.memory),
+    payloadCacheBytes: daemonCaps(memoryLimit(limits.memory)).gossipCache,
     connectionsMax: max + REFUSED_AT_ONCE_MAX,
     leavesMax: leaves,
     leafBacklogBytes: MiB + repair.windowBytes,

@@ -1,11 +1,10 @@
 /** Ends the load of a map that does not fit into the heap with MEMORY_FULL. Otherwise V8 would abort the process. */
+import { FILL_SHARES } from '../../core/map/memory-shares.ts'
 import { HearsayError } from '../../errors.ts'
 import { processMemory } from './process-memory.ts'
 import type { ProcessMemory } from './process-memory.ts'
 
 const MiB = 1024 * 1024
-/** Share of the heap's limit. V8 gives up when more than this stays in use and collecting frees little. */
-const LOAD_SHARE = 0.8
 /** A garbage collection is worth its time when this much more of the limit is in use than after the last one. */
 const LOAD_STEP = 0.03
 
@@ -19,7 +18,7 @@ export class LoadGuard {
     this.#path = path
     this.#memory = memory
     this.#limit = memory.heapLimit()
-    this.#next = LOAD_SHARE * this.#limit
+    this.#next = FILL_SHARES.load * this.#limit
   }
 
   /** Call it after each small step of a load. `bytesToCome`: what a later step will take at once. */
@@ -29,8 +28,8 @@ export class LoadGuard {
       this.#memory.collect(collection)
     }
     const needed = this.#usedHeapBytes() + bytesToCome
-    this.#next = Math.max(LOAD_SHARE * this.#limit, needed + LOAD_STEP * this.#limit)
-    if (needed < LOAD_SHARE * this.#limit) return
+    this.#next = Math.max(FILL_SHARES.load * this.#limit, needed + LOAD_STEP * this.#limit)
+    if (needed < FILL_SHARES.load * this.#limit) return
     const has = Math.round(this.#limit / MiB)
     throw new HearsayError(
       'MEMORY_FULL',

@@ -12,6 +12,13 @@
  * and a machine or container without free memory. Items are outside of the heap, and their indexes are on it.
  */
 import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
+import {
+  daemonCaps,
+  FILL_SHARES,
+  HEAP_RESERVE,
+  MACHINE,
+  REQUESTS_MIN,
+} from '../../core/map/memory-shares.ts'
 import type { FreeMemory, RequestMemoryBudget } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
 import { runEverySecond } from '../base/every-second.ts'
@@ -20,34 +27,6 @@ import { processMemory } from './process-memory.ts'
 import type { ProcessMemory } from './process-memory.ts'
 
 const MiB = 1024 * 1024
-/**
- * Shares of the heap's limit, and of all memory that is allowed. Writes may make the map larger up to the first, changes of
- * peers up to the second. Expiry records get as much again (`memory-limiter.ts`).
- */
-const WRITES_SHARE = 0.7
-const PEERS_SHARE = 0.74
-/** With expiry records and the buffers of a pull, the heap must stay below the four fifths at which V8 gives up. */
-const PEERS_HEAP_SHARE = 0.72
-/**
- * Commits and the buffers of gossip and pulls have minimum sizes, which the rest of a small heap
- * would not hold. So these shares apply to the heap less this much, or less this share of it.
- */
-const HEAP_RESERVE = { bytes: 16 * MiB, share: 1 / 8 }
-/** The share for the map and the requests in progress together (`core/map/request-memory.ts`). Requests get at most half of all memory. */
-const REQUESTS_SHARE = 0.82
-/** Requests get at least this, however full the map is: enough to write the largest value. */
-const REQUESTS_HEAP_SHARE_MIN = 0.06
-const REQUESTS_BYTES_MIN = 72 * MiB
-/**
- * Share of the memory of the machine or container, if no setting gives a limit. The rest is for garbage, the program and
- * the system.
- */
-const MACHINE_SHARE = 0.75
-/**
- * A small machine keeps this much, but at most half. Garbage, code and the store's buffers take about 110 MiB beside a full map,
- * whatever its size, and changes of peers may exceed the limit.
- */
-const MACHINE_RESERVE_BYTES = 192 * MiB
 /** What the process takes beside its maps and the values in transit. */
 const PROGRAM_BYTES = 80 * MiB
 /** Values in transit get at least this, however small the limit is: enough for one of 4 MiB. */
@@ -67,13 +46,13 @@ const YOUNG_SHARE_MIN = 0.25
 export function memoryLimit(setting: number | undefined, memory = processMemory): number {
   if (setting !== undefined) return setting
   const machine = memory.machineMemory()
-  const reserve = Math.min(MACHINE_RESERVE_BYTES, machine / 2)
-  return Math.floor(Math.min(machine * MACHINE_SHARE, machine - reserve))
+  const reserve = Math.min(MACHINE.reserveBytes, machine / 2)
+  return Math.floor(Math.min(machine * MACHINE.share, machine - reserve))
 }
 
 /** The memory of a machine whose default limit this is: what the whole process must stay within. */
 function machineMemoryFor(limit: number): number {
-  return Math.max(limit / MACHINE_SHARE, limit + Math.min(MACHINE_RESERVE_BYTES, limit))
+  return Math.max(limit / MACHINE.share, limit + Math.min(MACHINE.reserveBytes, limit))
 }
 
 /** Moving values to the disk frees no heap. So it goes by the two kinds of memory apart. */
@@ -126,7 +105,7 @@ export class MemoryMonitor {
     this.#memory = memory
     this.#machine = new MachineRoom(memory)
     this.#limit = memoryLimit(host.limit, memory)
-    this.#requestsHeapMin = REQUESTS_HEAP_SHARE_MIN * memory.heapLimit()
+    this.#requestsHeapMin = REQUESTS_MIN.heapShare * memory.heapLimit()
     this.#endObserving = memory.onCollections((collections) => {
       if (collections.includes('full')) this.#measure(true)
       if (collections.includes('young')) this.#busyAt = performance.now()
@@ -193,7 +172,7 @@ export class MemoryMonitor {
     const { heap, all } = this.#requestBounds
     return {
       heap: Math.max(heap - map, this.#requestsHeapMin),
-      all: Math.max(Math.min(all - map, this.#limit / 2), REQUESTS_BYTES_MIN),
+      all: Math.min(Math.max(all - map, REQUESTS_MIN.bytes), daemonCaps(this.#limit).requests),
       isExhausted: heap < map,
       // Not by measurement, which would count the garbage of the previous value.
       transit: Math.max(machineMemoryFor(this.#limit) - PROGRAM_BYTES - map, TRANSIT_BYTES_MIN),
@@ -214,7 +193,7 @@ export class MemoryMonitor {
    */
   #collectYoungGenerationIfNeeded(): void {
     const allowed = this.#limit - this.#memory.external()
-    if (allowed < WRITES_SHARE * this.#memory.heapLimit()) this.#memory.collect('young')
+    if (allowed < FILL_SHARES.writes * this.#memory.heapLimit()) this.#memory.collect('young')
   }
 
   #measure(collected: boolean): void {
@@ -225,11 +204,13 @@ export class MemoryMonitor {
     const heapLimit = this.#memory.heapLimit()
     const reserve = Math.min(HEAP_RESERVE.bytes, HEAP_RESERVE.share * heapLimit)
     const ofHeap = (share: number): number => share * (heapLimit - reserve) - heap
-    const ofAll = (share: number): number => (share / WRITES_SHARE) * this.#limit - all
+    const ofAll = (share: number): number => (share / FILL_SHARES.writes) * this.#limit - all
     const onMachine = this.#machine.mapGrowth()
     const found = {
-      writes: map + Math.min(ofHeap(WRITES_SHARE), ofAll(WRITES_SHARE), onMachine.writes),
-      peers: map + Math.min(ofHeap(PEERS_HEAP_SHARE), ofAll(PEERS_SHARE), onMachine.peers),
+      writes:
+        map + Math.min(ofHeap(FILL_SHARES.writes), ofAll(FILL_SHARES.writes), onMachine.writes),
+      peers:
+        map + Math.min(ofHeap(FILL_SHARES.peersOnHeap), ofAll(FILL_SHARES.peers), onMachine.peers),
     }
     const passing = collected ? this.#takePeakRequestBytes() : 0
     const next = (old: number, now: number): number => Math.max(now, Math.min(old, now + passing))
@@ -237,20 +218,24 @@ export class MemoryMonitor {
     const [before, withDisk] = [this.#spillBounds, map + (this.#host.diskBytes?.() ?? 0)]
     this.#spillBounds = {
       heap: {
-        writes: follow(before.heap.writes, withDisk + ofHeap(WRITES_SHARE)),
-        peers: follow(before.heap.peers, withDisk + ofHeap(PEERS_HEAP_SHARE)),
+        writes: follow(before.heap.writes, withDisk + ofHeap(FILL_SHARES.writes)),
+        peers: follow(before.heap.peers, withDisk + ofHeap(FILL_SHARES.peersOnHeap)),
       },
-      resident: follow(before.resident, map + Math.min(ofAll(WRITES_SHARE), onMachine.writes)),
+      resident: follow(
+        before.resident,
+        map + Math.min(ofAll(FILL_SHARES.writes), onMachine.writes),
+      ),
     }
     if (collected || found.writes > this.#bounds.writes) {
       const { writes, peers } = this.#bounds
       this.#bounds = { writes: next(writes, found.writes), peers: next(peers, found.peers) }
       this.#requestBounds = {
-        heap: next(this.#requestBounds.heap, map + ofHeap(REQUESTS_SHARE)),
-        all: next(this.#requestBounds.all, map + ofAll(REQUESTS_SHARE)),
+        heap: next(this.#requestBounds.heap, map + ofHeap(FILL_SHARES.requests)),
+        all: next(this.#requestBounds.all, map + ofAll(FILL_SHARES.requests)),
       }
       const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
-      this.#limitingResource = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
+      this.#limitingResource =
+        ofHeap(FILL_SHARES.writes) <= ofAll(FILL_SHARES.writes) ? 'heap' : other
       if (found.writes === map + onMachine.writes) this.#limitingResource = 'machine'
     }
     this.#host.measured(this.#bounds, () => this.#memoryLeftForRequests(), this.#spillBounds)

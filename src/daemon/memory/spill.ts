@@ -3,6 +3,7 @@
  *
  * Rules: docs/internals/store.md#values-on-disk
  */
+import { SPILL_SHARES } from '../../core/map/memory-shares.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import type { SpillPlan, ValueDisk } from '../../core/map/value-disk.ts'
 import type { Log } from '../../log.ts'
@@ -11,11 +12,6 @@ import { memoryLimit } from './memory-monitor.ts'
 import { processMemory } from './process-memory.ts'
 
 const MiB = 1024 * 1024
-/**
- * Values leave memory when all maps together have these shares of their bound. Each second the map
- * that holds most gives some up, so a commit has to only in a burst.
- */
-export const SPILL_SHARES = { background: 0.65, commit: 0.7 }
 /** What one background step moves at most. That takes about 10 ms with large values, and 100 ms with the smallest. */
 const BACKGROUND_BYTES_MAX = 4 * MiB
 /** Compaction keeps logs below twice their live size. Beyond this, the rest waits for a garbage collection. */

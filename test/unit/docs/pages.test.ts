@@ -60,17 +60,19 @@ describe('documentation pages', () => {
   })
 
   it('define every numbered protocol rule that the code cites', () => {
-    // A rule is defined by a heading, a row of a table or an item of a list.
-    const definition = new RegExp(`^(?:#+ <a id="\\w+"></a>|\\| |- \\*\\*)(${RULE})\\b`, 'gm')
+    // A rule is defined by a heading, a row of a table, or in bold at the start of a paragraph.
+    const definition = new RegExp(`^(?:#+ <a id="\\w+"></a>|\\| |(?:- )?\\*\\*)(${RULE})\\b`, 'gm')
     const defined = new Set(
       filesOf('docs/internals', '.md').flatMap((page) =>
         Array.from(read(page).matchAll(definition), ([, rule]) => rule!),
       ),
     )
-    const letters = [...new Set([...defined].map((rule) => rule[0]))].sort().join('')
+    const letters = [...new Set([...defined].map((rule) => rule.charAt(0)))].sort().join('')
     assert.equal(letters, RULE_LETTERS)
     const files = [...filesOf('src', '.ts'), ...filesOf('test', '.ts')]
-    const cited = new Set(files.flatMap((file) => read(file).match(new RegExp(`\\b${RULE}\\b`, 'g')) ?? []))
+    const cited = new Set(
+      files.flatMap((file) => read(file).match(new RegExp(`\\b${RULE}\\b`, 'g')) ?? []),
+    )
     assert.ok(cited.size >= 100, 'found too few rules to be right')
     assert.deepEqual(
       [...cited].filter((rule) => !defined.has(rule)),

@@ -537,7 +537,8 @@ export class GarbageCollector {
     const jitter = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
     // A collector cannot delete the items that it has skipped, so it lets another take over.
-    const yields = replica.memory.isSkippingItems && peers.size > 0 && !this.#members.isOtherMemberSkipping
+    const yields =
+      replica.memory.isSkippingItems && peers.size > 0 && !this.#members.isOtherMemberSkipping
     const delay = yields ? TAKEOVER_INTERVALS + 1 : jitter
     this.#periodicRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
     // Always pause between GC rounds. If this round freed none of the garbage, back off for longer:

@@ -2,10 +2,17 @@
 import assert from 'node:assert/strict'
 import { ATOMIC } from '../../../../src/core/contract/repair-sizes.ts'
 import type { MemoryPlan } from '../../../../src/core/map/memory-plan.ts'
+import {
+  daemonCaps,
+  FILL_SHARES,
+  NAMED_SHARES,
+  SPILL_SHARES,
+} from '../../../../src/core/map/memory-shares.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { MemoryBudget } from '../../../../src/daemon/memory/memory-budget.ts'
 import { memoryLimit } from '../../../../src/daemon/memory/memory-monitor.ts'
 import { processMemory } from '../../../../src/daemon/memory/process-memory.ts'
+import { LEVEL_OPTIONS } from '../../../../src/store/level-open.ts'
 import { hash } from '../../../harness/fleet.ts'
 
 const MiB = 1024 * 1024
@@ -54,10 +61,47 @@ function planOn(machineBytes: number) {
 }
 
 describe('the memory plan', () => {
+  it('spills values first, then stops named maps, local writes and peers, and a load last', () => {
+    const { writes, peersOnHeap, peers, load, requests } = FILL_SHARES
+    const ofBound = [
+      SPILL_SHARES.background,
+      SPILL_SHARES.commit,
+      NAMED_SHARES.writes,
+      NAMED_SHARES.peers,
+    ]
+    const shares = [
+      ...ofBound.map((share) => share * writes),
+      writes,
+      peersOnHeap,
+      peers,
+      load,
+      requests,
+      1,
+    ]
+    assert.ok(
+      shares.every((share, at) => at === 0 || share > shares[at - 1]!),
+      shares.join(),
+    )
+  })
+
   for (const machineMiB of [256, 1024, 8192]) {
     it(`gives the buffers of a map less than half of the limit, on a machine of ${machineMiB} MiB`, () => {
       const { sum, limit, table } = planOn(machineMiB * MiB)
       assert.ok(sum > 0 && sum < limit / 2, table)
+    })
+
+    it(`fits all caps of a daemon together into a machine of ${machineMiB} MiB`, () => {
+      const { sum, backlogs, limit } = planOn(machineMiB * MiB)
+      const parts = {
+        program: PROGRAM_BYTES,
+        buffersOfMap: sum,
+        clientBacklogs: backlogs.replies.max + backlogs.commands.max,
+        // LevelDB fills one while it flushes the other.
+        memtablesOfDefault: 2 * LEVEL_OPTIONS.writeBufferSize,
+        ...daemonCaps(limit),
+      }
+      const total = Object.values(parts).reduce((all, bytes) => all + bytes)
+      assert.ok(total < machineMiB * MiB, JSON.stringify(parts))
     })
 
     it(`gives the backlogs of clients an eighth of the limit at most, on a machine of ${machineMiB} MiB`, () => {
