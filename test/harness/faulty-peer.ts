@@ -24,6 +24,7 @@ import type { Seeded } from './seeded.ts'
 const TRIES = 8
 /** First bytes of messages. */
 const HELLO = 1
+export const DIGEST_ASK = 3
 export const PULL_REQUEST = 5
 export const PULL_OPEN = 7
 export const CHUNK = 8

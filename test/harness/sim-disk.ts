@@ -4,11 +4,9 @@
  * lose or change records, be replaced by an older copy, lose everything.
  */
 import { toBinaryString, fromBinaryString } from '../../src/core/dots/bytes.ts'
-import { encodeWatermarksRecord } from '../../src/core/map/change-log/change-log.ts'
+import { isChangeLogRecord } from '../../src/core/map/change-log/change-log.ts'
 import type { RawBatch, RawRecord } from '../../src/core/map/records/raw-batch.ts'
 import type { Seeded } from './seeded.ts'
-
-const WATERMARKS_KEY = toBinaryString(encodeWatermarksRecord(new Uint8Array()).key)
 
 /** What a disk had at some moment. */
 export type DiskImage = ReadonlyMap<string, Uint8Array>
@@ -75,8 +73,9 @@ export class SimDisk {
     if (keys.length === 0) return undefined
     const key = random.pick(keys)
     const value = this.#records.get(key)!.slice()
-    // The core has no checksum of the watermarks. It relies on that of the store, which drops the record.
-    if (how === 'lose' || value.length === 0 || key === WATERMARKS_KEY) this.#records.delete(key)
+    // The core has no checksum of its logs and watermarks. It relies on that of the store, which drops the record.
+    const isDropped = value.length === 0 || isChangeLogRecord({ key: fromBinaryString(key), value })
+    if (how === 'lose' || isDropped) this.#records.delete(key)
     else {
       value[random.int(0, value.length - 1)]! ^= 1 << random.int(0, 7)
       this.#records.set(key, value)

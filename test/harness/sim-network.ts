@@ -98,6 +98,8 @@ export class SimNetwork<Node extends Station> {
   /** Links of the node came or went. */
   changed: ((node: Node) => void) | undefined
   messages = 0
+  /** How long the message that arrived last was under way. */
+  transitMs = 0
   bytes = 0
   dropped = 0
   /** Until then some pair that refuses each other is not dialled. */
@@ -250,9 +252,9 @@ export class SimNetwork<Node extends Station> {
       if (!isReporting) this.#reportProgress(wire, from, to, way)
     }
     this.#host.schedule(at - time, () => {
-      if (wire.epoch === epoch) {
-        this.#host.dispatch(to, { type: 'message', peer: from.id, bytes })
-      }
+      if (wire.epoch !== epoch) return
+      this.transitMs = at - time
+      this.#host.dispatch(to, { type: 'message', peer: from.id, bytes })
     })
     return true
   }

@@ -15,7 +15,7 @@ import { firstOf } from '../../harness/checks/audit.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Mutation } from '../../harness/checks/mutations.ts'
-import { PULL_OPEN, PULL_REQUEST } from '../../harness/faulty-peer.ts'
+import { DIGEST_ASK, PULL_OPEN, PULL_REQUEST } from '../../harness/faulty-peer.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import { short } from '../../harness/fleet-text.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
@@ -47,6 +47,8 @@ export class CompletenessChecker implements Observer {
   readonly #momentMs: number
   /** For how long a digest can be in flight. Nobody can know its age. */
   readonly #latencyMs: number
+  /** For each node, a digest that was under way for longer, and until when it can confirm. */
+  readonly #slowDigests = new Map<SimNode, { ms: number; until: number }>()
   readonly #versions = new Map<SimNode, Version[]>()
   readonly #checkAt = new Map<SimNode, number>()
   readonly #syncingSince = new Map<SimNode, number>()
@@ -79,6 +81,7 @@ export class CompletenessChecker implements Observer {
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
     const { time } = this.#fleet
     if (event.type === 'committed') this.#record(node)
+    if (event.type === 'message' && event.bytes[0] === DIGEST_ASK) this.#noteTransit(node)
     const version = this.#versions.get(node)!.at(-1)!
     const isSynced = node.live.meta.completeAsOf > 0
     if (isSynced) version.isSynced = true
@@ -91,6 +94,17 @@ export class CompletenessChecker implements Observer {
     if (!isDue) return this.#noteIfAlone(node)
     this.#checkAt.set(node, time + CHECK_EVERY_MS)
     this.check(node)
+  }
+
+  #noteTransit(node: SimNode): void {
+    const { network, time } = this.#fleet
+    if (network.transitMs > this.#latencyAt(node))
+      this.#slowDigests.set(node, { ms: network.transitMs, until: time + this.#momentMs })
+  }
+
+  #latencyAt(node: SimNode): number {
+    const { ms = 0, until = -Infinity } = this.#slowDigests.get(node) ?? {}
+    return this.#fleet.time <= until ? ms : this.#latencyMs
   }
 
   /** A founder returns to `syncing` when a pull opens. That sync began with its request, on a slow link long before. */
@@ -211,7 +225,7 @@ export class CompletenessChecker implements Observer {
     this.#excuseMissing(node)
     if (isCoveredAt(time)) return
     if (isCoveredAt(earliest)) return void audit.excuses(excuses)
-    const covered = members.filter((one) => this.#has(node, one, earliest - this.#latencyMs))
+    const covered = members.filter((one) => this.#has(node, one, earliest - this.#latencyAt(node)))
     const isExcused = audit.excuses({
       'in-transit': covered.length >= needed,
       'lone-member': covered.some(wasAlone),
