@@ -13,8 +13,6 @@ const HEALED_MS = 5 * MINUTE_MS
 class Incident {
   /** Nodes that have lost data, or claim dots that nobody made, and run on. */
   readonly amnesic = new Set<SimNode>()
-  /** Nodes that have started on a store that an older release had written, and have not been in order since. */
-  readonly lostWatermarks = new Set<SimNode>()
   /** When the fleet was first healthy after the latest fault. */
   healthyAt = Infinity
 }

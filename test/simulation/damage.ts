@@ -91,7 +91,7 @@ export class DamageInjector {
 
   loseLogs(node: SimNode): void {
     if (!node.isOn) return
-    this.#causes.strike().lostWatermarks.add(node)
+    this.#causes.strike()
     this.#fleet.order.replaced(node)
     this.#host.crash(node, true)
     this.#fleet.restartWithoutLogs(node)

@@ -17,6 +17,7 @@ import { removedItemWinsDotConflict } from '../map/recently-removed-cache.ts'
 import { compareDots, dotToLookupKey, hashPrefix } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { includesItem } from '../map/item-identity.ts'
+import type { UnfinishedPull } from '../map/unfinished-pulls.ts'
 import type { KeyState } from './key-state.ts'
 
 /**
@@ -48,6 +49,8 @@ export interface RemovalChecks {
   isPeerCatchingUp: boolean
   /** Whether an item has expired by the responder's clock. */
   hasExpired(item: Item): boolean
+  /** The pull in whose chunk the key came, if any. */
+  pull?: UnfinishedPull
 }
 
 export interface KeyMergeResult {
@@ -57,6 +60,8 @@ export interface KeyMergeResult {
    * Items skipped for lack of memory. The items that they supersede stay (R5 atomic-replacement).
    */
   itemsSkipped: number
+  /** Items whose dots were taken as dead, because what replaced them has been here. */
+  itemsReplaced: number
   /** Dots that the responder stores for the key, but whose items did not arrive. */
   missingDots: Dot[]
   /**
@@ -84,14 +89,21 @@ export function applyKeyState(
     itemsAdded: 0,
     itemsRemoved: 0,
     itemsSkipped: 0,
+    itemsReplaced: 0,
     missingDots: [],
     conflicts: [],
     hasHeldBackRemovals: false,
     needsPeerQuery: false,
     expiredAtPeer: [],
   }
-  for (const item of state.items) applyItem(change, item, state, result)
+  for (const item of state.items) {
+    const isUnseen = !change.covers(item.actor, item.counter)
+    if (isUnseen && change.takeIfReplaced(item, checks.pull)) result.itemsReplaced++
+    else applyItem(change, item, state, result)
+  }
   result.missingDots = state.held.filter((dot) => !change.covers(dot.actor, dot.counter))
+  if (result.missingDots.length > 0 && state.held.length > 1)
+    for (const dot of state.held) checks.pull?.exclude(dot)
   if (result.missingDots.length > 0 || state.key === '') return result
   const siblings = change.siblings(state.key)
   const localOnly = excludeDots(siblings, state.held)

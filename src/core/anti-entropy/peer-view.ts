@@ -10,6 +10,7 @@ import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
+import { PLAUSIBLE_JUMP_MAX } from '../dots/dot.ts'
 import type { PullInitiator } from './pull/pull-initiator.ts'
 import type { SessionHost } from './session-host.ts'
 
@@ -90,6 +91,13 @@ export class PeerView {
       this.#uncheckedActors.delete(actor)
     }
     return true
+  }
+
+  /** Whether it is plausible by the local counters alone. That raises no doubt, and starts no timeout. */
+  isContextNear(change: Change): boolean {
+    return [...this.#uncheckedActors].every(
+      (actor) => this.#maxCounters.get(actor)! <= change.maxSeenCounter(actor) + PLAUSIBLE_JUMP_MAX,
+    )
   }
 
   /** The peer's wall-clock time. */

@@ -1,6 +1,7 @@
 /** The interface through which an anti-entropy session reaches the rest of the engine. The rules are in docs/internals/protocol.md. */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
+import type { Change } from '../map/change.ts'
 import type { Hash, Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
 import type { DotRange } from '../dots/codec.ts'
@@ -19,6 +20,8 @@ import type { Dot } from '../dots/dot.ts'
  * removed them, so it may simply have lost them.
  */
 export interface UnprovenRemoval {
+  /** The commit that would remove them. */
+  change: Change
   items: readonly Item[]
   /** Whether the peer knows of the item's removal first-hand. */
   isFirstHand(item: Item): boolean
@@ -36,16 +39,6 @@ export interface PeerReportChecks {
   filterImplausibleRange(range: DotRange, localMaxCounter: number): DotRange | undefined
   /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
   reportDotConflict(kept: Item, lost: Item): void
-  /**
-   * Raises the mass-deletion limit by `mutationCount` keys. Call it for dots that arrive without an
-   * item: each may be a real delete, whose removal the peer will report later.
-   */
-  adjustMassDeletionLimit(mutationCount: number): void
-  /**
-   * Raises the mass-deletion limit for the dead dots of a pull, and returns by how much. Dots that
-   * are not taken (`areTaken`) are reported again by later pulls, and count only once.
-   */
-  countPossibleDeletes(dead: DotsByActor, areTaken: boolean): number
   /**
    * The keys to query this peer about, to confirm quarantined removals that other peers reported. A
    * peer is queried about each removal only once (R13 removal-guard).

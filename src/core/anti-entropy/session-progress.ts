@@ -91,7 +91,7 @@ export class SessionProgress {
       if (merged.expiredAtPeer.some(({ expiry }) => expiry > now.wall))
         this.hasUnresolvedDifference = true
     }
-    result.itemsReceived += merged.itemsAdded
+    result.itemsReceived += merged.itemsAdded + merged.itemsReplaced
     result.itemsRemoved += merged.itemsRemoved
     if (merged.itemsAdded + merged.itemsRemoved > 0) this.#countChangedKey(state.key)
     const inlineBytes = this.#inlineBytes

@@ -13,7 +13,7 @@ import { policyOf } from '../contract/policy.ts'
 import type { MapPolicy } from '../contract/policy.ts'
 import { overrideOptionsForReadOnly } from '../contract/settings.ts'
 import type { CoreSettings, EngineOptions } from '../contract/settings.ts'
-import { toBinaryString } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import type { Replica } from '../map/replica.ts'
 import { MemberCensus } from '../members/census.ts'
@@ -65,6 +65,9 @@ export class EngineContext {
 
     this.replica = replica
     replica.memory.hasHardLimits = policy.isNamedMap
+    const { spareGaps, exactIntervals } = options.sizes
+    if (spareGaps !== undefined) replica.memory.spareGaps = spareGaps
+    if (exactIntervals !== undefined) replica.storedContext.exactIntervalsMax = exactIntervals
     this.#logRateLimiter = policy.isNamedMap ? new LogRateLimiter(replica.memory) : undefined
     this.staging = new StagingMemory(replica.memory, options.sizes)
     this.clock = new ClockMonitor(this.settings.expiry.skew, options.hasPeers, now, meta.clock)
@@ -84,6 +87,16 @@ export class EngineContext {
   /** Whether no other member is configured or left, so that waiting for one is futile. */
   isAlone(): boolean {
     return !this.options.hasPeers || this.completeness.isLastMember
+  }
+
+  /**
+   * The id of a request that peers remember. It depends on the time too, because a process that was
+   * restored from a snapshot draws the same random bytes again.
+   */
+  newRequestId(bytes: number): string {
+    const { hash, random } = this.options
+    const seed = `${toBinaryString(random.bytes(bytes))}${this.#now.wall}`
+    return toBinaryString(hash(fromBinaryString(seed)).subarray(0, bytes))
   }
 
   isClockInDoubt(): boolean {

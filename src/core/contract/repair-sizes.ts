@@ -17,10 +17,16 @@ export interface RepairSizes {
    */
   atomic?: CommitLimit
   /**
-   * The most gaps that a full replica keeps for dead dots. Default: `UNPROVEN_GAPS`.
+   * The gaps that a full replica may have beyond one for each item. Default: `SPARE_GAPS`.
    * @internal
    */
-  unprovenGaps?: number
+  spareGaps?: number
+  /**
+   * The intervals of an actor beyond which its record in the store lags during a pull. Default:
+   * `EXACT_INTERVALS_MAX`.
+   * @internal
+   */
+  exactIntervals?: number
   /**
    * If the context has more actors than this, a pull first compares hashes of buckets of actors.
    */
@@ -68,12 +74,6 @@ export interface CommitLimit {
  * - `bytes` is twice the maximum size of a value.
  */
 export const ATOMIC: CommitLimit = { items: 16_384, bytes: 32 * 1024 * 1024 }
-
-/**
- * A full replica may lack items for months, and each overwrite of a skipped key can add a gap to
- * its context (R3 removals-last). So many gaps take 1 MiB of memory, and 130 kB in a commit.
- */
-export const UNPROVEN_GAPS = 65_536
 
 export const SIZES: RepairSizes = {
   chunkBytes: 32 * 1024,

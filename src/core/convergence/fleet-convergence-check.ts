@@ -96,7 +96,7 @@ export class FleetConvergenceCheck {
   }
 
   startCheck(withinMs: number, done: (outcome: FleetCheckOutcome) => void): void {
-    const id = toBinaryString(this.#engine.options.random.bytes(ECHO_ID_BYTES))
+    const id = this.#engine.newRequestId(ECHO_ID_BYTES)
     const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
     const check = this.#createCheck(
       { id, parent: undefined, done },

@@ -147,7 +147,7 @@ export class WriteConfirmations {
   }
 
   #askPeersToRelayRequest(request: ConfirmationRequest): void {
-    request.relay = toBinaryString(this.#engine.options.random.bytes(RELAY_ID_BYTES))
+    request.relay = this.#engine.newRequestId(RELAY_ID_BYTES)
     request.relayAt = Infinity
     this.#tryMarkRequestRelayed(request.relay)
     this.#requestFromAllPeers(request)

@@ -169,6 +169,7 @@ export class CausalContext extends CausalContextView {
   /** The number of actors that have no gaps and wait to be moved to the compact version vector. */
   #gaplessActorCount = 0
   #openBytes = 0
+  #gapRanges = 0
   /**
    * The context's hash is updated lazily. For each actor that has changed since the last update,
    * this Map has the old counters, whose hash must be subtracted.
@@ -196,6 +197,11 @@ export class CausalContext extends CausalContextView {
   /** Approximate memory usage. */
   get bytes(): number {
     return PACKED_ACTOR_BYTES * this.packed.actorCount + this.#openBytes
+  }
+
+  /** @internal The number of gaps, each of which is a range of unseen dots. */
+  get gapRanges(): number {
+    return this.#gapRanges
   }
 
   /** Marks dots of an actor as seen. */
@@ -234,6 +240,7 @@ export class CausalContext extends CausalContextView {
     this.open.fill(undefined)
     this.packed = PackedVersionVector.EMPTY
     this.dotCount = this.missingCount = this.#gaplessActorCount = this.#openBytes = 0
+    this.#gapRanges = 0
     this.#lastHashedCounters.clear()
     for (const numbers of [this.actorCounts, this.#bucketHashSums, this.#totalHashSum])
       numbers.fill(0)
@@ -279,6 +286,7 @@ export class CausalContext extends CausalContextView {
   #updateCounts(actor: ActorId, before: Intervals, after: Intervals, gained: number): void {
     if (before.length === 0) this.actorCounts[bucketOf(actor)]!++
     this.dotCount += gained
+    this.#gapRanges += countGapRanges(after) - countGapRanges(before)
     this.missingCount += intervals.maxCounter(after) - intervals.maxCounter(before) - gained
   }
 
@@ -332,6 +340,10 @@ export class CausalContext extends CausalContextView {
 
 function estimateEntryMemoryBytes(counters: Intervals): number {
   return ACTOR_ENTRY_BYTES + (INTERVAL_BYTES * counters.length) / 2
+}
+
+function countGapRanges(counters: Intervals): number {
+  return counters.length / 2 - Number(counters[0] === 1)
 }
 
 function hasNoGaps(counters: Intervals): boolean {

@@ -23,3 +23,10 @@ export function copyDot({ actor, counter }: Dot): Dot {
 export function peerHashOfActor(actor: ActorId): string {
   return actor.slice(-PEER_HASH_BYTES)
 }
+
+/**
+ * A peer's range of removed dots is suspect if it ends more than this far above the highest counter
+ * known for its actor. A real jump this large is rare: every item raises the known counter, so it
+ * takes a million consecutive mutations that left no item. A flipped bit easily fakes such a jump.
+ */
+export const PLAUSIBLE_JUMP_MAX = 2 ** 20

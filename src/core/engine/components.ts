@@ -70,7 +70,7 @@ export function createEngineComponents(
   // Local and gossiped writes. A callback is a back edge: it reaches a component further down.
   const reportGuard = new PeerReportGuard(engine)
   const schedule = new AntiEntropySchedule(engine)
-  const holdBack = new HoldBackQueue(engine, reportGuard, {
+  const holdBack = new HoldBackQueue(engine, {
     pullMissingWrites: (author) => schedule.pullMissingWrites(author),
   })
   const neighbours: NeighbourTracker = new NeighbourTracker(engine, {
@@ -126,7 +126,8 @@ export function createEngineComponents(
 
   // Expiry and garbage collection.
   const { hadFleet, forcedAt } = meta.format2 ?? EMPTY_GC_HISTORY
-  const history = { hadFleet, forcedAt }
+  // A damaged store may have lost the flag.
+  const history = { hadFleet: hadFleet || (meta.lossAt > 0 && options.hasPeers), forcedAt }
   const collector: GarbageCollector = new GarbageCollector(engine, writes, catchUpChecks, history)
   const keyDeadlines = new KeyDeadlines(replica, engine.now(), notifyWatchers)
   const purge = new ExpiryPurger(engine, {

@@ -57,15 +57,18 @@ export class Engine extends EngineView {
 
   constructor(options: EngineOptions, replica: Replica, meta: ReplicaMeta, now: Now) {
     const engine = new EngineContext(options, replica, meta, now)
+    replica.changes.startAtState(currentMapStateId(replica, meta, options.hash))
+    const [latest] = replica.changes.supersededDotsNewestFirst()
+    // A release that stores no removal credit keeps no account of unfinished pulls either.
+    if (latest === undefined || replica.watermarks.state.removalCredit === Infinity)
+      replica.unfinishedPulls.clear()
+    replica.watermarks.initializeAtStartup(latest !== undefined, replica.size)
     const components = createEngineComponents(engine, meta, (keys) => this.#notifyWatchers(keys))
     super(components, engine)
     this.replica = replica
     this.#engine = engine
     this.#components = components
     this.#mapWriters = engine.policy.isNamedMap ? options.members : undefined
-    replica.changes.startAtState(currentMapStateId(replica, meta, options.hash))
-    const [latest] = replica.changes.supersededDotsNewestFirst()
-    replica.watermarks.initializeAtStartup(latest !== undefined)
     this.#updateMembers(now)
   }
 
@@ -217,7 +220,8 @@ export class Engine extends EngineView {
   #beginCommit(now: Now): void {
     const change = new Change(this.replica, now.wall)
     const { policy } = this.#engine
-    const { writes, holdBack, format, metaWriter, reader } = this.#components
+    const { writes, holdBack, format, metaWriter, reader, reportGuard } = this.#components
+    reportGuard.onCommitBegun(change)
     const needsSync = this.#engine.commits.beginCommit(change, () => {
       holdBack.applyReadyWrites(change)
       // A peer deletes an expiry record or counter tombstone together with the data that it hides.

@@ -82,7 +82,8 @@ export class AntiEntropySessions {
    */
   #restartAll(): void {
     const now = this.#engine.now()
-    this.#engine.completeness.markLastSyncOutdated(now.wall)
+    // The items may be of any age, so no earlier sync still holds.
+    this.#engine.completeness.markLastSyncOutdated(1)
     for (const peer of this.#engine.peers.values()) {
       peer.session?.fail('the removal of expired values was revoked', now)
       this.#deps.schedule.pullMissingWrites(peer.id)

@@ -18,7 +18,7 @@ import {
   SubkeyChanges,
   findKeysRewrittenWithSameValue,
 } from '../data-types/hooks/subkey-changes.ts'
-import { isStringValue } from '../data-types/hooks/item-rules.ts'
+import { isDeleteOfCounter, isStringValue } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
@@ -28,6 +28,7 @@ import type { Replica } from './replica.ts'
 import { addOrMoveToEnd, sortInWriteOrder } from './write-order.ts'
 import type { KeyMutation } from './write-order.ts'
 import { TentativeRemovalLogUpdate } from './tentative-removal-log.ts'
+import type { UnfinishedPull } from './unfinished-pulls.ts'
 import { PendingWatermarks } from './watermarks/pending-watermarks.ts'
 
 /**
@@ -65,6 +66,7 @@ export class Change {
   readonly #removedItemsToCache = new ItemSet()
   readonly #dotConflictWinners = new ItemSet()
   readonly #purged = new ItemSet()
+  #openedGaps = 0
   #growthBytes = 0
   #heapBytes = 0
   #hasFormat2 = false
@@ -163,10 +165,24 @@ export class Change {
     maybeSuperseded = superseded,
   ): boolean {
     if (this.exceedsHardLimit(item)) return false
+    if (!isDeleteOfCounter(item, superseded) && !this.hasRoomForDot(item)) return false
     return (
       this.#isBatchAdmitted ||
       this.replica.memory.admitOrSkipItem(this, item, superseded, maybeSuperseded)
     )
+  }
+
+  /**
+   * Whether the context has room for a peer's dot. A full replica cannot take dead dots, so its gaps
+   * stay open, and each dot between two unseen ones adds another (R19 skip-when-full). If there is no
+   * room, the dot is recorded as skipped.
+   * @internal
+   */
+  hasRoomForDot({ actor, counter }: Dot): boolean {
+    const { memory, context, size } = this.replica
+    if (!memory.isSkippingItems || counter === 1) return true
+    if ([-1, 0, 1].some((step) => this.covers(actor, counter + step))) return true
+    return memory.admitOrSkipGap(context.gapRanges + this.#openedGaps++ - size)
   }
 
   /**
@@ -244,6 +260,7 @@ export class Change {
     )
     this.#isCommitForced = true
     this.watermarks.markWriteOrderUnknown()
+    this.replica.unfinishedPulls.clear()
   }
 
   /**
@@ -253,6 +270,7 @@ export class Change {
   resetContextToStoredDots(): void {
     this.#isContextReset = this.#isCommitForced = true
     this.watermarks.markWriteOrderUnknown()
+    this.replica.unfinishedPulls.clear()
   }
 
   /** @internal */
@@ -272,6 +290,24 @@ export class Change {
       dead.set(actor, intervals.union(intervalsOfActor(dead, actor), withoutItem))
     }
     return dead
+  }
+
+  /**
+   * The number of dots outside `except` that this change adds to the context without an item. Call
+   * it before `apply`.
+   * @internal
+   */
+  countNewDotsWithoutItem(except: DotsByActor): number {
+    let count = 0
+    for (const [actor, seen] of this.#seen) {
+      const fresh = intervals.subtract(seen, intervalsOfActor(except, actor))
+      const dots = intervals.subtract(fresh, this.replica.context.get(actor))
+      if (dots.length === 0) continue
+      count += intervals.count(dots)
+      for (const counter of this.#addedByDot.get(actor)?.keys() ?? [])
+        if (intervals.covers(dots, counter)) count--
+    }
+    return count
   }
 
   get isContextReset(): boolean {
@@ -316,6 +352,17 @@ export class Change {
   }
 
   /**
+   * Takes the dot of a peer's unseen item as dead, if what replaced the item has been here
+   * (`unfinished-pulls.ts`). Returns whether it did.
+   * @internal
+   */
+  takeIfReplaced(item: Item, source?: UnfinishedPull): boolean {
+    if (!this.replica.unfinishedPulls.isReplaced(this, item, source)) return false
+    this.markDeadSecondHand(item.actor, [item.counter, item.counter])
+    return true
+  }
+
+  /**
    * Adds an item whose dot has not been seen yet. Also marks the dot as seen, because the causal
    * context must contain the dot of every stored item.
    */
@@ -349,6 +396,7 @@ export class Change {
   remove(item: Item): void {
     // A dot conflict can add an item again that this change has removed.
     if (this.removed.has(item) && !this.added.has(item)) return
+    this.replica.unfinishedPulls.onRemoved(item)
     this.#heapBytes += estimateCommitHeapBytes(item)
     this.#growthBytes -= estimateItemBytes(item)
     this.subkeys.recordRemovedItem(item)
@@ -442,6 +490,7 @@ export class Change {
     this.replica.beforeChange?.(this)
     this.watermarks.applyToReplica()
     this.tentative.applyToLog()
+    this.replica.unfinishedPulls.onCommitted()
     const placed = new ItemSet()
     for (const item of this.removed) {
       const successor = this.#findOverwritingItem(item)
@@ -459,7 +508,6 @@ export class Change {
     this.replica.storedContext.onCommitted()
     for (const [actor, after] of contextUpdates) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.secondHandRemovals) this.replica.hearsay.add(actor, dots)
-    if (this.replica.watermarks.isOrderGuaranteed) this.replica.hearsay.hasUnproven = false
     for (const item of this.#removedItemsToCache) this.replica.dropped.add(item)
     for (const item of this.#dotConflictWinners) this.replica.dropped.delete(item)
     for (const removal of this.#removals) this.replica.removals.add(removal)

@@ -35,54 +35,42 @@ export interface Delta {
 }
 
 /**
- * Applies the deltas of one write. The memory check uses the net growth of the whole write. So a
- * full replica still accepts a RENAME, whose delete frees the memory that its put needs.
+ * Applies the deltas of one write, and returns whether all of them were. The memory check uses the
+ * net growth of the whole write. So a full replica still accepts a RENAME, whose delete frees the
+ * memory that its put needs.
  */
-export function applyDeltas(
-  change: Change,
-  deltas: readonly Delta[],
-): { unexplained: number; isComplete: boolean } {
+export function applyDeltas(change: Change, deltas: readonly Delta[]): boolean {
   const skippedBefore = change.replica.memory.itemsLeftOut
-  let unexplained = 0
-  if (deltas.length === 1) unexplained = applyDelta(change, deltas[0]!)
+  if (deltas.length === 1) applyDelta(change, deltas[0]!)
   else {
     const items = deltas.flatMap(({ item }) => item ?? [])
     const superseded = (): Item[] =>
       deltas.flatMap(({ supersedes }) => findItemsByDots(change, supersedes))
     change.addItemsCheckingMemoryOnce(items, superseded, () => {
-      for (const delta of deltas) unexplained += applyDelta(change, delta)
+      for (const delta of deltas) applyDelta(change, delta)
     })
   }
   // Checking the dots is not enough. If delta A is skipped for lack of memory and a later delta
   // supersedes A's item, then A's dot counts as seen although A was never applied.
-  const isComplete =
+  return (
     change.replica.memory.itemsLeftOut === skippedBefore &&
     deltas.every(({ dot }) => change.covers(dot.actor, dot.counter))
-  return { unexplained, isComplete }
+  )
 }
 
-/**
- * Merges a delta received by gossip. The merge is commutative and idempotent.
- *
- * Returns the change in the number of missed mutations. If B supersedes A and arrives first, A is
- * missed: only its dot is known (+1). If A's delta then arrives and has an effect, that is -1.
- *
- * A may have superseded an item that is still stored here, so the mass-removal guard allows one
- * more removal per missed mutation (R13 removal-guard).
- */
-export function applyDelta(change: Change, delta: Delta): number {
+/** Merges a delta received by gossip. The merge is commutative and idempotent. */
+export function applyDelta(change: Change, delta: Delta): void {
   // A delta that only announces a large item is not applied: otherwise the superseded values would
   // disappear before their replacement arrives (R5 atomic-replacement). A pull fetches the item
   // together with its removals.
-  if (delta.announcedBytes > 0) return 0
+  if (delta.announcedBytes > 0) return
   const { dot, item } = delta
-  if (item !== undefined && !hasMemoryForDelta(change, item, delta.supersedes)) return 0
-  const wasSeen = change.covers(dot.actor, dot.counter)
-  let removed = 0
-  let missed = 0
-  if (!wasSeen) {
-    if (item === undefined) change.markSeen(dot.actor, dot.counter)
-    else change.add(item)
+  if (!change.covers(dot.actor, dot.counter)) {
+    if (item === undefined) markSeenIfRoom(change, dot)
+    else if (!change.takeIfReplaced(item)) {
+      if (!hasMemoryForDelta(change, item, delta.supersedes)) return
+      change.add(item)
+    }
   }
   // Apply the removals even if this delta's dot was already seen. For example, a later delta that
   // supersedes this one may have arrived first, which marked the dot as seen but applied nothing
@@ -93,13 +81,14 @@ export function applyDelta(change: Change, delta: Delta): number {
       change.remove(stored)
       change.removalCauses.set(stored, delta.isCollected === true ? 'collector' : 'command')
       if (item === undefined) change.logRemoval(dot, stored)
-      removed++
-    } else if (!change.covers(superseded.actor, superseded.counter)) missed++
-    change.markSeen(superseded.actor, superseded.counter)
+    }
+    markSeenIfRoom(change, superseded)
   }
-  // A mutation whose item came by pull was not counted as missed.
-  const wasMissed = wasSeen && change.findItemByDot(dot.actor, dot.counter) === undefined
-  return wasMissed && removed + missed > 0 ? missed - 1 : missed
+}
+
+/** Stored items are removed in any case, so that a full replica gets the deletes that make room. */
+function markSeenIfRoom(change: Change, dot: Dot): void {
+  if (change.hasRoomForDot(dot)) change.markSeen(dot.actor, dot.counter)
 }
 
 /**
@@ -107,7 +96,6 @@ export function applyDelta(change: Change, delta: Delta): number {
  * that it supersedes stay. Anti-entropy later replaces them in one step (R5 atomic-replacement).
  */
 function hasMemoryForDelta(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
-  if (change.covers(item.actor, item.counter)) return true
   return change.hasMemoryForItem(
     item,
     () => findItemsByDots(change, supersedes),

@@ -41,6 +41,11 @@ export class MemoryPlan {
     return Math.min(this.#budgetShare, this.#inputs.heapShareBytes)
   }
 
+  /** What unfinished pulls have shown of their keys. The least fits the context of 4,096 actors. */
+  get unfinishedPulls(): number {
+    return Math.max(this.log, MiB)
+  }
+
   get tentativeRemovals(): number {
     return this.#budgetShare
   }

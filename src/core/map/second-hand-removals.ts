@@ -34,11 +34,6 @@ const BITMAP_BITS = 2 ** 20
 const ALL_COUNTERS: Intervals = [1, Number.MAX_SAFE_INTEGER]
 
 export class SecondHandRemovals implements Iterable<[ActorId, Intervals]> {
-  /**
-   * Whether a full map has taken dead dots without their replacements, to bound its gaps
-   * (R3 removals-last), and has not been in order since.
-   */
-  hasUnproven = false
   readonly #byActor = new Map<ActorId, Intervals>()
   #evictedActorBitmap: Uint32Array | undefined
 

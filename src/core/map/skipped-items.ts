@@ -119,6 +119,11 @@ export class SkippedItems {
     }
   }
 
+  /** Records that an item or a delete of any kind was skipped whose dot cannot be listed. */
+  addUnlisted(): void {
+    this.hasOverflowed = this.#union.isTtlChange = true
+  }
+
   /**
    * Forgets the dots of as many skipped items as fit in about `freeBytes`, so that the next pull
    * fetches those items. Also clears `hasOverflowed`.
@@ -132,9 +137,13 @@ export class SkippedItems {
     })
   }
 
-  /** Forgets each group whose dots are all in the causal context, or reported as `dead` by a pull. */
+  /**
+   * Forgets each group whose dots are all in the causal context, or reported as `dead` by a pull.
+   * After an overflow it forgets all or none, because the totals cover more than the groups.
+   */
   prune(context: CausalContextView, dead = new MutableDotSet()): void {
-    if (!this.hasOverflowed) this.#retainGroups((group) => !group.isCoveredBy(context, dead))
+    const isMissing = (group: SkippedItemGroup): boolean => !group.isCoveredBy(context, dead)
+    if (!this.hasOverflowed || !this.#groups.some(isMissing)) this.#retainGroups(isMissing)
   }
 
   #retainGroups(shouldKeep: (group: SkippedItemGroup) => boolean): void {

@@ -28,7 +28,6 @@ import { applyDelta, applyDeltas, findItemsByDots } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import { isActorInOrder } from '../map/watermarks/watermarks.ts'
 import type { WriteSpan } from '../map/watermarks/watermarks.ts'
-import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
 
 /**
  * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is
@@ -106,16 +105,14 @@ interface ActorQueue {
 
 export class HoldBackQueue {
   readonly #engine: EngineContext
-  readonly #reportGuard: PeerReportGuard
   readonly #deps: Dependencies
   readonly #queues = new Map<ActorId, ActorQueue>()
   #bytes = 0
   /** The heap for the deletes that have left the queue for the current commit. */
   #releasedDeleteBytes = 0
 
-  constructor(engine: EngineContext, reportGuard: PeerReportGuard, deps: Dependencies) {
+  constructor(engine: EngineContext, deps: Dependencies) {
     this.#engine = engine
-    this.#reportGuard = reportGuard
     this.#deps = deps
   }
 
@@ -136,7 +133,7 @@ export class HoldBackQueue {
       const { write: span, dot } = delta
       if (span === undefined) watermarks.markWriteOrderUnknown()
       if (span === undefined || !watermarks.isWriteOrderKnown || this.#isApplied(change, dot)) {
-        this.#adjustMassDeletionLimit(applyDelta(change, delta))
+        applyDelta(change, delta)
         continue
       }
       const isAlone = span.first === span.last && delta.announcedBytes === 0
@@ -304,17 +301,10 @@ export class HoldBackQueue {
     const isNext = watermarks.forActor(dot.actor).applied === span.first - 1
     invariant(isNext || !isInOrderWrite, 'O2 hold-back', 'a write overtakes an earlier one')
     if (follows !== undefined) watermarks.markVisibleUpTo(follows)
-    const { unexplained, isComplete } = applyDeltas(change, deltas)
-    this.#adjustMassDeletionLimit(unexplained)
+    const isComplete = applyDeltas(change, deltas)
     if (isComplete && isInOrderWrite) watermarks.recordAppliedWrite(span, deltas)
     else watermarks.markVisibleUpTo({ actor: dot.actor, counter: span.last })
     return isComplete
-  }
-
-  #adjustMassDeletionLimit(missedMutationCount: number): void {
-    // If delta B supersedes A and arrives first, A is missed: only its dot is known, not what it
-    // removed. So the guard accepts one more removal (R13 removal-guard), until A arrives after all.
-    if (missedMutationCount !== 0) this.#reportGuard.adjustMassDeletionLimit(missedMutationCount)
   }
 
   /**

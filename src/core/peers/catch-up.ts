@@ -29,11 +29,10 @@ export class CatchUpTracker {
 
   /**
    * Whether a dot may be dead here although its replacement is still to come. R3 removals-last
-   * rules that out, except beyond its bound on gaps, and for dots from a release up to 0.6.0.
+   * rules that out, except for dots from a release up to 0.6.0.
    */
-  mayLackReplacements({ context, memory, hearsay }: Replica, mono: number): boolean {
-    const isSuspect =
-      hearsay.hasUnproven || [...this.#peers.values()].some((peer) => peer.takesDeadDotsEarly)
+  mayLackReplacements({ context, memory }: Replica, mono: number): boolean {
+    const isSuspect = [...this.#peers.values()].some((peer) => peer.takesDeadDotsEarly)
     return isSuspect && (memory.isSkippingItems || this.isCatchingUp(context, mono))
   }
 

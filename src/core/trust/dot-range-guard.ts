@@ -16,14 +16,9 @@
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
 import type { DotRange } from '../dots/codec.ts'
+import { PLAUSIBLE_JUMP_MAX } from '../dots/dot.ts'
 import { evictOldest } from '../base/evict-oldest.ts'
 
-/**
- * A peer's range of removed dots is suspect if it ends more than this far above the highest counter
- * known for its actor. A real jump this large is rare: every item raises the known counter, so it
- * takes a million consecutive mutations that left no item. A flipped bit easily fakes such a jump.
- */
-export const PLAUSIBLE_JUMP_MAX = 2 ** 20
 /**
  * How long an implausibly high dot range waits for a second peer to confirm it, before it is
  * accepted anyway. Long enough to query every peer.

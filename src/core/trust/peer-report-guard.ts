@@ -6,13 +6,9 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { PeerReportChecks } from '../anti-entropy/session-host.ts'
-import { evictOldest } from '../base/evict-oldest.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import { toHex } from '../dots/bytes.ts'
-import type { ActorId } from '../dots/bytes.ts'
 import type { DotRange } from '../dots/codec.ts'
-import type { DotsByActor } from '../dots/context.ts'
-import * as intervals from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { DotRangeGuard } from './dot-range-guard.ts'
@@ -21,9 +17,6 @@ import type { ReportedRemoval, QuarantinedKey } from './removal-guard.ts'
 
 /** Rate-limits the log, so that a lasting problem is not reported at every comparison. */
 const LOG_INTERVAL_MS = 10 * 60_000
-
-/** The dead dots of further actors raise the mass-deletion limit again with each pull. */
-const COUNTED_ACTORS_MAX = 16_384
 
 export interface UnconfirmedReportCounts {
   /**
@@ -39,17 +32,10 @@ export class PeerReportGuard {
   readonly #removalGuard: RemovalGuard
   readonly #rangeGuard = new DotRangeGuard()
   readonly #loggedAtByCode = new Map<string, number>()
-  /** Whether the limit is raised by an upper bound, which must not outlast the catch-up. */
-  #isRaiseLoose: boolean
-  /** The part of a loose raise that counts mutations which were really missed. */
-  #exactRaise = 0
-  /** By actor, the highest dead dot that has raised the mass-deletion limit, and is still unseen. */
-  readonly #countedUpTo = new Map<ActorId, number>()
 
   constructor(engine: EngineContext) {
     this.#engine = engine
     this.#removalGuard = new RemovalGuard(engine.replica, engine.settings.repair, engine.now().mono)
-    this.#isRaiseLoose = !engine.replica.watermarks.state.isVerified
   }
 
   countUnconfirmedReports(): UnconfirmedReportCounts {
@@ -70,23 +56,18 @@ export class PeerReportGuard {
     this.#rangeGuard.postponeTimeouts(stalledMs)
   }
 
-  onCommitted({ removed }: Change): void {
+  onCommitBegun(change: Change): void {
+    this.#removalGuard.expireCredit(change, this.#engine.now().mono)
+  }
+
+  onCommitted({ removed, watermarks }: Change): void {
     this.#removalGuard.onItemsRemoved(removed)
-    if (this.#engine.replica.watermarks.isOrderGuaranteed) this.#endLooseRaise(0)
+    this.#removalGuard.onCreditEarned(watermarks.earnedCredit, this.#engine.now().mono)
   }
 
   /** Called when a digest comparison shows that the peer and this replica have identical items. */
   onPeerInSync(peer: string): void {
     this.#removalGuard.discardRemovalsReportedBy(peer)
-    // Without write ordering, the peer may have missed the same removals.
-    if (this.#engine.replica.watermarks.isOrderingOff) this.#endLooseRaise(this.#exactRaise)
-  }
-
-  #endLooseRaise(kept: number): void {
-    if (!this.#isRaiseLoose) return
-    this.#isRaiseLoose = false
-    this.#exactRaise = 0
-    this.#removalGuard.resetRemovalLimit(Math.max(0, kept))
   }
 
   /**
@@ -104,8 +85,6 @@ export class PeerReportGuard {
       filterImplausibleRange: (range, localMaxCounter) =>
         this.#filterImplausibleRange(peer, range, localMaxCounter),
       reportDotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
-      adjustMassDeletionLimit: (mutationCount) => this.adjustMassDeletionLimit(mutationCount),
-      countPossibleDeletes: (dead, areTaken) => this.#countPossibleDeletes(dead, areTaken),
       takeKeysNeedingConfirmation: () => this.#removalGuard.takeKeysNeedingConfirmation(peer),
       quarantinedItemCount: () => this.#removalGuard.quarantinedItemCount,
     }
@@ -133,31 +112,6 @@ export class PeerReportGuard {
       'independently, or until you decide: "hearsay removals"',
     ])
     return 'hold'
-  }
-
-  /**
-   * Raises the mass-deletion limit by `mutationCount` possible deletes (see `removal-guard.ts`).
-   *
-   * An initial sync counts the fleet's whole history as possible deletes, which would let any mass
-   * deletion pass. So the limit is reset once the removals of that sync are applied.
-   */
-  adjustMassDeletionLimit(mutationCount: number): void {
-    if (!this.#engine.completeness.hasFinishedInitialSync) this.#isRaiseLoose = true
-    else if (this.#isRaiseLoose) this.#exactRaise += mutationCount
-    this.#removalGuard.adjustMassDeletionLimit(mutationCount, this.#engine.now().mono)
-  }
-
-  #countPossibleDeletes(dead: DotsByActor, areTaken: boolean): number {
-    let count = 0
-    for (const [actor, dots] of dead) {
-      const counted = this.#countedUpTo.get(actor) ?? 0
-      count += intervals.countWithin(dots, counted + 1, Infinity)
-      if (areTaken) this.#countedUpTo.delete(actor)
-      else this.#countedUpTo.set(actor, Math.max(counted, intervals.maxCounter(dots)))
-      evictOldest(this.#countedUpTo, COUNTED_ACTORS_MAX)
-    }
-    this.adjustMassDeletionLimit(count)
-    return count
   }
 
   #filterImplausibleRange(

@@ -9,10 +9,10 @@
  * - a delete in the peer's removal log, or
  * - a later value of the same key. A daemon that was offline sees very many such overwrites.
  *
- * Sometimes a pull or a delta brings only the dot of a mutation. That mutation is a *possible
- * delete*: it may have deleted or overwritten an item. Each possible delete raises the limit by one
- * for an hour. During a catch-up the increase does not expire, even across a restart. A peer that
- * has merely lost records reports no possible deletes.
+ * Sometimes a pull or a delta brings only the dot of a mutation, which may have deleted or
+ * overwritten any item. Each such dot earns one *credit*, and an unproven removal spends one before
+ * it counts against the limit. The credit is stored with the watermarks, and expires after an hour
+ * in order. A peer that has merely lost records brings no dots, and so no credit.
  *
  * Above the limit, removals are *quarantined*. The items stay until
  * - two peers vouch for their removal, or
@@ -48,7 +48,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { UnprovenRemoval } from '../anti-entropy/session-host.ts'
-import * as intervals from '../dots/intervals.ts'
+import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import { isSameItem, ItemMap } from '../map/item-identity.ts'
 import type { Replica } from '../map/replica.ts'
@@ -128,12 +128,9 @@ export class RemovalGuard {
    * The number of keys that count against the hourly removal limit, because their removal was
    * applied unconfirmed. A ring buffer with one slot per minute.
    */
-  readonly #removedKeyCounts = new Int32Array(WINDOW_MINUTES)
-  /**
-   * Counts mutations of which this replica knows only the dot. Each may have been a delete, so each
-   * raises the removal limit by one. A ring buffer with one slot per minute.
-   */
-  readonly #possibleDeleteCounts = new Int32Array(WINDOW_MINUTES)
+  readonly #removedKeyCounts = new Float64Array(WINDOW_MINUTES)
+  /** The credit earned in each minute of the same window. Older credit has expired. */
+  readonly #earnedCredits = new Float64Array(WINDOW_MINUTES)
   #minute = 0
   #currentSlot = 0
   #lastSequenceNumber = 0
@@ -147,7 +144,7 @@ export class RemovalGuard {
   constructor(replica: Replica, settings: RemovalGuardSettings, mono: number) {
     this.#replica = replica
     this.#settings = settings
-    this.adjustMassDeletionLimit(countPossibleDeletesAtStartup(replica), mono)
+    this.onCreditEarned(replica.watermarks.state.removalCredit, mono)
   }
 
   /** Up to `limit` keys whose removal is quarantined, oldest first. */
@@ -201,25 +198,20 @@ export class RemovalGuard {
     else this.#quarantinedByKey.set(item.key, rest)
   }
 
-  /**
-   * Lets `mutationCount` more keys be removed within the hour before removals are quarantined. Call
-   * it for mutations of which only the dots have arrived: any of them may have been a real delete.
-   * Pass a negative count to undo the increase.
-   */
-  adjustMassDeletionLimit(mutationCount: number, mono: number): void {
-    this.#possibleDeleteCounts[this.#advanceWindow(mono)]! += mutationCount
+  /** Starts the hour of the credit that a commit has earned. */
+  onCreditEarned(credit: number, mono: number): void {
+    this.#earnedCredits[this.#advanceWindow(mono)]! += Math.max(0, credit)
   }
 
   /**
-   * Ends the increase except for `kept`, and forgets the removals that it has paid for: they would
-   * use up the hour's limit.
+   * Takes the expired credit off a commit that begins. In order, no dot is still to come that would
+   * repay a negative credit, so that ends too.
    */
-  resetRemovalLimit(kept = 0): void {
-    const raise = Math.max(0, sum(this.#possibleDeleteCounts))
-    const ended = Math.max(0, raise - kept)
-    const unpaid = sum(this.#removedKeyCounts) - ended
-    this.#removedKeyCounts.fill(0)[this.#currentSlot] = Math.max(0, unpaid)
-    this.#possibleDeleteCounts.fill(0)[this.#currentSlot] = raise - ended
+  expireCredit({ watermarks }: Change, mono: number): void {
+    this.#advanceWindow(mono)
+    const credit = watermarks.removalCredit
+    if (credit > 0) watermarks.removalCredit = Math.min(credit, sum(this.#earnedCredits))
+    else if (this.#replica.watermarks.isOrderGuaranteed) watermarks.removalCredit = 0
   }
 
   /**
@@ -305,17 +297,18 @@ export class RemovalGuard {
   }
 
   /**
-   * Counts one more key against the hourly removal limit. Returns false if the limit is reached.
+   * Spends a credit, or counts one more key against the hourly limit. Returns false if neither is
+   * possible.
    */
-  #tryConsumeRemovalQuota({ possibleDeletes }: ReportedRemoval, mono: number): boolean {
+  #tryConsumeRemovalQuota({ change, possibleDeletes }: ReportedRemoval, mono: number): boolean {
+    if (change.watermarks.removalCredit + possibleDeletes > 0) {
+      change.watermarks.removalCredit--
+      return true
+    }
     const slot = this.#advanceWindow(mono)
     const removedKeyCount = sum(this.#removedKeyCounts)
     const fractionLimit = Math.floor((this.#replica.keys + removedKeyCount) * KEYS_FRACTION)
-    const limit =
-      Math.max(this.#settings.removalsMax, fractionLimit) +
-      Math.max(0, sum(this.#possibleDeleteCounts)) +
-      possibleDeletes
-    if (removedKeyCount >= limit) return false
+    if (removedKeyCount >= Math.max(this.#settings.removalsMax, fractionLimit)) return false
     this.#removedKeyCounts[slot]!++
     return true
   }
@@ -323,9 +316,8 @@ export class RemovalGuard {
   /**
    * Advances the one-hour sliding window, and returns the current slot.
    *
-   * The window stands still during a catch-up. A catch-up receives the dots of missed deletes
-   * first, which raises the removal limit, and removes the deleted items last. If that took over an
-   * hour, the raise would expire before those removals.
+   * The window stands still during a catch-up, which may take more than an hour from the dots of
+   * missed deletes to their removals.
    */
   #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
@@ -333,32 +325,13 @@ export class RemovalGuard {
     const passed = isCatchingUp ? 0 : Math.min(minute - this.#minute, WINDOW_MINUTES)
     for (let i = 0; i < passed; i++) {
       this.#currentSlot = (this.#currentSlot + 1) % WINDOW_MINUTES
-      this.#removedKeyCounts[this.#currentSlot] = this.#possibleDeleteCounts[this.#currentSlot] = 0
+      this.#removedKeyCounts[this.#currentSlot] = this.#earnedCredits[this.#currentSlot] = 0
     }
     this.#minute = minute
     return this.#currentSlot
   }
 }
 
-/**
- * Recounts the possible deletes (see the file header) if the daemon stopped during a catch-up. They
- * are the dots above an actor's `applied` watermark that are in the causal context and have no
- * stored item: their removals may not have been applied yet. An unverified replica knows only the
- * number of such dots, so it gets an upper bound.
- */
-function countPossibleDeletesAtStartup(replica: Replica): number {
-  if (!replica.watermarks.state.isVerified)
-    return replica.context.dots - Math.max(replica.watermarks.appliedDots, replica.size)
-  let dots = 0
-  for (const actor of replica.watermarks.outOfOrderActors) {
-    const { applied, exposed } = replica.watermarks.forActor(actor)
-    const seen = intervals.intersect(replica.context.get(actor), [applied + 1, exposed])
-    dots += intervals.count(seen)
-    for (const _ of replica.heldOf(new Map([[actor, seen]]))) dots--
-  }
-  return dots
-}
-
-function sum(counts: Int32Array): number {
+function sum(counts: Float64Array): number {
   return counts.reduce((all, count) => all + count, 0)
 }

@@ -8,6 +8,7 @@
  * - no blindness: nobody covers dots far beyond what their actor made (R15)
  * - and what `removals.ts` checks
  */
+import { dotToRange, groupRangesByActor } from '../../../src/core/dots/codec.ts'
 import { intervalsOfActor } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
@@ -43,6 +44,7 @@ export class Commits {
   begun(node: SimNode, batch: RawBatch): void {
     const account = this.#known.account(node)
     const read = readBatch(batch, node.disk.batches + 1)
+    if (this.#known.fleet.sizes.exactIntervals !== undefined) addDotsOfItems(node, account, read)
     const { removalsOverdue = 0, removalsUnproven = 0 } = node.live.counters()
     read.overdue = removalsOverdue - account.overdue
     account.overdue = removalsOverdue
@@ -193,4 +195,19 @@ export class Commits {
     for (const fact of batch.kills) fact.dead = true
     recordSuccessors(batch)
   }
+}
+
+/** A record of the context may lag during a pull. A start then adds the dots of the stored items to it, and so does this. */
+function addDotsOfItems({ live }: SimNode, account: Account, read: BatchAccount): void {
+  const added = groupRangesByActor(read.items.map(dotToRange))
+  const deleted = groupRangesByActor(read.deletes.map(dotToRange))
+  const records = new Map(read.context)
+  for (const actor of new Set([...records.keys(), ...added.keys()])) {
+    const before = intervalsOfActor(account.context, actor)
+    const held = intervalsOfActor(live.replica.heldDotsOf(new Map([[actor, before]])), actor)
+    const kept = intervals.subtract(held, intervalsOfActor(deleted, actor))
+    const stored = intervals.union(kept, intervalsOfActor(added, actor))
+    records.set(actor, intervals.union(records.get(actor) ?? before, stored))
+  }
+  read.context = [...records]
 }

@@ -182,12 +182,6 @@ export const EXCUSES = {
     limit: 'a-large-delete-is-held-back',
     mutant: 'verdict full',
   },
-  'held-after-upgrade': {
-    checkers: ['alarms'],
-    covers: 'one node, from its upgrade until it is in order',
-    limit: 'real-deletes-are-held-back-after-an-upgrade',
-    mutant: 'verdict full',
-  },
   'repeated-comparison': {
     checkers: ['recovery'],
     covers:
@@ -294,12 +288,6 @@ export const EXCUSES = {
     covers: 'one write that garbage collection may have taken',
     limit: 'a-key-returns-in-part',
     mutant: 'E8 hold',
-  },
-  'lone-after-damage': {
-    checkers: ['recovery'],
-    covers: 'the garbage of the only node of a fleet, after its damage',
-    limit: 'a-damaged-lone-daemon-keeps-expired-keys',
-    mutant: 'verdict lone',
   },
   'format-1': {
     checkers: ['alarms', 'Redis replies', 'recovery'],

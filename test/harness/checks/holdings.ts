@@ -11,9 +11,10 @@ import type { Replica } from '../../../src/core/map/replica.ts'
 import { short } from '../fleet-text.ts'
 import type { SimCluster, SimNode } from '../fleet.ts'
 import { quickHash } from '../quick-hash.ts'
+import { START_WALL_MS } from '../sim-node.ts'
 import type { Excuses } from './audit.ts'
 import { check } from './check-failure.ts'
-import { hasExpired, hasWrite } from './mutations.ts'
+import { covers, hasExpired, hasWrite, withSuccessors } from './mutations.ts'
 import type { Mutation } from './mutations.ts'
 
 /** What a node had at one moment. */
@@ -21,6 +22,8 @@ export interface Holdings {
   node: SimNode
   run: number
   at: number
+  /** By its own clock. */
+  wall: number
   context: Map<ActorId, Intervals>
   held: Set<string>
   /** The values that it missed itself. */
@@ -33,6 +36,7 @@ export function holdingsOf(fleet: SimCluster, node: SimNode): Holdings {
     node,
     run: node.run,
     at: fleet.time,
+    wall: fleet.now(node).wall,
     context: new Map(replica.context),
     held: new Set(Array.from(replica.fromDot('', 0), dotToLookupKey)),
     missing: new Set(fleet.mutations.missingFrom(node, replica)),
@@ -106,14 +110,56 @@ export function checkHasAll(
       `lacks ${short(one)} of ${one.item!.key} and its successors`,
     )
   const { wall } = fleet.now(node)
+  const isFreedByFastClock = (item: Item): boolean =>
+    hasExpired(item, source.wall) && !hasExpired(item, START_WALL_MS + fleet.time)
   for (const item of replica.fromDot('', 0)) {
     if (!had(item) || source.held.has(dotToLookupKey(item)) || hasExpired(item, wall)) continue
     const mutation = mutations.get(item)
+    const ofRemoval = mutations.excusesOfRemoval(item)
     const excuses: Excuses = {
-      ...mutations.excusesOfRemoval(item),
+      ...ofRemoval,
+      'freed-early': ofRemoval['freed-early'] === true || isFreedByFastClock(item),
       'reader-retains': mayBeRetained(node, item),
     }
     fail(excuses, mutation?.supersededBy ?? [], `holds ${short(item)} of ${item.key}`)
+  }
+}
+
+/** The value that a read returns for each key, field and member. */
+export function valuesShownBy(fleet: SimCluster, node: SimNode): Mutation[] {
+  const { replica } = node.live
+  const { wall } = fleet.now(node)
+  const keys = new Set(Array.from(replica.fromKey(''), ({ key }) => key))
+  return [...keys].flatMap((key) => {
+    const item = replica.findSiblings(key).find((one) => !hasExpired(one, wall))
+    return item === undefined || isTombstone(item) ? [] : (fleet.mutations.get(item) ?? [])
+  })
+}
+
+/**
+ * The node shows no value that one of `read` has replaced, however indirectly. `checkHasAll` judges the values whose dots the source
+ * had. It cannot judge the others: a replica that is catching up has values without the dots of their predecessors.
+ */
+export function checkShowsNoPredecessor(
+  fleet: SimCluster,
+  node: SimNode,
+  source: Holdings,
+  read: ReadonlySet<Mutation>,
+): void {
+  const { audit, mutations } = fleet
+  for (const shown of valuesShownBy(fleet, node)) {
+    if (intervals.covers(source.context.get(shown.actor) ?? intervals.EMPTY, shown.counter))
+      continue
+    const later = withSuccessors(shown).find((one) => read.has(one) && covers(node, one))
+    if (later === undefined || later === shown) continue
+    const isExcused = audit.excuses({
+      ...mutations.excusesOfMissing(shown),
+      'lost-disk': Math.max(node.lostDataAt, source.node.lostDataAt) >= source.at,
+      'reader-retains': mayBeRetained(node, shown.item!),
+    })
+    check(isExcused, 'session reads an older value', () => {
+      return `${node.id} shows ${short(shown)} of ${shown.item!.key} after ${short(later)}`
+    })
   }
 }
 

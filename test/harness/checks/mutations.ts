@@ -197,7 +197,7 @@ export function covers({ live }: SimNode, { actor, counter }: Dot): boolean {
   return live.replica.context.covers(actor, counter)
 }
 
-function withSuccessors(mutation: Mutation): Mutation[] {
+export function withSuccessors(mutation: Mutation): Mutation[] {
   const chain = new Set([mutation])
   for (const one of chain) for (const next of one.supersededBy) chain.add(next)
   return [...chain]

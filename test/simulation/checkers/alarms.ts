@@ -10,6 +10,7 @@ import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { replicaOf } from '../../harness/checks/holdings.ts'
 import { covers } from '../../harness/checks/mutations.ts'
+import type { Mutation } from '../../harness/checks/mutations.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
@@ -37,8 +38,6 @@ export class AlarmChecker implements Observer {
       const hasCause = audit.excuses(causes ?? {})
       check(hasCause, `false ${String(fields['code'])}`, () => `${node.id} logs: ${message}`)
     }
-    if (node.live.replica.watermarks.isOrderGuaranteed)
-      this.#causes.incident?.lostWatermarks.delete(node)
     if (node.live.replica.context.gapCount > 0)
       audit.judge('alarms', () => this.#checkDotsLost(node))
   }
@@ -95,14 +94,26 @@ export class AlarmChecker implements Observer {
     }
   }
 
-  /** Whether the node has lost data, or holds back the removal of an item of which it knows no true delete. */
+  /**
+   * Whether the node has lost data, holds back the removal of an item of which it knows no true delete, or has spent the credit of
+   * a true delete on an item that a peer has lost.
+   */
   #lacksProof(node: SimNode): boolean {
     const { mutations } = this.#fleet
     const isUnproven = (item: Dot): boolean =>
       firstOf(mutations.excusesOfRemoval(item)) !== undefined ||
       mutations.get(item)?.supersededBy.some((by) => covers(node, by)) !== true
     const held = node.live.removalsHeld(Infinity).flatMap(({ items }) => items)
-    return this.#causes.incident?.amnesic.has(node) === true || held.some(isUnproven)
+    const isLostAtPeer = (one: Mutation): boolean =>
+      one.item !== undefined &&
+      mutations.falseClaimOf(one) === 'bad-memory' &&
+      covers(node, one) &&
+      !one.supersededBy.some((by) => covers(node, by))
+    return (
+      this.#causes.incident?.amnesic.has(node) === true ||
+      held.some(isUnproven) ||
+      (node.live.counters()['removalsUnproven'] !== undefined && mutations.all.some(isLostAtPeer))
+    )
   }
 
   /** Whether a reader has a write that its member lacks, and no path leads from that member to the writer. */
@@ -144,12 +155,16 @@ export class AlarmChecker implements Observer {
     const overclaimed = [...own.context].filter(([actor, dots]) => {
       return intervals.subtract(dots, theirs.context.get(actor)).length > 0
     })
+    // The actors that had ended before the run have no mutations, and no writer but the member's disk.
+    const hasLostOldActors =
+      lostDisks.has(reader.member!) &&
+      overclaimed.some(([actor]) => mutations.of(actor).length === 0)
     return {
       'holder-away': this.#isAheadByAbsentWriter(reader),
       'reader-diverged':
         incident?.amnesic.has(reader) === true
           ? writes.length + overclaimed.length > 0
-          : writes.some(({ writer }) => lostDisks.has(writer)),
+          : hasLostOldActors || writes.some(({ writer }) => lostDisks.has(writer)),
       ...mutations.excusesOf(...writes),
       ...Object.assign({}, ...overclaimed.map(([actor]) => mutations.excusesOfActor(actor))),
     }
@@ -157,7 +172,7 @@ export class AlarmChecker implements Observer {
 
   /** Undefined for a code that is no alarm. */
   #causesOf(node: SimNode, fields: Record<string, unknown>): Excuses | undefined {
-    const { incident, hasRecentAmnesia: hasAmnesia } = this.#causes
+    const { hasRecentAmnesia: hasAmnesia } = this.#causes
     const { mutations } = this.#fleet
     switch (fields['code']) {
       case 'ORDER_BROKEN':
@@ -166,11 +181,9 @@ export class AlarmChecker implements Observer {
         return { 'order-presumed': this.#mayBeUnverified }
       case 'REMOVALS_HELD':
       case 'REMOVALS_APPLIED':
-        // Without a record of its watermarks, a start does not know how many mutations it has missed.
         return {
           'unproven-deletes':
             hasAmnesia && (fields['code'] === 'REMOVALS_APPLIED' || this.#lacksProof(node)),
-          'held-after-upgrade': incident?.lostWatermarks.has(node) === true,
         }
       case 'RANGE_DOUBTED':
       case 'RANGE_BELIEVED':

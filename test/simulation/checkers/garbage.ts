@@ -59,7 +59,6 @@ export class GarbageChecker {
   /** Garbage collection is silent, and takes a dot for each item. Items with an expiry of their own are purged without one. */
   checkExpired(): void {
     const { causes, commands, peers, scenario } = this.#sim
-    if (this.#mayKeepGarbage) return
     const { replica } = peers[0]!.live
     // With gaps, a record without values is kept by its timestamp, which a fast clock may have set (E11).
     if (replica.context.gapCount > 0 && causes.hadWrongClock) this.#wait(this.#datedAheadMs())
@@ -82,7 +81,7 @@ export class GarbageChecker {
   checkDeleted(): void {
     const { commands, peers } = this.#sim
     const node = peers[0]!
-    if (commands.keys.length === 0 || this.#mayKeepGarbage) return
+    if (commands.keys.length === 0) return
     const registers = keysIn(node.live.replica).filter(isRegisterKey)
     while (registers.length > 0) {
       this.#fleet.write(
@@ -100,14 +99,6 @@ export class GarbageChecker {
     this.#freed('items of deleted keys', ({ live }) => live.replica.size)
     this.#freed('indexes of deleted keys', ({ live }) => live.replica.orders.byPrefix.size)
     this.#freed('bytes of deleted keys', ({ live }) => live.replica.bytes)
-  }
-
-  /** A lone daemon that has lost its metadata assumes a fleet, and frees only when it is full. */
-  get #mayKeepGarbage(): boolean {
-    const { causes, scenario } = this.#sim
-    return this.#fleet.audit.excuses({
-      'lone-after-damage': scenario.world.nodes === 1 && causes.hasAmnesia,
-    })
   }
 
   /** How much later than usual an item may be freed. */

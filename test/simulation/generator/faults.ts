@@ -335,12 +335,19 @@ function backlog(d: Draw, catchUpMs: number): void {
     bandwidth: Math.ceil((count * bytes * 1_000) / catchUpMs),
   })
   for (let i = 0; i < 4; i++) write(8_000 + random.int(0, catchUpMs), [put(BACKLOG_KEY, 4)])
+  // Between its pull and its range reconciliation the node has the writer's context, but other items.
+  for (let i = 0; random.chance(0.8) && i < 8; i++) {
+    const visitAt = at + 8_000 + random.int(0, catchUpMs)
+    timeline.add(visitAt, { do: 'session', session: 10 + i, node: writer })
+    timeline.add(visitAt + 1, { do: 'session', session: 10 + i, node })
+  }
   timeline.extendTo(at + 30_000 + catchUpMs)
 }
 
 /**
  * A node pulls dots whose replacements lie behind a backlog. The pull breaks off, and its responder
- * stays away for longer than every timer, or for good. The others still have the old values.
+ * stays away for longer than every timer, or for good. The others still have the old values. Two
+ * keys are overwritten before the backlog, and a session may read and delete their new values.
  */
 function brokenPull(d: Draw): void {
   const { random, timeline, world } = d
@@ -349,7 +356,9 @@ function brokenPull(d: Draw): void {
   const write = (after: number, ops: Op[]): number =>
     timeline.add(at + after, { do: 'write', node: writer, ops })
   timeline.add(at, { do: 'partition', side: [node], ms: Infinity })
-  write(100, puts(BACKLOG_KEY, 6, 4))
+  write(100, puts(BACKLOG_KEY, 7, 4))
+  timeline.add(at + 100, { do: 'write', node: d.peer(node), ops: [put(BACKLOG_KEY + 7, 4)] })
+  write(2_900, puts(BACKLOG_KEY + 6, 2, 5))
   timeline.add(at + 2_000, { do: 'only', online: [writer] })
   if (random.chance(0.3)) timeline.add(at + 2_100, { do: 'restart', node: writer, downMs: 1 })
   for (let i = 0; i < 30; i += 5) write(3_000 + 10 * i, puts(BACKLOG_KEY + 30 + i, 5, 8_000))
@@ -357,7 +366,16 @@ function brokenPull(d: Draw): void {
   timeline.add(at + 5_000, { do: 'throttle', node, bandwidth: 6_000 })
   timeline.add(at + 5_000, { do: 'only', online: [writer, node] })
   const breakAt = at + random.int(15_000, 45_000)
-  timeline.add(breakAt, { do: 'only', online: d.all.filter((one) => one !== writer) })
+  const aloneMs = random.pick([0, 2_000])
+  if (aloneMs > 0) {
+    timeline.add(breakAt, { do: 'only', online: [node] })
+    const ops = [remove(BACKLOG_KEY + 6), remove(BACKLOG_KEY + 7)]
+    timeline.add(breakAt + 50, { do: 'session', session: 0, node })
+    timeline.add(breakAt + 1_000, { do: 'write', node, ops })
+    for (const after of [1_500, 2_100, 12_000, 60_000])
+      timeline.add(breakAt + after, { do: 'session', session: 0, node: d.node() })
+  }
+  timeline.add(breakAt + aloneMs, { do: 'only', online: d.all.filter((one) => one !== writer) })
   const mayLeave = world.topology === 'full' && !world.kinds.includes('hidden addresses')
   if (mayLeave && random.chance(0.4)) timeline.add(breakAt, { do: 'leave', node: writer })
   if (random.chance(0.3)) timeline.add(breakAt + 100, { do: 'crash', node, downMs: d.downMs() })
@@ -369,15 +387,32 @@ function fullMap(d: Draw): void {
   const { workload } = d.world
   const bytes = d.random.pick(workload === undefined ? [600, 1_500, 4_000] : [4_000, 30_000])
   if (workload === undefined) extension(d, at, node % d.world.nodes)
-  else
-    d.timeline.add(at + d.span(), {
-      do: 'write',
-      node: d.peer(node),
-      ops: puts(2 * BACKLOG_KEY, 12, 8_000),
-    })
+  else overfill(d, at, node)
   d.timeline.add(at, { do: 'limitMemory', node, bytes })
   if (d.random.chance(0.5))
     d.timeline.add(at + d.span(), { do: 'limitMemory', node, bytes: Infinity })
+}
+
+/**
+ * Large values overwrite small ones, perhaps of another writer, which the full node may have missed. Then keys that fit are overwritten
+ * and deleted in turn with one that does not, which leaves gaps.
+ */
+function overfill(d: Draw, at: number, node: number): void {
+  const { random, timeline } = d
+  const write = (time: number, ops: Op[]): number =>
+    timeline.add(time, { do: 'write', node: d.peer(node), ops })
+  const [key, fullAt] = [2 * BACKLOG_KEY, at + d.span()]
+  if (random.chance(0.5)) {
+    if (random.chance(0.5))
+      timeline.add(at, { do: 'partition', side: [node], ms: fullAt - at + 50 })
+    write(at + 1, puts(key, 12, 4))
+  }
+  write(fullAt, puts(key, 12, 8_000))
+  for (let i = random.pick([0, 6, 20]); i > 0; i--) {
+    const small = i % 3 === 0 ? remove(key + 12) : put(key + 12, 4)
+    write(fullAt + 100 * i, [put(key + 11, 8_000)])
+    write(fullAt + 100 * i + 50, [small])
+  }
 }
 
 /** A node boots offline with a fast clock, and evicts what has expired by that clock. */

@@ -102,12 +102,22 @@ export function drawWorld(seed: number): World {
     settings: drawSettings(stream('settings'), workloads, has(FORGETS)),
     ...(fleet.nodes > 1 && drawForgetAfter(stream('members'))),
     ...drawSpills(stream('spills')),
-    sizes: !isHeavy && random.chance(0.25) ? drawSizes(random) : SIZES,
+    sizes: {
+      ...(!isHeavy && random.chance(0.25) ? drawSizes(random) : SIZES),
+      ...drawGapBounds(stream('gaps')),
+    },
     faults: drawRates(stream('rates'), kinds),
     ...(has('short logs') && { logBytes: random.pick([0, 1_000, 4_000]) }),
     skewMs: has('skew') ? random.pick([2_000, 60_000, 600_000]) : 0,
     closedActors: drawClosedActors(random, isHeavy),
     endMs: isHeavy ? 10_000 : random.pick(durations),
+  }
+}
+
+function drawGapBounds(random: Seeded): Partial<World['sizes']> {
+  return {
+    ...(random.chance(0.4) && { spareGaps: random.pick([0, 2]) }),
+    ...(random.chance(0.3) && { exactIntervals: random.pick([0, 1]) }),
   }
 }
 

@@ -6,6 +6,7 @@
  * | `1: INCRBY k *; PEXPIRE k 5000 NX` | a command or transaction on node 1 (`workloads/commands.ts`)  |
  * | `put N KEY COUNT BYTES`, `del N KEY COUNT` | one write of the registers from number KEY on         |
  * | `ask N wait`                       | a probe on node N                                             |
+ * | `session N`                        | the one session reads every key on node N                     |
  * | `fresh N MS`                       | a read with this `--max-staleness` on node N, MS later        |
  * | `pass MS`, `sleep MS`              | time passes; in a sleep all machines are suspended            |
  * | `split 0 2`, `heal`                | these nodes are partitioned from the others; all heals        |
@@ -80,6 +81,7 @@ function actionOf(name: string, words: string[], clocks: Map<number, number>): A
     put: { do: 'write', node, ops: puts(value, count, bytes) },
     del: { do: 'write', node, ops: puts(value, count, 0).map(({ key }) => remove(key)) },
     ask: { do: 'probe', node, other: node, probe: words.slice(1).join(' ') as Probe },
+    session: { do: 'session', session: 0, node },
     fresh: { do: 'boundedRead', node, staleMs: value },
     sleep: { do: 'suspendAll', ms: amount },
     split: { do: 'partition', side: numbers, ms: Infinity },

@@ -31,6 +31,26 @@ export const UNFINISHED_PULLS: readonly Story[] = [
       'split 2 | put 1 1 1 4 | pass 500 | only 1 | put 1 1 1 8000 | room 2 2000 | only 1 2 | pass 10000 | only 0 2 | leave 1 | room 2 0 | pass 400000',
   },
   {
+    name: 'a full member without room for gaps makes no peer drop the old value after its restart (R3)',
+    nodes: 3,
+    world: { sizes: { ...SIZES, spareGaps: 0 } },
+    steps:
+      'split 2 | put 1 1 1 4 | pass 500 | only 1 | put 1 1 1 8000 | room 2 2000 | only 1 2 | pass 10000 | only 0 2 | stop 2 | room 2 0 | start 2 | pass 30000',
+  },
+  {
+    name: 'a full member keeps an old value whose overwrite by another writer it has skipped (R3)',
+    nodes: 3,
+    steps:
+      'split 2 | put 0 1 1 4 | pass 500 | only 1 | put 1 1 1 8000 | room 2 2000 | only 1 2 | pass 10000 | only 0 2 | pass 30000',
+  },
+  ...deletesAfterBrokenPull(),
+  {
+    name: 'a session waits on a member that has the dot of its delete, but still the key (S1)',
+    nodes: 2,
+    world: { logBytes: 0 },
+    steps: `put 0 1 1 4 | pass 500 | split 1 | del 0 1 1 | pass 50 | put 0 2 1 4 | pass 50 | session 0 | delay 400 | heal | ${'pass 200 | session 1 | session 0 | '.repeat(30)}pass 1000`,
+  },
+  {
     name: 'a full member gets the deletes that make room, also when no log has them (R19)',
     nodes: 2,
     repair: { removalsMax: 3 },
@@ -53,3 +73,22 @@ export const UNFINISHED_PULLS: readonly Story[] = [
       'put 0 1 30 4 | pass 50 | put 0 100 30 8000 | pass 50 | put 1 50 1 4 | pass 2000 | only 0 | del 0 1 30 | wipe 2 | line 2 6000 | only 1 2 | pass 25000 | only 0 2 | line 2 1000000 | pass 60000',
   },
 ]
+
+/** Node 2 gets the new value of key 1 without the dead dot of the old one, which node 0 still has. */
+function deletesAfterBrokenPull(): Story[] {
+  const pulled = (oldWriter: number): string =>
+    `split 2 | put ${oldWriter} 1 1 4 | pass 500 | only 1 | put 1 1 1 5 | pass 50 | put 1 100 30 8000 | pass 500 | line 2 6000 | only 1 2 | pass 25000 | only 2 | session 2`
+  const deleted = 'del 2 1 1 | pass 50 | session 2'
+  const met = 'line 2 1000000 | only 0 2 | pass 100 | session 0 | pass 20000 | session 2'
+  return Object.entries({
+    'of the same writer': `${pulled(1)} | ${deleted} | ${met}`,
+    'of another writer': `${pulled(0)} | ${deleted} | ${met}`,
+    'after a crash before the delete': `${pulled(1)} | crash 2 | start 2 | ${deleted} | ${met}`,
+    'after a crash that follows it': `${pulled(1)} | ${deleted} | crash 2 | start 2 | ${met}`,
+    'after an overwrite in between': `${pulled(1)} | put 2 1 1 6 | pass 50 | ${deleted} | ${met}`,
+  }).map(([when, steps]) => ({
+    name: `a delete after a pull that broke off covers the old value ${when} (R3)`,
+    nodes: 3,
+    steps,
+  }))
+}

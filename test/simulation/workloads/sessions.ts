@@ -1,12 +1,23 @@
-/** Sessions that move between daemons. Each daemon that serves one must have all that the one before had. */
+/**
+ * Sessions that move between daemons, and read every key on each. A daemon that serves one must have all that the one before had, and
+ * show no value that was replaced by one which the session has read.
+ */
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { SHORT_POSITION_BYTES } from '../../../src/core/convergence/session-position.ts'
 import { subtract } from '../../../src/core/dots/intervals.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
-import { checkHasAll, holdingsOf, isLost } from '../../harness/checks/holdings.ts'
+import {
+  checkHasAll,
+  checkShowsNoPredecessor,
+  holdingsOf,
+  isLost,
+  valuesShownBy,
+} from '../../harness/checks/holdings.ts'
 import type { Holdings } from '../../harness/checks/holdings.ts'
+import { covers } from '../../harness/checks/mutations.ts'
+import type { Mutation } from '../../harness/checks/mutations.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import { componentOf } from '../../harness/member-lists.ts'
@@ -15,12 +26,16 @@ import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
 const WITHIN_MS = 5_000
+/** The manual: a daemon that served the session last counts as away after a second without an answer. */
+const PATIENCE_MS = 1_000
 /** While faults last, an application then begins a new session. */
 const REFUSALS_MAX = 3
 
 interface Session {
   token: Uint8Array
   seen: Holdings
+  /** The values that it has read, as long as its daemons have covered their dots. */
+  read: ReadonlySet<Mutation>
   refusals: number
 }
 
@@ -29,7 +44,7 @@ export class Sessions implements Observer {
   readonly #causes: Causes
   readonly #sessions = new Map<number, Session>()
   /** By request id. */
-  readonly #requests = new Map<number, { name: number; session: Session }>()
+  readonly #requests = new Map<number, { name: number; session: Session; at: number }>()
   #askedAt = -Infinity
 
   constructor(fleet: SimCluster, causes: Causes) {
@@ -47,7 +62,7 @@ export class Sessions implements Observer {
     check(position !== undefined, 'session token', () => `${node.id} cannot read one`)
     this.#askedAt = this.#fleet.time
     const id = this.#fleet.ask(node, (id) => {
-      this.#requests.set(id, { name, session })
+      this.#requests.set(id, { name, session, at: this.#fleet.time })
       return { type: 'session', id, position, withinMs: WITHIN_MS }
     })
     const { seen } = session
@@ -76,11 +91,11 @@ export class Sessions implements Observer {
   after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
     for (const effect of effects) {
       if (effect.type !== 'sessionAwaited') continue
-      const { name, session } = this.#requests.get(effect.id)!
+      const { name, session, at } = this.#requests.get(effect.id)!
       this.#requests.delete(effect.id)
       if (effect.outcome.isReached) {
-        this.#judge(node, session.seen)
-        this.#serve(name, node)
+        this.#judge(node, session, this.#fleet.time - at)
+        this.#serve(name, node, session.read)
       } else if (this.#sessions.get(name) === session && this.#givesUp(node, session))
         this.#sessions.delete(name)
     }
@@ -97,7 +112,7 @@ export class Sessions implements Observer {
     return audit.excuses({ 'session-ends': lacks || issuer.gone || roster.removed.has(issuer) })
   }
 
-  #judge(node: SimNode, seen: Holdings): void {
+  #judge(node: SimNode, { seen, read }: Session, waitedMs: number): void {
     const fleet = this.#fleet
     const { role, gone } = seen.node
     // A member that has been silent for `members.forgetAfter` is forgotten too.
@@ -112,7 +127,10 @@ export class Sessions implements Observer {
       seen.node.run !== seen.run && fleet.mutations.get(dot)!.writer.lostDataAt >= seen.at
     const isAwayAndLostByWriter = (dot: Dot): boolean => {
       const { writer } = fleet.mutations.get(dot)!
-      const present = [writer, ...componentOf(fleet.network, node)]
+      const answering = [...componentOf(fleet.network, node)].filter(
+        (one) => one !== seen.node || waitedMs < PATIENCE_MS,
+      )
+      const present = [writer, ...answering]
       return writer.lostDataAt > -Infinity && isLost(present, dot)
     }
     const isUnheardOf = (dot: Dot): boolean =>
@@ -126,13 +144,16 @@ export class Sessions implements Observer {
             'forgotten-holder': isLost(remembered, dot) || isAwayAndLostByWriter(dot),
             'unknown-writer': isUnheardOf(dot),
           }
-    fleet.audit.judge('sessions', () =>
-      checkHasAll(fleet, 'session sees its past', node, seen, ofWrite),
-    )
+    fleet.audit.judge('sessions', () => {
+      checkHasAll(fleet, 'session sees its past', node, seen, ofWrite)
+      checkShowsNoPredecessor(fleet, node, seen, read)
+    })
   }
 
-  #serve(name: number, node: SimNode): void {
+  #serve(name: number, node: SimNode, readBefore: ReadonlySet<Mutation> = new Set()): void {
     const token = node.live.sessionPosition()
-    this.#sessions.set(name, { token, seen: holdingsOf(this.#fleet, node), refusals: 0 })
+    const kept = [...readBefore].filter((value) => covers(node, value))
+    const read = new Set([...kept, ...valuesShownBy(this.#fleet, node)])
+    this.#sessions.set(name, { token, seen: holdingsOf(this.#fleet, node), read, refusals: 0 })
   }
 }

@@ -102,8 +102,8 @@ const MUTATIONS: readonly Mutation[] = [
     features: ['backlog', 'restart in catch-up'],
     what: 'the marks are not stored',
     file: 'map/watermarks/watermarks.js',
-    find: `this.setState({ ...record, marks: stored, isVerified`,
-    replace: `this.setState({ ...record, marks: NO_WATERMARKS, isVerified`,
+    find: `this.setState({ marks: stored, isVerified`,
+    replace: `this.setState({ marks: NO_WATERMARKS, isVerified`,
   },
   {
     name: 'O7',

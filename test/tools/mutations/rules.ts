@@ -79,8 +79,39 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R3 skipped',
     what: 'a pull that has left items out takes its dead dots',
     file: 'anti-entropy/pull/dead-dots.js',
-    find: `hasAllItems &&= open.length === 0;`,
-    replace: ``,
+    find: `if (open.length > 0)`,
+    replace: `if (false)`,
+  },
+  {
+    name: 'R3 actors',
+    what: 'the dead dots of an actor are taken when its own items have arrived',
+    file: 'anti-entropy/pull/dead-dots.js',
+    find: `if (open.length > 0)
+            return false;`,
+    replace: `for (const [actor] of open)
+            dead.delete(actor);`,
+  },
+  {
+    name: 'R3 replaced',
+    what: 'an old value is stored although its replacement has been here',
+    file: 'map/unfinished-pulls.js',
+    find: `pull === source ||`,
+    replace: `true ||`,
+  },
+  {
+    name: 'R3 stored',
+    what: 'a start forgets what unfinished pulls have shown',
+    file: 'engine/engine.js',
+    find: `if (latest === undefined ||`,
+    replace: `if (true ||`,
+  },
+  {
+    name: 'R3 witness',
+    test: 'map/unfinished-pulls',
+    what: 'an item that came another way is taken for one of the unfinished pull',
+    file: 'map/unfinished-pulls.js',
+    find: `pull.exclude(item);`,
+    replace: `;`,
   },
   {
     name: 'R3 parts',
@@ -94,9 +125,9 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R4',
     what: 'a dot that the responder does not hold is removed, whether or not it has seen it',
     file: 'anti-entropy/ranges/key-reconciliation.js',
-    find: `                this.#unseenDotCount++;
+    find: `                    hearsay.push(dot);
                 continue;`,
-    replace: `                this.#unseenDotCount++;`,
+    replace: `                    hearsay.push(dot);`,
     also: [
       {
         file: 'anti-entropy/ranges/key-reconciliation-phase.js',
@@ -169,7 +200,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'what a large item supersedes goes when the item is announced',
     file: 'map/delta.js',
     find: `    if (delta.announcedBytes > 0)
-        return 0;
+        return;
     const { dot, item } = delta;`,
     replace: `    const { dot, item } = delta;
     if (delta.announcedBytes > 0) {
@@ -341,7 +372,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     test: 'trust/removal-guard',
     what: 'a start forgets the mutations that a catch-up has missed',
     file: 'trust/removal-guard.js',
-    find: `countPossibleDeletesAtStartup(replica), mono`,
+    find: `replica.watermarks.state.removalCredit, mono`,
     replace: `0, mono`,
   },
   {

@@ -11,6 +11,13 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
     replace: `true`,
   },
   {
+    name: 'S1 items',
+    what: 'the digest of a position covers the context, but not the items',
+    file: 'convergence/own-position.js',
+    find: `this.#hashOf(content,`,
+    replace: `this.#hashOf(toBinaryString(context.hash()),`,
+  },
+  {
     name: 'S2',
     what: 'a session is served as soon as a neighbour includes its position',
     file: 'convergence/session-waits.js',

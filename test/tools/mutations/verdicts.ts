@@ -58,8 +58,10 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
     name: 'verdict full',
     what: 'a replica that has skipped a value holds back every removal that no log lists',
     file: 'trust/removal-guard.js',
-    find: `if (removedKeyCount >= limit)`,
-    replace: `if (removedKeyCount >= limit || this.#replica.memory.itemsLeftOut > 0)`,
+    find: `if (change.watermarks.removalCredit +`,
+    replace: `if (this.#replica.memory.itemsLeftOut > 0)
+            return false;
+        if (change.watermarks.removalCredit +`,
     features: ['full map'],
   },
   {

@@ -7,7 +7,6 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { UNPROVEN_GAPS } from '../../contract/repair-sizes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
@@ -18,18 +17,13 @@ import { MutableDotSet } from '../../dots/mutable-sets.ts'
 import type { Change } from '../../map/change.ts'
 import type { LoggedRemoval } from '../key-state.ts'
 import type { PeerView } from '../peer-view.ts'
-import type { SessionHost } from '../session-host.ts'
 
 export class DeadDots {
   /** The dots of the ranges that have arrived whole. Those that the context lacks are dead. */
   readonly reported = new MutableDotSet()
-  /** By how many keys these dots have raised the mass-deletion limit (R13 removal-guard). */
-  limitRaise = 0
-  readonly #host: SessionHost
   readonly #peerView: PeerView
 
-  constructor(host: SessionHost, peerView: PeerView) {
-    this.#host = host
+  constructor(peerView: PeerView) {
     this.#peerView = peerView
   }
 
@@ -42,12 +36,10 @@ export class DeadDots {
   /** Takes the dots of a delete that the responder has logged, and of the item that it removed. */
   takeLoggedDelete(change: Change, { mutation, removed }: LoggedRemoval): void {
     if (![mutation, removed].every(({ actor }) => this.#isPlausible(change, actor))) return
-    change.markSeen(mutation.actor, mutation.counter)
-    if (change.covers(removed.actor, removed.counter)) return
-    change.markSeen(removed.actor, removed.counter)
-    // The deleted put may have overwritten an item that is still stored here.
-    this.#host.adjustMassDeletionLimit(1)
-    this.limitRaise++
+    for (const dot of [removed, mutation]) {
+      if (!change.hasRoomForDot(dot)) return
+      change.markSeen(dot.actor, dot.counter)
+    }
   }
 
   /**
@@ -58,31 +50,34 @@ export class DeadDots {
    */
   takeIfAllItemsArrived(change: Change, lacked: DotsByActor): boolean {
     const dead = new Map<ActorId, Intervals>()
-    let hasAllItems = true
     for (const [actor, dots] of lacked) {
       const unseen = change.findUnseenDots(actor, dots)
-      if (unseen.length === 0) continue
-      const open = this.#isPlausible(change, actor)
-        ? this.reported.countersNotInSet(actor, unseen)
-        : unseen
-      hasAllItems &&= open.length === 0
-      const reported = intervals.subtract(unseen, open)
-      if (reported.length > 0) dead.set(actor, reported)
+      if (unseen.length > 0) dead.set(actor, unseen)
     }
-    if (dead.size === 0) return false
-    const mayTake = hasAllItems || this.#hasTooManyGaps(dead)
-    // Key reconciliation finds the removals also if their dots stay unseen.
-    this.limitRaise += this.#host.countPossibleDeletes(dead, mayTake)
-    if (!mayTake) return false
-    if (!hasAllItems) change.replica.hearsay.hasUnproven = true
+    // Every actor is checked, so that the timeouts of all doubtful ones run together (R15 far-range).
+    const open = [...dead].filter(
+      ([actor, dots]) =>
+        !this.#isPlausible(change, actor) || this.reported.countersNotInSet(actor, dots).length > 0,
+    )
+    if (open.length > 0) return false
     for (const [actor, dots] of dead) change.markDeadSecondHand(actor, dots)
-    return true
+    return dead.size > 0
   }
 
-  #hasTooManyGaps(dead: DotsByActor): boolean {
-    const gaps = [...dead.values()].reduce((sum, dots) => sum + dots.length / 2, 0)
-    const { sizes, replica } = this.#host
-    return gaps > (sizes.unprovenGaps ?? UNPROVEN_GAPS) && replica.memory.isSkippingItems
+  /**
+   * The number of reported dead dots that are not taken yet, together with those of `exposed`. Each
+   * may be a delete whose removal key reconciliation finds (R13 removal-guard).
+   */
+  countUntaken(change: Change, exposed: DotsByActor): number {
+    const told = new Map(exposed)
+    for (const [actor, dots] of this.reported)
+      told.set(actor, intervals.union(intervalsOfActor(told, actor), dots))
+    let count = 0
+    for (const [actor, dots] of told) {
+      const unseen = intervals.count(change.findUnseenDots(actor, dots))
+      if (unseen > 0 && this.#isPlausible(change, actor)) count += unseen
+    }
+    return count
   }
 
   #isPlausible(change: Change, actor: ActorId): boolean {

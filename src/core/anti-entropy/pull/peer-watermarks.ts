@@ -221,16 +221,12 @@ export class PeerWatermarks {
   }
 
   /**
-   * The number of mutations whose effect the responder may show, and whose dots are missing here. A
-   * full responder applies deletes without taking their dots (R3 removals-last).
+   * The mutations whose effect the responder may show without having applied them. A full responder
+   * applies deletes without taking their dots (R3 removals-last).
    */
-  countExposedUnseenDots(change: Change): number {
-    let count = 0
-    for (const [actor, { applied, exposed }] of this.#marks) {
-      if (applied < exposed && this.#peerView.isMaxCounterPlausible(change, actor))
-        count += intervals.count(change.findUnseenDots(actor, [applied + 1, exposed]))
-    }
-    return count
+  get exposedDots(): DotsByActor {
+    const outOfOrder = [...this.#marks].filter(([, mark]) => !isActorInOrder(mark))
+    return new Map(outOfOrder.map(([actor, mark]) => [actor, [mark.applied + 1, mark.exposed]]))
   }
 
   /** Returns the responder's `applied` watermarks that are higher than the local ones. */

@@ -16,6 +16,7 @@ import type { DotRange } from '../../dots/codec.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
+import { UnfinishedPull } from '../../map/unfinished-pulls.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
 import type { SessionChannel } from '../session-channel.ts'
@@ -72,6 +73,10 @@ export class PullPhase {
   /** The responder's dots that this replica lacked, over all pulls of this phase. */
   readonly missingDots = new Map<ActorId, Intervals>()
   readonly #deadDots: DeadDots
+  /** What stays known of the delivered keys if the dead dots are not taken. */
+  readonly #evidence = new UnfinishedPull()
+  /** The responder's dots that `#evidence` gets with the next chunk: it changes only within a commit. */
+  readonly #unrecordedContext: [ActorId, Intervals][] = []
   /**
    * The chunks that wait to be committed together. `bytes` is their memory use; the times are
    * monotonic.
@@ -92,7 +97,7 @@ export class PullPhase {
     this.#options = options
     this.startedAt = channel.host.mono()
     this.#onDone = onDone
-    this.#deadDots = new DeadDots(channel.host, peerView)
+    this.#deadDots = new DeadDots(peerView)
   }
 
   get isInProgress(): boolean {
@@ -105,6 +110,11 @@ export class PullPhase {
     return [...this.missingDots].some(
       ([actor, missing]) => intervals.countMissing(missing, context.get(actor)) > 0,
     )
+  }
+
+  /** The mutations that the peer has told of, and of which not even the dot is here. */
+  countPossibleDeletes(change: Change): number {
+    return this.#deadDots.countUntaken(change, this.peerWatermarks?.exposedDots ?? new Map())
   }
 
   isSlow(mono: number): boolean {
@@ -150,7 +160,9 @@ export class PullPhase {
     for (const [actor, theirs] of peerContext) {
       this.#peerView.recordSeenCounters(actor, theirs)
       const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
-      if (lacking.length > 0) this.missingDots.set(actor, lacking)
+      if (lacking.length === 0) continue
+      this.missingDots.set(actor, lacking)
+      this.#unrecordedContext.push([actor, theirs])
     }
     host.onMissingDotsKnown(new Map(this.missingDots), !pull.hasMoreBuckets)
     if (this.#options.isPaused) {
@@ -239,7 +251,9 @@ export class PullPhase {
   #applyChunk(change: Change, pull: PullInitiator, { states, ranges }: ReceivedChunk): void {
     this.#exposePeerWrites(change)
     if (states.length > 0) this.#progress.receivedChanges = true
+    if (states.some(({ items }) => items.length > 0)) this.#recordEvidence(change, ranges)
     const checks = this.#progress.addDotPlausibilityCheck(change, {
+      pull: this.#evidence,
       isDead: (dot) => pull.responderCovers(dot),
       checkMassDeletionGuard: () => 'ask',
       isPeerCatchingUp: false,
@@ -255,6 +269,14 @@ export class PullPhase {
     }
   }
 
+  #recordEvidence(change: Change, ranges: readonly DotRange[]): void {
+    // A corrupt context would make values look replaced that the peer never had (R15 far-range).
+    if (this.#unrecordedContext.length > 0 && !this.#peerView.isContextNear(change)) return
+    for (const [actor, seen] of this.#unrecordedContext.splice(0))
+      this.#evidence.addDots('seen', actor, seen)
+    change.replica.unfinishedPulls.addChunk(change, this.#evidence, groupRangesByActor(ranges))
+  }
+
   /** Whatever is taken from the peer may be the effect of any of its writes (O6 exact-watermarks). */
   #exposePeerWrites(change: Change): void {
     if (this.peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
@@ -262,14 +284,17 @@ export class PullPhase {
   }
 
   #takeDeadDots(change: Change): void {
-    if (!this.#deadDots.takeIfAllItemsArrived(change, this.missingDots)) return
+    const hasTaken = this.#deadDots.takeIfAllItemsArrived(change, this.missingDots)
+    change.replica.unfinishedPulls.dropFinished(change)
+    if (!hasTaken) return
     this.#exposePeerWrites(change)
     this.#progress.receivedChanges = true
   }
 
   /** Ends a phase whose pulls do not preserve write order. */
   #commitDeadDots(): void {
-    if (this.isAnyDotStillMissing) this.#channel.commit(0, (change) => this.#takeDeadDots(change))
+    if (this.isAnyDotStillMissing || this.#channel.host.replica.unfinishedPulls.size > 0)
+      this.#channel.commit(0, (change) => this.#takeDeadDots(change))
   }
 
   /**
@@ -298,10 +323,6 @@ export class PullPhase {
       this.#progress.recordSupersededItems(removed)
       this.needsRangeReconciliation = next === 'reconcile'
       hasMore = next === 'commit'
-      // Every item that the pulled dots superseded is now removed. So undo the increase of the
-      // mass-deletion limit for those dots.
-      if (next === undefined && peerWatermarks.areAllWritesInOrder)
-        this.#channel.host.adjustMassDeletionLimit(-this.#deadDots.limitRaise)
     }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0)
     this.#channel.commit(

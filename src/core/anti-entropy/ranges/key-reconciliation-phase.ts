@@ -124,7 +124,7 @@ export class KeyReconciliationPhase {
   #mergeKeyStates(change: Change, states: readonly KeyState[], isPeerCatchingUp: boolean): void {
     const { keys } = this.#progress.candidates
     const queuedBeforeMerge = new Set(keys)
-    const possibleDeletes = this.#pull?.peerWatermarks?.countExposedUnseenDots(change) ?? 0
+    const possibleDeletes = this.#pull?.countPossibleDeletes(change) ?? 0
     for (const state of states) {
       const removed = new Set(state.removed.map(dotToLookupKey))
       if (state.hearsay.some((dot) => !removed.has(dotToLookupKey(dot))))
@@ -133,7 +133,7 @@ export class KeyReconciliationPhase {
         isDead: (dot) =>
           removed.has(dotToLookupKey(dot)) && this.#peerView.wasDotInFetchedContext(dot),
         checkMassDeletionGuard: (items, isFirstHand) =>
-          this.#channel.host.judgeUnprovenRemovals({ items, isFirstHand, possibleDeletes }),
+          this.#channel.host.judgeUnprovenRemovals({ change, items, isFirstHand, possibleDeletes }),
         isPeerCatchingUp,
         hasExpired: (item) => this.#peerView.hasExpired(item),
       })

@@ -187,6 +187,8 @@ class KeyStateResponseBuilder {
       }
       if (other !== undefined || !this.#replica.context.covers(dot.actor, dot.counter)) {
         this.#unseenDotCount++
+        // Its dot is taken when this replica pulls the item. Until then the two are not in sync.
+        if (this.#replica.unfinishedPulls.hasRemovedReplacementOf(key, dot)) hearsay.push(dot)
         continue
       }
       const mutation = this.#replica.removals.findDeleteOfItem(dot)

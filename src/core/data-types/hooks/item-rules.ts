@@ -44,6 +44,11 @@ export function isExemptFromMemoryLimit(
   return item.kind === KIND_EXPIRY_RECORD || (isTombstone(item) && getSupersededItems().length > 0)
 }
 
+/** Whether an item is a tombstone that replaces more than other tombstones, and so makes room. */
+export function isDeleteOfCounter(item: Item, getSupersededItems: () => readonly Item[]): boolean {
+  return isTombstone(item) && !getSupersededItems().every(isTombstone)
+}
+
 /**
  * Whether a peer's items explain why that peer no longer stores `localItem`: they supersede it. All
  * the items have the same internal key.

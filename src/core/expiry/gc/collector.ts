@@ -454,7 +454,7 @@ export class GarbageCollector {
 
   #startGcRound(maySkipMeteredLinks: boolean): void {
     const { replica, options, clock } = this.#engine
-    const id = toBinaryString(options.random.bytes(ECHO_ID_BYTES))
+    const id = this.#engine.newRequestId(ECHO_ID_BYTES)
     const { version } = replica.incarnations
     const { jumpCount: jumps } = clock
     this.#isRoundRunning = true

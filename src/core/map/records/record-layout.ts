@@ -20,7 +20,8 @@
  * | `c` identity (16)            | empty: the key itself holds the map's identity (see below)    |
  * | `h` zeros (12) number (4)    | an entry of the change log (`change-log.ts`)                  |
  * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-removal-log.ts`)               |
- * | `h` zeros (12) ones (4)      | the watermarks (`map/watermarks/watermarks.ts`)                        |
+ * | `h` zeros (12) 3*2^30+n (4)  | unfinished pulls (`unfinished-pulls.ts`)                      |
+ * | `h` zeros (12) ones (4)      | the watermarks (`map/watermarks/watermarks.ts`)               |
  *
  * Every batch writes `m`, the metadata record, so a lost, stale or modified record causes a
  * checksum mismatch. Detection is essential (R8 loss-detection). A lost item looks exactly like a

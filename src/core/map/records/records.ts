@@ -60,6 +60,7 @@ export function encodeBatch(
     puts.push({ key: encodeActorKey(SECOND_HAND_RECORD, actor), value })
   }
   change.tentative.addRecordsToBatch({ puts, deletes })
+  replica.unfinishedPulls.addRecordsToBatch({ puts, deletes })
   const { watermarks } = change
   if (watermarks.shouldPersist)
     puts.push(encodeWatermarksRecord(encodeWatermarkState(watermarks.stateAfterCommit)))
@@ -142,6 +143,7 @@ export function* encodeReplica(
     ...encodeMapIdentityRecords(meta.identity),
     encodeWatermarksRecord(encodeWatermarkState(replica.watermarks.state)),
     ...replica.tentative.toStoreRecords(),
+    ...replica.unfinishedPulls.toStoreRecords(),
   ]
   let bytes = 0
   for (const [actor, dots] of replica.hearsay) {

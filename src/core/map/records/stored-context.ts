@@ -42,6 +42,8 @@ interface Lag {
 
 export class StoredContext {
   readonly #context: CausalContext
+  /** Simulations lower it. */
+  exactIntervalsMax = EXACT_INTERVALS_MAX
   #lag: Lag | undefined
   /** The lag once the commit in progress is applied. */
   #pendingLag: Lag | undefined
@@ -81,7 +83,7 @@ export class StoredContext {
     for (const actor of actors.keys()) {
       const before = this.recordOf(actor)
       let after = contextUpdates.get(actor) ?? this.#context.get(actor)
-      if (mayLag && after.length / 2 > EXACT_INTERVALS_MAX && !change.forgetsDots) {
+      if (mayLag && after.length / 2 > this.exactIntervalsMax && !change.forgetsDots) {
         after = intervals.union(
           before,
           intervalsOfActor((deadDots ??= change.findDeadDots()), actor),

@@ -7,12 +7,16 @@
  * explicit call, such as `recordAppliedWrite`. This design fails safe: if code forgets the call,
  * the replica reports that write order is not guaranteed (O6 exact-watermarks).
  *
+ * The removal credit is counted here, and nowhere else: each dot that a commit adds without its
+ * item, and outside a write applied in order, earns one (R13 removal-guard).
+ *
  * Rules: docs/internals/order.md#the-rules
  */
 import { invariant } from '../../base/invariant.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
+import type { DotsByActor } from '../../dots/context.ts'
 import type { Dot } from '../../dots/dot.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
@@ -33,6 +37,7 @@ interface Commit {
   seenActors(): Iterable<ActorId>
   maxSeenCounter(actor: ActorId): number
   forceCommit(): void
+  countNewDotsWithoutItem(except: DotsByActor): number
 }
 
 interface Mutation {
@@ -63,12 +68,16 @@ export class PendingWatermarks {
    */
   #mustPersist = false
   #stateAfterCommit: WatermarkState | undefined
+  /** The removal credit so far. What this commit earns is added at its end. */
+  removalCredit: number
+  #earnedCredit: number | undefined
 
   constructor(before: WriteOrderWatermarks, commit: Commit) {
     this.#before = before
     this.#commit = commit
     this.#isWriteOrderKnown = before.state.isVerified
     this.#lastLocalActor = before.state.lastRun
+    this.removalCredit = before.state.removalCredit
   }
 
   get isWriteOrderKnown(): boolean {
@@ -222,6 +231,10 @@ export class PendingWatermarks {
     )
   }
 
+  get earnedCredit(): number {
+    return (this.#earnedCredit ??= this.#commit.countNewDotsWithoutItem(this.#appliedMutations))
+  }
+
   /** The watermarks of all actors after the commit. */
   get stateAfterCommit(): WatermarkState {
     if (this.#stateAfterCommit !== undefined) return this.#stateAfterCommit
@@ -234,7 +247,7 @@ export class PendingWatermarks {
       isVerified,
       isDamaged,
       lastRun: this.#lastLocalActor,
-      ...(!isVerified && { verifiedDots: this.#before.appliedDots }),
+      removalCredit: this.removalCredit + this.earnedCredit,
     })
   }
 
@@ -242,8 +255,12 @@ export class PendingWatermarks {
   get shouldPersist(): boolean {
     const [before, after] = [this.#before.state, this.stateAfterCommit]
     if (this.#mustPersist || !this.#before.isPersisted) return true
-    const isSame = after.isVerified === before.isVerified && after.lastRun === before.lastRun
-    return !isSame || after.marks.size !== before.marks.size
+    return (
+      after.isVerified !== before.isVerified ||
+      after.lastRun !== before.lastRun ||
+      after.removalCredit !== before.removalCredit ||
+      after.marks.size !== before.marks.size
+    )
   }
 
   /**

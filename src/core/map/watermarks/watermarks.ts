@@ -70,10 +70,11 @@ export interface WatermarkState {
    */
   lastRun: ActorId | undefined
   /**
-   * Only while unverified: `appliedDots` when the replica was last verified. Later dots may be
-   * deletes whose effect is still missing (R13 removal-guard).
+   * How many items a peer may still remove here without proof, because this replica has missed the
+   * mutations that could explain them (R13 removal-guard). It is negative while removals have come
+   * before the dots of their mutations.
    */
-  verifiedDots?: number
+  removalCredit: number
 }
 
 export class WriteOrderWatermarks {
@@ -83,6 +84,7 @@ export class WriteOrderWatermarks {
     isVerified: false,
     isDamaged: false,
     lastRun: undefined,
+    removalCredit: Infinity,
   }
   #outOfOrderActors: ActorId[] = []
   /** Whether the store has the current watermarks. */
@@ -119,18 +121,6 @@ export class WriteOrderWatermarks {
   /** Whether write order is guaranteed (`kept`), being restored (`catching-up`), or disabled. */
   get verdict(): OrderGuarantee {
     return this.isOrderGuaranteed ? 'kept' : this.isOrderingOff ? 'off' : 'catching-up'
-  }
-
-  /** The number of dots whose mutations are known to be fully applied. */
-  get appliedDots(): number {
-    const { isVerified, verifiedDots = Infinity } = this.#state
-    let { dots } = this.#context
-    if (!isVerified) return Math.min(dots, verifiedDots)
-    for (const actor of this.#outOfOrderActors) {
-      const { applied } = this.forActor(actor)
-      dots -= intervals.countWithin(this.#context.get(actor), applied + 1, Infinity)
-    }
-    return dots
   }
 
   forActor(actor: ActorId): ActorWatermarks {
@@ -192,17 +182,24 @@ export class WriteOrderWatermarks {
     }
     const lastRun =
       record.lastRun?.length === ACTOR_BYTES ? toBinaryString(record.lastRun) : undefined
-    this.setState({ ...record, marks: stored, isVerified: record.isVerified === true, lastRun })
+    const { isVerified = false, isDamaged } = record
+    const removalCredit = (record.removalCredit ?? Infinity) - record.removalDebt
+    this.setState({ marks: stored, isVerified, isDamaged, lastRun, removalCredit })
   }
 
   /**
    * Discards the loaded watermarks unless `areStoredValid`. They are stale if the latest commit
-   * was made by an older release that does not update them, as after a downgrade.
+   * was made by an older release that does not update them, as after a downgrade. The removal
+   * credit is at most the number of dead dots, which also stands in for an unknown credit.
    */
-  initializeAtStartup(areStoredValid: boolean): void {
-    const isEmpty = this.#context.dots === 0
-    if (isEmpty || !areStoredValid)
-      this.setState({ ...this.#state, marks: NO_WATERMARKS, isVerified: isEmpty })
+  initializeAtStartup(areStoredValid: boolean, itemCount: number): void {
+    const { dots } = this.#context
+    const storedCredit = areStoredValid ? this.#state.removalCredit : Infinity
+    this.setState({
+      ...this.#state,
+      ...((dots === 0 || !areStoredValid) && { marks: NO_WATERMARKS, isVerified: dots === 0 }),
+      removalCredit: Math.min(storedCredit, dots - itemCount),
+    })
     this.isPersisted = false
     this.isOrderingOff = false
   }
@@ -248,9 +245,15 @@ export function guessWatermarks(context: CausalContextView): WatermarksByActor {
   return marks
 }
 
-export function encodeWatermarkState({ marks, lastRun, ...flags }: WatermarkState): Uint8Array {
-  const run = lastRun === undefined ? {} : { lastRun: fromBinaryString(lastRun) }
-  return OrderRecord.encode({ marks: encodeWatermarks(marks), ...flags, ...run })
+export function encodeWatermarkState(state: WatermarkState): Uint8Array {
+  const { marks, lastRun, removalCredit, ...flags } = state
+  return OrderRecord.encode({
+    marks: encodeWatermarks(marks),
+    ...flags,
+    ...(lastRun !== undefined && { lastRun: fromBinaryString(lastRun) }),
+    ...(Number.isSafeInteger(removalCredit) && { removalCredit: Math.max(0, removalCredit) }),
+    removalDebt: Math.max(0, -removalCredit),
+  })
 }
 
 export function encodeWatermarks(marks: WatermarksByActor): WireMark[] {

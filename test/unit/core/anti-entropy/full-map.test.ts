@@ -208,11 +208,51 @@ describe('a full replica whose peer overwrites keys that it has skipped (R3)', (
     assert.deepEqual([world.held(), replica.context.gapCount], [[40, 40], 0])
   })
 
-  it('keeps a bounded number of gaps', () => {
-    const world = overfill(new ExpiryFixture(2, { sizes: { ...SIZES, unprovenGaps: 8 } }))
-    const [large, small] = world.nodes
-    overwriteInTurn(world, 40)
-    for (const [, seen] of small.live.replica.context) assert.ok(seen.length / 2 <= 8 + 3)
-    assert.equal(large.live.replica.size, 40)
+  describe('until it has no room for more gaps', () => {
+    const SPARE_GAPS = 8
+    let world: ExpiryFixture
+
+    beforeEach(() => {
+      world = overfill(new ExpiryFixture(2, { sizes: { ...SIZES, spareGaps: SPARE_GAPS } }))
+      overwriteInTurn(world, 60)
+    })
+
+    function assertGapsAreBounded(itemsMax: number): void {
+      const { gapRanges } = world.nodes[1].live.replica.context
+      assert.ok(gapRanges >= SPARE_GAPS && gapRanges <= itemsMax + SPARE_GAPS, `${gapRanges} gaps`)
+    }
+
+    it('takes no dot whose replacement it lacks', () => {
+      const [large, small] = world.nodes
+      const { replica } = small.live
+      assertGapsAreBounded(replica.size)
+      assert.deepEqual(world.fleet.mutations.missingFrom(small, replica), [])
+      assert.equal(large.live.replica.size, 40)
+    })
+
+    for (const [way, gossipLoss] of [
+      ['gossip', 0],
+      ['anti-entropy', 1],
+    ] as const) {
+      it(`still gets deletes by ${way}`, () => {
+        const [large, small] = world.nodes
+        const { size } = small.live.replica
+        world.fleet.faults.gossipLoss = gossipLoss
+        for (let round = 0; round < 30; round++)
+          world.do(large, `SET k39 ${VALUE}`, `SET brief${round} x`, `DEL brief${round}`)
+        world.do(large, `SET k39 ${VALUE}`, 'DEL k1')
+        assert.ok(world.fleet.until(() => world.shows(small, 'k1') === '', 10 * MINUTE_MS))
+        assertGapsAreBounded(size)
+      })
+    }
+
+    it('catches up when the values that did not fit are deleted', () => {
+      const [large, small] = world.nodes
+      const skipped = Array.from({ length: 32 }, (_, index) => `k${8 + index}`)
+      world.do(large, `DEL ${skipped.join(' ')}`)
+      const { replica } = small.live
+      assert.ok(world.fleet.until(() => replica.watermarks.isOrderGuaranteed, 20 * MINUTE_MS))
+      assert.deepEqual([world.held(), replica.context.gapCount], [[8, 8], 0])
+    })
   })
 })

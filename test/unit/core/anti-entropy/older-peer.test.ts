@@ -93,7 +93,9 @@ describe('a responder that may lack the replacement of a dead dot (R5)', () => {
       fleet.write(a, [{ op, key }])
       fleet.pass(1_000)
     }
-    Object.defineProperty(replica.hearsay, 'hasUnproven', { get: () => true, set: () => {} })
+    fleet.observers.push({
+      after: () => a.live.links.peers.forEach((peer) => (peer.takesDeadDotsEarly = true)),
+    })
     Object.defineProperty(replica.memory, 'isSkippingItems', { value: true })
     fleet.connect(a, b)
     assert.ok(fleet.until(() => b.live.replica.context.includes(replica.context), 60_000))

@@ -54,6 +54,19 @@ function whys({ laggards }: FleetConvergenceResult): string[] {
 }
 
 describe('the fleet-wide convergence check', () => {
+  it('covers all daemons again after each was restored from a snapshot in turn', () => {
+    const world = new ConvergenceFixture({ nodes: 3, topology: () => true })
+    const { fleet } = world
+    for (const node of fleet.nodes) {
+      assert.equal(world.ask(node).count, 3)
+      node.sameRunAs = node.run
+      fleet.crash(node)
+      fleet.restart(node)
+      fleet.pass(10_000)
+      assert.equal(world.ask(node).count, 3)
+    }
+  })
+
   for (const at of [0, 3, 5]) {
     it(`spreads the writes of both ends of a chain to all daemons, started at node ${at}`, () => {
       const world = new ConvergenceFixture({ faults: { gossipLoss: 1 } })

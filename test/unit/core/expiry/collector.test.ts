@@ -455,3 +455,21 @@ describe('garbage collection', () => {
     assert.ok(most < 4_000, `${most} bytes`)
   })
 })
+
+describe('a daemon that has lost the metadata of its store', () => {
+  function itemsLeft(nodes: number): number {
+    const world = new ExpiryFixture(nodes)
+    const { fleet } = world
+    const [node] = world.nodes
+    world.do(node, 'SET k v EX 5')
+    for (const one of fleet.nodes) fleet.crash(one)
+    node.disk.damage(fleet.random, 'lose', 'm'.charCodeAt(0))
+    fleet.restart(node)
+    fleet.pass(HOUR_MS / 2)
+    return node.live.replica.size
+  }
+
+  it('frees expired keys if it is alone, and otherwise waits for the others', () => {
+    assert.deepEqual([itemsLeft(1), itemsLeft(2)], [0, 1])
+  })
+})

@@ -184,3 +184,26 @@ describe('a sole member with a clock one year ahead', () => {
     assert.deepEqual(lacks(world, leaf, keys), [])
   })
 })
+
+describe('a member that has revoked an eviction, and has no room for the keys', () => {
+  it('is complete as of no time at which they existed', () => {
+    const world = worldOf(2, false)
+    const { fleet } = world
+    const [hub, device] = world.nodes
+    const writtenAt = fleet.now(hub).wall
+    const old = write(world, device, 'f', 30)
+    fleet.pass(2 * 60_000)
+    fillAhead(world, device, 'f')
+    boot(world, device, 0)
+    device.live.replica.memory.set({ writes: 1, peers: 1 })
+    fleet.network.heal()
+    assert.ok(fleet.until(() => world.logged('EXPIRY_REVOKED').length > 0, SETTLE_MS))
+    fleet.pass(60_000)
+    assert.notDeepEqual(lacks(world, device, old), [])
+    const verdict = device.live.completeness(fleet.now(device))
+    assert.ok(
+      verdict.state === 'complete-as-of' && verdict.asOf < writtenAt,
+      JSON.stringify(verdict),
+    )
+  })
+})

@@ -22,6 +22,7 @@ const PROGRAM_BYTES = 30 * MiB
 const USERS: Record<keyof MemoryPlan, number> = {
   log: 3,
   tentativeRemovals: 1,
+  unfinishedPulls: 1,
   indexCache: 2,
   removedItemsCache: 1,
   sessionKeys: 1,

@@ -9,7 +9,13 @@ describe('the watermarks of a writer that is out of order', () => {
     const actor = 'a'.repeat(16)
     context.add(actor, [1, 2, 4, 5])
     const marks = new Map([[actor, { applied: 2, exposed: 5 }]])
-    watermarks.setState({ marks, isVerified: true, isDamaged: false, lastRun: undefined })
+    watermarks.setState({
+      marks,
+      isVerified: true,
+      isDamaged: false,
+      lastRun: undefined,
+      removalCredit: 0,
+    })
     const covered = [1, 2, 3, 4, 5].filter((counter) => watermarks.covers({ actor, counter }))
     assert.deepEqual(covered, [1, 2])
   })

@@ -112,15 +112,12 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
-  it('withholds removals only beside an older release, or beyond the bound on gaps (R5)', () => {
+  it('withholds removals only beside an older release (R5)', () => {
     const { peer, catchUp } = start()
     const replica = new Replica(hash)
     const withholds = (): boolean => catchUp.mayLackReplacements(replica, LINKED_AT)
     peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), replica.context, { mono: LINKED_AT })
     assert.equal(withholds(), false)
-    replica.hearsay.hasUnproven = true
-    assert.equal(withholds(), true)
-    replica.hearsay.hasUnproven = false
     peer.takesDeadDotsEarly = true
     assert.equal(withholds(), true)
     replica.context.add(ACTOR, [1, 2])

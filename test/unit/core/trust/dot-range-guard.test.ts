@@ -1,8 +1,8 @@
 /** Dots far beyond the known counter of their actor are not accepted immediately (R15). */
 import assert from 'node:assert/strict'
+import { PLAUSIBLE_JUMP_MAX } from '../../../../src/core/dots/dot.ts'
 import { CausalContext } from '../../../../src/core/dots/context.ts'
 import {
-  PLAUSIBLE_JUMP_MAX,
   RANGE_CONFIRM_TIMEOUT_MS,
   DotRangeGuard,
 } from '../../../../src/core/trust/dot-range-guard.ts'

@@ -1,29 +1,11 @@
 /** A key was written again and then deleted. A replica that missed the write still has the first value (R13). */
 import assert from 'node:assert/strict'
-import { Change } from '../../../../src/core/map/change.ts'
-import { applyDelta } from '../../../../src/core/map/delta.ts'
-import { Replica } from '../../../../src/core/map/replica.ts'
-import { binary, hash, loseItems } from '../../../harness/fleet.ts'
+import { binary, loseItems } from '../../../harness/fleet.ts'
 import type { SimCluster, SimNode } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
-import { agree, fleetOf, item, putKeys } from '../../../harness/wary-fleet.ts'
+import { agree, fleetOf, putKeys } from '../../../harness/wary-fleet.ts'
 
 const KEYS = 10
-
-describe('a late delta whose dot is known, and which supersedes a stored value', () => {
-  function missedAfter(hasItem: boolean): number {
-    const [old, late] = [item(1), item(2)]
-    const change = new Change(new Replica(hash))
-    change.add(old)
-    if (hasItem) change.add(late)
-    else change.markSeen(late.actor, late.counter)
-    return applyDelta(change, { dot: late, item: late, supersedes: [old], announcedBytes: 0 })
-  }
-
-  it('counts as one missed mutation less, unless a pull has brought its item', () => {
-    assert.deepEqual([missedAfter(false), missedAfter(true)], [-1, 0])
-  })
-})
 
 describe('the guard against mass removals (R13)', () => {
   let fleet: SimCluster

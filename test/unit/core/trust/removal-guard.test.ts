@@ -1,30 +1,140 @@
 /** The guard counts removals that a peer reports without proof, and holds back those above the limit (R13). */
 import assert from 'node:assert/strict'
+import { Change } from '../../../../src/core/map/change.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
+import { encodeWatermarkState } from '../../../../src/core/map/watermarks/watermarks.ts'
 import { RemovalGuard } from '../../../../src/core/trust/removal-guard.ts'
 import type { ReportedRemoval } from '../../../../src/core/trust/removal-guard.ts'
+import { OrderRecord } from '../../../../src/core/wire/messages.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { item } from '../../../harness/wary-fleet.ts'
 
 const HOUR_MS = 3_600_000
 
-function claim(peer: string, items: readonly Item[], vouches = true): ReportedRemoval {
-  return { peer, items, isFirstHand: () => vouches, possibleDeletes: 0 }
+/** By default the commit has no credit. */
+function claim(
+  peer: string,
+  items: readonly Item[],
+  vouches = true,
+  change = new Change(EMPTY),
+): ReportedRemoval {
+  return { peer, change, items, isFirstHand: () => vouches, possibleDeletes: 0 }
 }
 
+function replicaOf(keys: number): Replica {
+  const replica = new Replica(hash)
+  replica.watermarks.initializeAtStartup(true, 0)
+  for (let counter = 1; counter <= keys; counter++) replica.insert(item(counter))
+  if (keys > 0) replica.context.add(item(1).actor, [1, keys])
+  return replica
+}
+
+const EMPTY = replicaOf(0)
+
+describe('the credit for missed mutations (R13)', () => {
+  const { actor } = item(1)
+  let replica: Replica
+  let guard: RemovalGuard
+  let nextItem: number
+
+  beforeEach(() => {
+    replica = replicaOf(20)
+    guard = new RemovalGuard(replica, { removalsMax: 0, removalHold: 6 * HOUR_MS }, 0)
+    nextItem = 1
+  })
+
+  function commit<T>(mono: number, run: (change: Change) => T): T {
+    const change = new Change(replica)
+    guard.expireCredit(change, mono)
+    const result = run(change)
+    change.apply()
+    guard.onCreditEarned(change.watermarks.earnedCredit, mono)
+    return result
+  }
+
+  /** The next dots arrive without their items. */
+  function miss(count: number, mono: number, isBackInOrder = true): void {
+    commit(mono, (change) => {
+      const last = change.maxSeenCounter(actor) + count
+      change.markSeen(actor, last - count + 1, last)
+      if (isBackInOrder) change.watermarks.markAppliedUpTo(actor, last)
+    })
+  }
+
+  /** How many of five reported removals are applied. */
+  function applied(mono: number, possibleDeletes = 0): number {
+    return commit(mono, (change) => {
+      const reports = Array.from({ length: 5 }, () => claim('p', [item(nextItem++)], true, change))
+      return reports.filter(
+        (report) => guard.evaluateReportedRemoval({ ...report, possibleDeletes }, mono) === 'fits',
+      ).length
+    })
+  }
+
+  it('pays for one removal for each dot that came without its item', () => {
+    commit(0, (change) => {
+      change.markSeen(actor, 21, 22)
+      change.add(item(23))
+    })
+    assert.deepEqual([applied(0), applied(0)], [2, 0])
+  })
+
+  it('is not earned by a delete that is applied in order', () => {
+    commit(0, (change) => {
+      change.markSeen(actor, 21)
+      const deltas = [{ dot: { actor, counter: 21 }, supersedes: [] }]
+      change.watermarks.recordAppliedWrite({ first: 21, last: 21 }, deltas)
+    })
+    assert.equal(applied(0), 0)
+  })
+
+  it('expires after an hour in order, also while more is earned', () => {
+    miss(3, 0)
+    miss(1, HOUR_MS / 2)
+    assert.equal(applied(HOUR_MS), 1)
+  })
+
+  it('outlasts a catch-up of hours', () => {
+    miss(3, 0, false)
+    assert.equal(applied(5 * HOUR_MS), 3)
+  })
+
+  it('pays once for a delete whose removal comes before its dot', () => {
+    miss(1, 0, false)
+    assert.equal(applied(0, 2), 3)
+    restart(encodeWatermarkState(replica.watermarks.state))
+    assert.equal(applied(0, 2), 0)
+    miss(3, 0, false)
+    assert.equal(applied(0), 1)
+  })
+
+  function restart(record: Uint8Array): void {
+    replica.watermarks.loadFromStore(record)
+    replica.watermarks.initializeAtStartup(true, replica.size)
+    guard = new RemovalGuard(replica, { removalsMax: 0, removalHold: 6 * HOUR_MS }, 0)
+  }
+
+  it('keeps what is left across a restart', () => {
+    miss(7, 0)
+    assert.equal(applied(0), 5)
+    restart(encodeWatermarkState(replica.watermarks.state))
+    assert.equal(applied(0), 2)
+  })
+
+  it('is the number of dead dots in a store of an older release', () => {
+    miss(4, 0)
+    assert.equal(applied(2 * HOUR_MS), 0)
+    restart(OrderRecord.encode({ marks: [], isVerified: true }))
+    assert.equal(applied(0), 4)
+  })
+})
+
 describe('the guard against mass removals (R13)', () => {
-  function guardOf(
-    keys: number,
-    removalsMax: number,
-    isVerified = true,
-  ): { guard: RemovalGuard; items: Item[] } {
-    const replica = new Replica(hash)
-    if (isVerified) replica.watermarks.initializeAtStartup(true)
+  function guardOf(keys: number, removalsMax: number): { guard: RemovalGuard; items: Item[] } {
     const items = Array.from({ length: keys }, (_, i) => item(i + 1))
-    for (const one of items) replica.insert(one)
-    replica.context.add(items[0]!.actor, [1, keys])
-    return { guard: new RemovalGuard(replica, { removalsMax, removalHold: 6 * HOUR_MS }, 0), items }
+    const guard = new RemovalGuard(replicaOf(keys), { removalsMax, removalHold: 6 * HOUR_MS }, 0)
+    return { guard, items }
   }
 
   it('allows removals up to the hourly limit, and holds back the rest', () => {
@@ -41,50 +151,8 @@ describe('the guard against mass removals (R13)', () => {
     assert.equal(guard.evaluateReportedRemoval(claim('p', [items[15]!]), HOUR_MS + 1), 'fits')
   })
 
-  it('keeps the limit raised for missed changes while the replica does not know its watermarks', () => {
-    const verdicts = [true, false].map((isVerified) => {
-      const { guard, items } = guardOf(1, 0, isVerified)
-      guard.adjustMassDeletionLimit(1, 0)
-      return guard.evaluateReportedRemoval(claim('p', items), 2 * HOUR_MS)
-    })
-    assert.deepEqual(verdicts, ['hold', 'fits'])
-  })
-
-  it('allows one removal for each change that a catch-up had missed before a restart', () => {
-    const replica = new Replica(hash)
-    const items = [1, 2, 3, 4, 6].map((counter) => item(counter))
-    const { actor } = items[0]!
-    for (const one of items) replica.insert(one)
-    // Of the changes 5 to 7, only the item of 6 has arrived.
-    replica.context.add(actor, [1, 7])
-    const marks = new Map([[actor, { applied: 4, exposed: 7 }]])
-    replica.watermarks.setState({ marks, isVerified: true, isDamaged: false, lastRun: undefined })
-    const guard = new RemovalGuard(replica, { removalsMax: 0, removalHold: HOUR_MS }, 0)
-    assert.deepEqual(
-      items.slice(0, 3).map((one) => guard.evaluateReportedRemoval(claim('p', [one]), 0)),
-      ['fits', 'fits', 'hold'],
-    )
-  })
-
-  it('has its whole limit after a first sync that has removed more (seed 740001905)', () => {
-    const { guard, items } = guardOf(20, 2)
-    const judge = (one: Item) => guard.evaluateReportedRemoval(claim('p', [one]), 0)
-    guard.adjustMassDeletionLimit(1_000, 0)
-    items.splice(0, 17).forEach(judge)
-    guard.resetRemovalLimit()
-    assert.deepEqual(items.map(judge), ['fits', 'fits', 'hold'])
-  })
-
-  it('keeps the part of a raise that stands for missed changes', () => {
-    const { guard, items } = guardOf(6, 2)
-    const judge = (one: Item) => guard.evaluateReportedRemoval(claim('p', [one]), 0)
-    guard.adjustMassDeletionLimit(1_003, 0)
-    guard.resetRemovalLimit(3)
-    assert.deepEqual(items.map(judge), ['fits', 'fits', 'fits', 'fits', 'fits', 'hold'])
-  })
-
   it('quarantines fewer items if memory is small, and still holds back the others', () => {
-    const replica = new Replica(hash)
+    const replica = replicaOf(0)
     replica.memory.set({ writes: 64 * 2 ** 20, peers: Infinity })
     const guard = new RemovalGuard(replica, { removalsMax: 0, removalHold: HOUR_MS }, 0)
     for (let i = 1; i <= 10_000; i++)
