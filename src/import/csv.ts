@@ -58,6 +58,7 @@ export function readCsv(
   text: string,
   skipReport: SkipReport,
   keyColumn?: string,
+  unescapes = false,
 ): { keys: FileKey[]; warning?: string } {
   const candidates = candidateHeaders(text)
   const header =
@@ -67,12 +68,38 @@ export function readCsv(
   if (header === undefined) throw noHeaderError(text, candidates, keyColumn)
   if (header.titles > 0) skipReport.add('line', ' above the header', header.titles)
   const rows = parseDataRows(text, header)
+  if (unescapes) for (const row of rows) row.cells = row.cells.map(expandEscapes)
   const keys =
     keyColumn === undefined ? rowsToKeyValues(rows, header) : rowsToHashes(rows, header, keyColumn)
   const doubtful = rows.find(({ mayBeSeveralRows: mayBeSeveral }) => mayBeSeveral)
-  if (doubtful === undefined) return { keys }
+  if (doubtful === undefined) {
+    const escaped = unescapes ? undefined : findEscapedRow(rows)
+    if (escaped === undefined) return { keys }
+    const warning = `line ${escaped.line} has backslash escapes, which are stored as they are. If cqlsh has written the file, give --unescape`
+    return { keys, warning }
+  }
   const warning = `the quotation marks that begin on line ${doubtful.line} make one cell of lines that look like rows. If the marks are text, put each such cell in quotation marks, and double the ones inside`
   return { keys, warning }
+}
+
+/** cqlsh doubles a backslash, and writes a control character as Python does. */
+const ESCAPE = /\\(?:[\\nrt]|x[\da-f]{2})/g
+const ESCAPED: Record<string, string> = { '\\': '\\', n: '\n', r: '\r', t: '\t' }
+
+function expandEscapes(cell: string): string {
+  return cell.replace(
+    ESCAPE,
+    (one) => ESCAPED[one[1]!] ?? String.fromCharCode(parseInt(one.slice(2), 16)),
+  )
+}
+
+/** The first row with an escape. None if any backslash is no escape, as in a path of Windows. */
+function findEscapedRow(rows: readonly Row[]): Row | undefined {
+  const marked = rows.filter(({ cells }) => cells.some((cell) => cell.includes('\\')))
+  const hasBare = marked.some(({ cells }) =>
+    cells.some((cell) => cell.replace(ESCAPE, '').includes('\\')),
+  )
+  return hasBare ? undefined : marked[0]
 }
 
 /** The possible headers: each of the first lines with each separator. Within a line, those with more columns come first. */

@@ -38,6 +38,9 @@ export class DynamoDbReader {
   readonly #skipReport: SkipReport
   readonly #options: ReadOptions
   readonly #keys = new Set<string>()
+  /** The lengths of the integer parts of a numeric sort key. With two, the order of the keys is not that of the numbers. */
+  readonly #sortKeyLengths = new Set<number>()
+  #hasWarnedOfOrder = false
 
   constructor(skipReport: SkipReport, options: ReadOptions) {
     this.#skipReport = skipReport
@@ -109,6 +112,9 @@ export class DynamoDbReader {
       )
     })
     if (parts.every((part) => part.trim() === '')) throw badFileError('the key is empty')
+    const sortAt = positions[1]
+    if (sortAt !== undefined && values[sortAt]!.type === 'N')
+      this.#checkOrder(names[sortAt]!, parts[1]!)
     const key = parts.join('/')
     if (this.#keys.has(key)) {
       throw badFileError(
@@ -117,6 +123,15 @@ export class DynamoDbReader {
     }
     if (this.#keys.size < REMEMBERED_KEYS_MAX) this.#keys.add(key)
     return key
+  }
+
+  #checkOrder(name: string, number: string): void {
+    this.#sortKeyLengths.add(number.split('.')[0]!.length)
+    if (this.#hasWarnedOfOrder || (this.#sortKeyLengths.size === 1 && !/[-e]/i.test(number))) return
+    this.#hasWarnedOfOrder = true
+    this.#options.onWarning?.(
+      `the sort key ${JSON.stringify(name)} is a number, but keys sort as text, so 10 comes before 9. If you list them in order, first pad the numbers with zeros to one length`,
+    )
   }
 
   /** As in DynamoDB, only a number counts, which is seconds since 1970. */

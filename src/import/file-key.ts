@@ -52,6 +52,8 @@ export interface ReadOptions {
   encoding?: string
   /** `.env`: takes values that programs read differently literally. */
   literal?: boolean
+  /** CSV: expands the backslash escapes that cqlsh writes. */
+  unescape?: boolean
   /** etcd: takes an export in which no key has a value. */
   emptyValues?: boolean
   /** What the caller will put before each key. */

@@ -22,7 +22,7 @@ export function createObjectReader(
     if (cells === undefined) {
       const names = formatColumnNames(Object.keys(object as object))
       throw badFileError(
-        `this object has no text or number at ${JSON.stringify(keyOption)}; its fields are ${names || 'none'}`,
+        `this object has no text or number at ${JSON.stringify(keyOption)}; its fields are ${names || 'none'}${binaryKeyHint(object, keyOption)}`,
       )
     }
     if (cells.every((cell) => cell.trim() === '')) throw badFileError('the key is empty')
@@ -35,6 +35,16 @@ export function createObjectReader(
     if (lines.size < REMEMBERED_KEYS_MAX) lines.set(key, start.line)
     return keyFromTextPair(key, text)
   }
+}
+
+/** mongoexport writes a UUID as {"$binary":{"base64":…,"subType":"04"}}. */
+export function binaryKeyHint(object: unknown, keyOption: string): string {
+  const paths = keyOption.split(',').map((name) => {
+    const inner = `${name.trim()}.$binary.base64`
+    return keyPartsAtJsonPaths(object, inner) === undefined ? name : inner
+  })
+  if (keyPartsAtJsonPaths(object, paths.join()) === undefined) return ''
+  return `. The key is binary, as a UUID of MongoDB is: --key '${paths.join()}' takes its base64 text`
 }
 
 /** The texts at the dotted paths of `--key`. Undefined unless each path has exactly one value, which is not null. */

@@ -4,7 +4,7 @@ import { parseJson } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
 import { BadLine, badFileError, SkipReport } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
-import { keyPartsAtJsonPaths } from './json-objects.ts'
+import { binaryKeyHint, keyPartsAtJsonPaths } from './json-objects.ts'
 import { readJsonSettings } from './json-settings.ts'
 import { splitJsonValues } from './json-values.ts'
 import { rowToHashKey, keyColumns, formatColumnNames } from './rows.ts'
@@ -45,6 +45,7 @@ function keyColumnValues(row: string, fields: readonly Field[], keyOption: strin
   const hasList = texts.some((text) => text.startsWith('[{'))
   throw badFileError(
     `this object has no field ${JSON.stringify(keyOption)}; its fields are ${formatColumnNames(names)}` +
+      binaryKeyHint(parseExactJson(row), keyOption) +
       (hasList ? '. If the rows are a list inside it, take that out first: jq .NAME' : ''),
   )
 }

@@ -226,6 +226,8 @@ function readText(
   const { key, document, literal = false } = options
   const ofRows =
     key === undefined ? undefined : `${KEEP_ONE}, or make the key of several columns: --key A,B`
+  if (options.unescape === true && format !== 'csv')
+    throw badFileError('--unescape is only for CSV')
   if (format === 'json' && key !== undefined) {
     return {
       form: 'JSON objects',
@@ -237,7 +239,7 @@ function readText(
   if (format === 'yaml')
     return { form: 'YAML', keys: rejectDuplicateKeys(readYamlSettings(text, skipReport, document)) }
   if (format === 'csv') {
-    const table = readCsv(text, skipReport, key)
+    const table = readCsv(text, skipReport, key, options.unescape)
     return { ...table, form: 'CSV', keys: rejectDuplicateKeys(table.keys, ofRows) }
   }
   if (format === 'properties')

@@ -57,6 +57,7 @@ export function importCommand(): Command {
     .option('--as-json', 'with --key: store each JSON object as it is, not as a hash')
     .option('--ttl-attribute <name>', 'DynamoDB: the attribute that is the TTL of the table')
     .option('--document <n>', 'YAML: which of several documents, from 1')
+    .option('--unescape', 'CSV: expand the escapes of cqlsh, such as \\\\ and \\n')
     .option('--literal', '.env: take ${VAR} and the like literally')
     .option('--empty-values', 'etcd: take an export in which all values are empty')
     .option('--user <name>', 'Redis server: the ACL user')
@@ -169,6 +170,9 @@ function checkFlags(options: Options): void {
   }
   if (options.ttlAttribute !== undefined && format !== 'dynamodb') {
     throw refuse('--ttl-attribute needs --format dynamodb')
+  }
+  if (options.unescape === true && ((format ?? 'csv') !== 'csv' || options.asJson === true)) {
+    throw refuse('--unescape is only for CSV')
   }
   if (options.asJson === true) {
     if (key === undefined || format === 'csv') {

@@ -34,6 +34,19 @@ const scanned = (Items: object[], more = {}): string =>
   `${JSON.stringify({ Items, Count: Items.length, ScannedCount: Items.length, ConsumedCapacity: null, ...more }, null, 4)}\n`
 
 describe('import of DynamoDB items', () => {
+  for (const [numbers, count] of [
+    [['2', '9', '10', '100'], 1],
+    [['-2', '-1'], 1],
+    [['1700000000', '1700000001.5'], 0],
+  ] as const) {
+    it(`${count === 0 ? 'does not warn' : 'warns once'} of the order of the sort keys ${numbers.join(', ')}`, async () => {
+      const warnings: string[] = []
+      const items = numbers.map((N) => ({ customer: { S: 'anna' }, order: { N } }))
+      await read(exported(...items), 7, { ...OPTIONS, onWarning: (text) => warnings.push(text) })
+      assert.equal(warnings.filter((text) => /"order" .* sort as text/.test(text)).length, count)
+    })
+  }
+
   for (const [name, content] of Object.entries({
     'an export': exported(FIRST, SECOND),
     'the joined gzip files of an export': Buffer.concat(

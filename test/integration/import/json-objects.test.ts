@@ -37,6 +37,17 @@ describe('import of raw JSON objects', () => {
     assert.deepEqual((await read(`${long}\n${TEA}`, 1000, BY_ID)).keys, { a: long, '65f1': TEA })
   })
 
+  it('names the path that takes a binary UUID for the key', async () => {
+    const document = '{"_id":{"$binary":{"base64":"c//SZESzTGmQ6OfR38A11A==","subType":"04"}}}\n'
+    const key = '_id.$binary.base64'
+    for (const asJson of [true, false]) {
+      const { message } = await refusal(document, { key: '_id', asJson })
+      assert.ok(message.includes(`--key '${key}'`), message)
+      const { keys } = await read(document, 1000, { key, asJson })
+      assert.deepEqual(Object.keys(keys), ['c//SZESzTGmQ6OfR38A11A=='])
+    }
+  })
+
   it('builds keys from MongoDB type wrappers, large integers and several fields', async () => {
     for (const [key, expected] of [
       ['_id', '65f1 65f2'],

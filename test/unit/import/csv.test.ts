@@ -303,3 +303,20 @@ describe('import of tabular data', () => {
     })
   }
 })
+
+describe('the CSV of cqlsh', () => {
+  const file = 'key,value\r\nfolder,C:\\\\new\r\nnote,ring\\ntwice\\x07\r\n'
+  const warningOf = (text: string, unescapes = false) =>
+    readCsv(text, new SkipReport(), undefined, unescapes).warning
+
+  it('has its escapes expanded with --unescape', async () => {
+    const { keys } = await read(file, 1000, { unescape: true })
+    assert.deepEqual(keys, { folder: 'C:\\new', note: 'ring\ntwice\x07' })
+    assert.equal(warningOf(file, true), undefined)
+  })
+
+  it('gets a warning without it, unlike a file with other backslashes', () => {
+    assert.match(warningOf(file)!, /^line 2 has backslash escapes.*--unescape/)
+    assert.equal(warningOf('key,value\na,C:\\new\nb,C:\\Users\n'), undefined)
+  })
+})
