@@ -331,6 +331,8 @@ export interface DaemonMap {
      * NOT_HERE_YET.
      */
     session(token: string, options: WaitOptions): Promise<void>
+    /** @internal Waits as `session` does, and resolves with the positions of the token that are still missing. Throws BAD_TOKEN. */
+    missingOfSession(token: string, options: WaitOptions): Promise<string[]>
     /** The token of a session that has seen all that is here now. With `isOpen`, also all that this process will get. */
     sessionToken(options?: { isOpen?: boolean }): string
   }

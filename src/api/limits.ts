@@ -20,6 +20,9 @@ export const CONVERGED_FLEET_TIMEOUT_MS = 15_000
 /** How long a request waits for other daemons by default, milliseconds. */
 export const WAIT_TIMEOUT_MS = 10_000
 
+/** The same default for a read of a session that may be answered behind: enough for a few round trips. */
+export const BEHIND_WAIT_MS = 250
+
 /** More peers than any daemon is connected with. */
 export const PEERS_WAITED_FOR_MAX = 4096
 

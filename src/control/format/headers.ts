@@ -15,6 +15,16 @@ export const WARNING_HEADER = 'hearsay-warning'
 export const AWAITED_HEADER = 'hearsay-awaited'
 /** On a request: `new` or a session token, and perhaps `; timeout=MS`. Its response then has the next token. */
 export const SESSION_HEADER = 'hearsay-session'
+/** On a read of a session: if the daemon cannot catch up, it answers with what it has. A header of its own, which 0.7.0 ignores. */
+export const ALLOW_BEHIND_HEADER = 'hearsay-allow-behind'
+/** On such an answer: it may be older than what the session has written or seen. */
+export const BEHIND_HEADER = 'hearsay-behind'
+/** On a request of a session: a stream whose header has an open position ends with the exact token, since proxies drop trailers. */
+export const TOKEN_IN_BODY_HEADER = 'hearsay-token-in-body'
+/** How that last line begins. The server begins no other line like this. */
+export const TOKEN_LINE_START = '{"session":'
+/** On a write with `wait`: the interim response 102 says that it is applied here, and now waits for peers. */
+export const APPLIED_HEADER = 'hearsay-report-applied'
 /** How many siblings the key has. */
 export const SIBLINGS_HEADER = 'hearsay-siblings'
 /** The winner's timestamp: milliseconds, a dot, and the tick within that millisecond. */

@@ -61,6 +61,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
       tls: certificate?.options,
       inputBytesMax: limits.inputBytesMax,
       admit: (request, reply, done) => guard.admit(request, reply, done),
+      onDrained: () => connections.stopAccepting(),
     },
   }
   let port = 0
@@ -87,7 +88,6 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
       unauthorized: guard.unauthorized,
     }),
     async close(isWriting) {
-      connections.stopAccepting()
       await server.close(isWriting)
       clearInterval(checks)
     },

@@ -118,7 +118,10 @@ export function appendRoute(app: App, context: ControlContext): void {
         producer: producerFromQuery(query, position),
         onStored: (...stored) => (commit = stored),
       })
-      if (commit !== undefined) await awaitConfirmations(map, ...commit, query)
+      if (commit !== undefined)
+        await awaitConfirmations(map, ...commit, query, (wait) =>
+          context.peerWaits.confirmation(reply, wait),
+        )
       return appended
     },
   )

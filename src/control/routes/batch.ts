@@ -60,7 +60,9 @@ export function batchRoute(app: App, context: ControlContext): void {
         done.findLastIndex(({ dot }) => dot !== undefined),
       )
       const { key } = mutations[last]!
-      const durableOn = await awaitConfirmations(map, key, done[last]!, request.query)
+      const durableOn = await awaitConfirmations(map, key, done[last]!, request.query, (wait) =>
+        context.peerWaits.confirmation(reply, wait),
+      )
       const confirmed = durableOn === undefined ? {} : { durableOn }
       const answers = done.map((one, i) => {
         const answer = { line: i + 1, written: { ...one, ...confirmed } }

@@ -48,6 +48,7 @@ import {
 import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE } from '../format/routes.ts'
 import { parseRequestKey } from '../server/key-path.ts'
+import { restOfTimeout } from '../server/peer-waits.ts'
 import { sendNdjson } from './streams.ts'
 
 const WINNER_HEADERS = {
@@ -139,11 +140,15 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       const name = parseRequestKey(request)
       const scores = parseScoreRange(request.query)
       const cursor = parseScoreCursor(request.originalUrl)
+      let restMs = timeoutMs
       if (after !== undefined) {
-        const awaited = await waits.arrival(name, after, { timeoutMs })
-        void reply.header(header.AWAITED_HEADER, awaited)
+        const began = performance.now()
+        const arrival = waits.arrival(name, after, { timeoutMs })
+        void reply.header(header.AWAITED_HEADER, await context.peerWaits.repeatable(reply, arrival))
+        restMs = restOfTimeout(timeoutMs, began)
       }
-      if (staleMs !== undefined) await waits.freshen({ staleMs, timeoutMs })
+      if (staleMs !== undefined)
+        await context.peerWaits.repeatable(reply, waits.freshen({ staleMs, timeoutMs: restMs }))
       const map = context.resolveMapToRead(reply, view)
       const entry = map.get(name)
       if (entry === undefined) throw notFoundError(map.completeness())

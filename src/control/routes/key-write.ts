@@ -68,6 +68,7 @@ async function sendWriteResult(
     parseRequestKey(request),
     written,
     request.query,
+    (wait) => context.peerWaits.confirmation(reply, wait),
   )
   return reply.send(durableOn === undefined ? written : { ...written, durableOn })
 }

@@ -43,8 +43,11 @@ import { rejectUnsupportedQueryParameters } from '../server/ignored-parameters.t
 import { decodeCursor, streamListingPage } from '../server/listing-page.ts'
 import type { MapListing } from '../server/listing-page.ts'
 import { mapsMatching, MultiMapWatch, addMapNameToLines } from '../server/many-maps.ts'
+import { endStreamOfSession, isInSession, withSessionToken } from '../server/sessions.ts'
 import { streamListings, WatchBody } from '../server/streams.ts'
 import type { KeyListingOptions } from '../server/streams.ts'
+
+const SHORT_SCAN_MS = 1_000
 
 const prefixBytes = text.describe('percent-encoded bytes').exactOptional()
 
@@ -57,10 +60,19 @@ export function sendNdjson(
   const { httpVersion, headers } = reply.request.raw
   const isMarked = httpVersion === '1.0' && headers[END_MARKER_HEADER] !== undefined
   if (isMarked) void reply.header(END_MARKER_HEADER, 'true')
-  const all = isMarked ? concatStreams([chunks, [END_MARKER]]) : chunks
+  const body = isInSession(reply) ? withSessionToken(reply, chunks) : chunks
+  const all = isMarked ? concatStreams([body, [END_MARKER]]) : body
   void reply
     .type(type)
     .send(Readable.from(all, { objectMode: false, highWaterMark: READ_AHEAD_BYTES }))
+}
+
+/** In a session it first gives a short scan the time to end, so that its header has the exact token. */
+function flushHeaders(reply: FastifyReply): void {
+  const { raw } = reply
+  if (!isInSession(reply)) return raw.flushHeaders()
+  const timer = setTimeout(() => raw.headersSent || raw.flushHeaders(), SHORT_SCAN_MS)
+  raw.once('close', () => clearTimeout(timer))
 }
 
 const RANGE = {
@@ -199,7 +211,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
     // A scan may find its first line later than a client waits for the headers.
     if (query.count === true || (query.where ?? query['where-json']) !== undefined) {
       void reply.headers(UNBUFFERED)
-      reply.raw.once('pipe', () => reply.raw.flushHeaders())
+      reply.raw.once('pipe', () => flushHeaders(reply))
     }
     return listings
   }
@@ -239,7 +251,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const cursor = query.cursor ? decodeCursor(query.cursor) : undefined
       sendNdjson(
         reply,
-        streamListingPage(resolveMapsToList(reply, query), cursor),
+        streamListingPage(resolveMapsToList(reply, query), cursor, () => endStreamOfSession(reply)),
         'application/json',
       )
     },

@@ -32,7 +32,7 @@ import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, ndjsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { rejectUnsupportedQueryParameters } from '../server/ignored-parameters.ts'
-import { beginStreamOfSession } from '../server/sessions.ts'
+import { beginStreamOfSession, lastLineOfSession } from '../server/sessions.ts'
 import { WriteSession } from '../server/write-session.ts'
 
 export const WRITE_ROUTE = '/v1/write'
@@ -93,9 +93,8 @@ export function writeRoute(app: App, context: ControlContext): void {
       const map = context.mapOf(request)
       const signal = context.createStreamSignal(reply)
       reply.hijack()
-      const beforeEnd = beginStreamOfSession(reply)
-      reply.raw.writeHead(200, {
-        'content-type': NDJSON,
+      beginStreamOfSession(reply)
+      reply.raw.setHeader('content-type', NDJSON).writeHead(200, {
         [VERSION_HEADER]: context.version,
         ...buildReplicaStateHeaders(map),
         ...UNBUFFERED,
@@ -117,7 +116,7 @@ export function writeRoute(app: App, context: ControlContext): void {
         backlogMemory: context.createMemoryReservation(reply),
         request: request.raw,
         response: reply.raw,
-        beforeEnd,
+        beforeEnd: () => lastLineOfSession(reply),
       }).start()
     },
   )

@@ -183,6 +183,9 @@ export const Page = z
     count: count.describe('how many keys and folders the page has, or with count=true would have'),
     scanned: count.describe('how many keys were read for it'),
     next: text.describe('the cursor of the next page; absent on the last').exactOptional(),
+    session: text
+      .describe('with Hearsay-Token-In-Body: the session token, if the header has no exact one')
+      .exactOptional(),
   })
   .describe('a part of a listing')
 

@@ -24,6 +24,13 @@ const SESSION_PARAMETER = {
   schema: { type: 'string' },
 }
 
+const SESSION_FLAGS = Object.entries({
+  'Hearsay-Allow-Behind':
+    '`true`: if the daemon cannot catch up with the session in 250 ms, a read gets what it has, with Hearsay-Behind',
+  'Hearsay-Token-In-Body':
+    '`true`: a long response of a session ends with its exact token, as the line {"session":TOKEN} or the field of a page',
+}).map(([name, description]) => ({ ...SESSION_PARAMETER, name, description }))
+
 /**
  * Generated clients have a function for each id, so this rule does not change. The id is the method
  * and the words of the path, where a parameter replaces its collection: `GET /v1/keys` is `getKeys`,
@@ -39,7 +46,10 @@ export function expandOpenApiPaths(paths: Paths): Paths {
   for (const [path, operations] of Object.entries(paths)) {
     for (const [method, declared] of Object.entries(operations)) {
       const operation = isSessionPath(path)
-        ? { ...declared, parameters: [...(declared.parameters ?? []), SESSION_PARAMETER] }
+        ? {
+            ...declared,
+            parameters: [...(declared.parameters ?? []), SESSION_PARAMETER, ...SESSION_FLAGS],
+          }
         : declared
       const id = operationId(method, path)
       const add = (at: string, one: object): void => void ((all[at] ??= {})[method] = one)

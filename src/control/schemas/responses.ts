@@ -25,6 +25,9 @@ export const COMPLETENESS_HEADERS = {
     .describe('`kept`: the writes of each other daemon show whole and in their order')
     .optional(),
   'Hearsay-Session': text.describe('the next token, if the request has this header').optional(),
+  'Hearsay-Behind': text
+    .describe('`true`: the answer may be older than what the session has seen')
+    .optional(),
 }
 export const ETAG = { ETag: text.describe('version token of the key') }
 

@@ -19,6 +19,7 @@ import { isLarge, ValueHolder } from './held-values.ts'
 import type { ReadStored, Values } from './held-values.ts'
 import { MapScopedStatus } from './map-scoped-status.ts'
 import { onlyPermittedMapOf, mapInPath } from './map-choice.ts'
+import { PeerWaits } from './peer-waits.ts'
 import { onRequestEnd } from './request-end.ts'
 import { buildReplicaStateHeaders } from '../format/headers.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
@@ -38,6 +39,7 @@ export class ControlContext {
   readonly snapshotReadTimeoutMs: number
   /** The bodies and lines that have arrived in part. Each listener has its own cap, so that none locks out another. */
   readonly input: ByteQuota
+  readonly peerWaits = new PeerWaits()
   readonly #streams = new Set<AbortController>()
   readonly #memory: RequestMemoryBudget
   readonly #disconnects: ThrottledLog

@@ -38,6 +38,7 @@ export function decodeCursor(text: string): Cursor {
 export async function* streamListingPage(
   listings: MapListing[],
   cursor?: Cursor,
+  sessionToken?: () => string | undefined,
 ): AsyncGenerator<string> {
   const { countsOnly = false, limit = countsOnly ? Infinity : PAGE_ITEMS } = listings[0]!.options
   const rest = listings
@@ -71,5 +72,5 @@ export async function* streamListingPage(
     if (hasMore) next = encodeCursor({ name: name ?? '', key: progress.lastListed! })
     break
   }
-  yield `],${JSON.stringify({ ...total, next }).slice(1)}`
+  yield `],${JSON.stringify({ ...total, next, session: sessionToken?.() }).slice(1)}`
 }

@@ -70,7 +70,17 @@ export function refuseMalformed(
     '400 Bad Request',
     `not HTTP/1.1: ${error.message}`,
   ]
-  const body = JSON.stringify(errorBody(new HearsayError('BAD_REQUEST', message)))
+  endWithError(socket, version, status, new HearsayError('BAD_REQUEST', message))
+}
+
+/** Sends a response that belongs to no parsed request, and closes the connection. */
+export function endWithError(
+  socket: Socket,
+  version: string,
+  status: string,
+  error: HearsayError,
+): void {
+  const body = JSON.stringify(errorBody(error))
   socket.end(
     `HTTP/1.1 ${status}\r\n${VERSION_HEADER}: ${version}\r\ncontent-type: application/json; charset=utf-8\r\n` +
       `content-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`,

@@ -8,14 +8,21 @@ import type { Socket } from 'node:net'
 import type { FastifyReply } from 'fastify'
 
 const pendingBySocket = new WeakMap<Socket, Set<() => void>>()
+/** The callbacks of a request share one listener, because Node warns about more than ten. */
+const callbacksByReply = new WeakMap<FastifyReply, (() => void)[]>()
 
 /** Calls `done` once; at once if the connection was closed while the request waited for something. */
 export function onRequestEnd(reply: FastifyReply, done: () => void): void {
   const { socket } = reply.request.raw
   if (socket.destroyed) return done()
+  if (callbacksByReply.get(reply)?.push(done) !== undefined) return
+  const callbacks = [done]
+  callbacksByReply.set(reply, callbacks)
   const pending = requestEndCallbacksOf(socket)
   const finish = (): void => {
-    if (pending.delete(finish)) done()
+    if (!pending.delete(finish)) return
+    callbacksByReply.delete(reply)
+    for (const callback of callbacks) callback()
   }
   pending.add(finish)
   reply.raw.once('close', finish)

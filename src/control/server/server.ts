@@ -17,6 +17,7 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { RequestMemoryBudget } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
+import { ConnectionDrain } from './connection-drain.ts'
 import { ControlContext, overloadedError, stoppingError } from './context.ts'
 import { translateValidationError } from './bad-parameter.ts'
 import {
@@ -82,6 +83,8 @@ export interface ApiOptions {
     inputBytesMax: number
     /** Runs before a request is counted or routed to its handler. */
     admit: Hook
+    /** Closes the connections that the HTTP server does not know. */
+    onDrained: () => void
   }
   version: string
   log: Pick<Log, 'info' | 'warn' | 'error'>
@@ -136,6 +139,7 @@ export async function serveApi(
     tcp?.inputBytesMax,
   )
   const app = createApp(context, options)
+  const connections = new ConnectionDrain(app.server, version)
   try {
     await app.ready()
     await listen(app.server)
@@ -143,12 +147,15 @@ export async function serveApi(
     await app.close()
     throw error
   }
-  return { close: (isWriting) => close(app, context, isWriting) }
+  const drain = () => connections.drain().then(tcp?.onDrained)
+  let closed: Promise<void> | undefined
+  return { close: (isWriting) => (closed ??= close(app, context, drain, isWriting)) }
 }
 
 async function close(
   app: FastifyInstance,
   context: ControlContext,
+  drain: () => Promise<void>,
   isWriting?: () => boolean,
 ): Promise<void> {
   context.closing = true
@@ -156,10 +163,15 @@ async function close(
     if (isWriting?.() === true) forceClose.refresh()
     else app.server.closeAllConnections()
   }, CLOSE_GRACE_MS)
-  const closed = app.close()
+  // Early enough for these writes to be answered before their connections are closed.
+  const giveUp = setTimeout(() => context.peerWaits.giveUpConfirmations(), 0.75 * CLOSE_GRACE_MS)
+  const drained = drain()
   context.endStreams()
-  await closed
+  context.peerWaits.stop(stoppingError())
+  await drained
+  await app.close()
   clearTimeout(forceClose)
+  clearTimeout(giveUp)
 }
 
 function createApp(
@@ -194,7 +206,7 @@ function createApp(
       tcp.admit(request, reply.header(VERSION_HEADER, context.version), done),
     )
   }
-  app.addHook('onRequest', createAdmissionHook(app, context))
+  app.addHook('onRequest', createAdmissionHook(context))
   const methodsByRoute = new Map<string, string[]>()
   app.addHook('onRoute', ({ url, method }) => {
     methodsByRoute.set(url, [...(methodsByRoute.get(url) ?? []), method].flat())
@@ -219,11 +231,14 @@ function createApp(
     // Fastify closes the connection after a bad body. If the caller is still sending, Node then drops the answer before it
     // was read. If the connection stays open, Node skips the rest of the body instead.
     reply.removeHeader('connection')
+    if (context.closing && request.raw.complete) void reply.header('connection', 'close')
     const { status } = sendError(
       reply,
       translateValidationError(error, request) ?? translateBodyTooLarge(error, request),
     )
-    if (status >= 500 && !(error instanceof HearsayError))
+    // A client may leave before the first line of a stream.
+    const hasLeft = (error as { code?: string }).code === 'ERR_STREAM_PREMATURE_CLOSE'
+    if (status >= 500 && !(error instanceof HearsayError) && !hasLeft)
       log.error({ err: error }, 'control request failed')
   })
   registerRoutes(app, context)
@@ -276,8 +291,8 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
   }
 }
 
-/** Counts the requests in progress, and closes idle connections while the server closes. */
-function createAdmissionHook(app: FastifyInstance, context: ControlContext): Hook {
+/** Counts the requests in progress, and refuses new ones beyond the limit or while the server closes. */
+function createAdmissionHook(context: ControlContext): Hook {
   let inFlight = 0
   return (request, reply, done) => {
     void reply.header(VERSION_HEADER, context.version)
@@ -286,14 +301,12 @@ function createAdmissionHook(app: FastifyInstance, context: ControlContext): Hoo
     // Every body is accepted, whatever its content type; the framework would refuse types that it does not know.
     if (request.headers['content-type'] !== undefined) request.raw.headers['content-type'] = BYTES
     inFlight += 1
-    onRequestEnd(reply, () => {
-      inFlight -= 1
-      if (context.closing) setImmediate(() => app.server.closeIdleConnections())
-    })
-    if (context.closing) done(stoppingError())
-    else if (inFlight > REQUESTS_MAX)
-      done(overloadedError(`${REQUESTS_MAX} requests are in flight`))
-    else done()
+    onRequestEnd(reply, () => (inFlight -= 1))
+    // By the next turn a small body has been read, so that the refusal can close the connection.
+    if (context.closing) return void setImmediate(done, stoppingError())
+    if (inFlight <= REQUESTS_MAX) return done()
+    const overloaded = overloadedError(`${REQUESTS_MAX} requests are in flight`)
+    done(context.peerWaits.evictOldest(overloaded) ? undefined : overloaded)
   }
 }
 

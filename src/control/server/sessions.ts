@@ -6,47 +6,109 @@
  */
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { DaemonMap } from '../../api/daemon.ts'
-import { WAIT_MS_MAX, WAIT_TIMEOUT_MS } from '../../api/limits.ts'
+import { BEHIND_WAIT_MS, WAIT_MS_MAX, WAIT_TIMEOUT_MS } from '../../api/limits.ts'
+import { joinSessionToken } from '../../api/session-token.ts'
 import { HearsayError } from '../../errors.ts'
-import { NDJSON, SESSION_HEADER } from '../format/headers.ts'
+import {
+  ALLOW_BEHIND_HEADER,
+  BEHIND_HEADER,
+  NDJSON,
+  SESSION_HEADER,
+  TOKEN_IN_BODY_HEADER,
+} from '../format/headers.ts'
 import { badRequest } from '../format/json.ts'
+import { CHUNK_BYTES } from '../format/limits.ts'
 import { KEY_ROUTE } from '../format/routes.ts'
 import type { ControlContext } from './context.ts'
+import { restOfTimeout } from './peer-waits.ts'
 import { rowOf } from './route-rows.ts'
 
+interface Admission {
+  /** The next token of the session, as of now. */
+  token(options?: { isOpen: boolean }): string
+  /** The response reads or writes after its headers are made, and its exact token is still to be sent. */
+  isStreaming: boolean
+}
+
 /** The requests whose wait has ended. No other gets a token, because that would replace the one that it brought. */
-const admitted = new WeakMap<FastifyRequest, DaemonMap['waits']>()
+const admitted = new WeakMap<FastifyRequest, Admission>()
 
 export function installSessions(app: FastifyInstance, context: ControlContext): void {
-  app.addHook('preHandler', (request, _reply, done) => {
+  app.addHook('preHandler', (request, reply, done) => {
     if (request.headers[SESSION_HEADER] === undefined) return done()
     // oxlint-disable-next-line promise/no-callback-in-promise -- an async hook would cost every request a promise
-    awaitSession(request, context).then(() => done(), done)
+    awaitSession(reply, context).then(() => done(), done)
   })
   app.addHook('onSend', (request, reply, payload, done) => {
-    const waits = request.headers[SESSION_HEADER] === undefined ? undefined : admitted.get(request)
-    if (payload instanceof Readable && waits && isReadWhileSent(reply)) {
+    const session = admissionOf(request)
+    if (payload instanceof Readable && session && isReadWhileSent(reply)) {
+      beginStreamOfSession(reply)
       // Before the listener of the pipe, which ends the response.
-      payload.once('end', beginStreamOfSession(reply))
-    } else if (waits) void reply.header(SESSION_HEADER, waits.sessionToken())
+      payload.once('end', () => {
+        const line = lastLineOfSession(reply)
+        if (line !== '') reply.raw.write(line)
+      })
+    } else if (session) void reply.header(SESSION_HEADER, session.token())
     done()
   })
 }
 
+function admissionOf(request: FastifyRequest): Admission | undefined {
+  return request.headers[SESSION_HEADER] === undefined ? undefined : admitted.get(request)
+}
+
+export function isInSession({ request }: FastifyReply): boolean {
+  return admissionOf(request) !== undefined
+}
+
+/** For a response that reads or writes after its headers are made (S4 open-position). */
+export function beginStreamOfSession({ request, raw }: FastifyReply): void {
+  const session = admissionOf(request)
+  if (session === undefined) return
+  session.isStreaming = true
+  raw.setHeader(SESSION_HEADER, session.token({ isOpen: true }))
+}
+
 /**
- * For a response that reads or writes after its headers are sent (S4 open-position). Call the result
- * before it ends: a client that gets trailers then has an exact token.
+ * Call it when such a response has read and written all. The exact token goes into the trailer, and
+ * into the header if that is not sent yet. It is returned if the body must have it too.
  */
-export function beginStreamOfSession({ request, raw }: FastifyReply): () => void {
-  const waits = admitted.get(request)
-  if (waits === undefined) return () => undefined
-  raw.setHeader(SESSION_HEADER, waits.sessionToken({ isOpen: true }))
-  return () => raw.addTrailers({ [SESSION_HEADER]: waits.sessionToken() })
+export function endStreamOfSession({ request, raw }: FastifyReply): string | undefined {
+  const session = admissionOf(request)
+  if (session?.isStreaming !== true) return undefined
+  session.isStreaming = false
+  const token = session.token()
+  raw.addTrailers({ [SESSION_HEADER]: token })
+  if (raw.headersSent) return request.headers[TOKEN_IN_BODY_HEADER] === 'true' ? token : undefined
+  raw.setHeader(SESSION_HEADER, token)
+  return undefined
+}
+
+/** Ends the stream of a session as above, and returns the line with its token, or nothing. */
+export function lastLineOfSession(reply: FastifyReply): string {
+  const session = endStreamOfSession(reply)
+  const isLines = String(reply.getHeader('content-type')).startsWith(NDJSON)
+  return session === undefined || !isLines ? '' : `${JSON.stringify({ session })}\n`
+}
+
+/** Holds the first chunk of a body back, so that a short response has the exact token in its header. */
+export async function* withSessionToken(
+  reply: FastifyReply,
+  chunks: Iterable<string> | AsyncIterable<string>,
+): AsyncGenerator<string> {
+  let held = ''
+  for await (const chunk of chunks) {
+    held += chunk
+    if (held.length < CHUNK_BYTES && !reply.raw.headersSent) continue
+    yield held
+    held = ''
+  }
+  yield held + lastLineOfSession(reply)
 }
 
 /** Other responses have taken what they send when their headers are made. A collection comes in pages. */
 function isReadWhileSent(reply: FastifyReply): boolean {
+  if (reply.request.method === 'HEAD') return false
   const { url = '' } = reply.request.routeOptions
   return (
     rowOf(reply.request)?.streams === true ||
@@ -54,7 +116,8 @@ function isReadWhileSent(reply: FastifyReply): boolean {
   )
 }
 
-async function awaitSession(request: FastifyRequest, context: ControlContext): Promise<void> {
+async function awaitSession(reply: FastifyReply, context: ControlContext): Promise<void> {
+  const { request } = reply
   const text = String(request.headers[SESSION_HEADER])
   const [, token, timeout] = /^([^;\s]*)(?:\s*;\s*timeout=(\d+))?$/.exec(text) ?? []
   if (token === undefined || token === '')
@@ -62,7 +125,8 @@ async function awaitSession(request: FastifyRequest, context: ControlContext): P
       'BAD_TOKEN',
       'Hearsay-Session must be "new" or one token, and then perhaps "; timeout=MILLISECONDS"',
     )
-  const timeoutMs = Number(timeout ?? WAIT_TIMEOUT_MS)
+  const allowsBehind = parseAllowBehind(request)
+  const timeoutMs = Number(timeout ?? (allowsBehind ? BEHIND_WAIT_MS : WAIT_TIMEOUT_MS))
   if (timeoutMs > WAIT_MS_MAX)
     throw badRequest(`Hearsay-Session: timeout is at most ${WAIT_MS_MAX}`)
   if ((request.query as { view?: string }).view !== undefined)
@@ -72,6 +136,25 @@ async function awaitSession(request: FastifyRequest, context: ControlContext): P
   if (context.mapPatternOf(request) !== undefined)
     throw badRequest('a session is of one map, and this request has a pattern of maps')
   const { waits } = context.mapOf(request)
-  await waits.session(token, { timeoutMs })
-  admitted.set(request, waits)
+  const began = performance.now()
+  const wait = allowsBehind
+    ? waits.missingOfSession(token, { timeoutMs })
+    : waits.session(token, { timeoutMs }).then((): string[] => [])
+  const missing = await context.peerWaits.repeatable(reply, wait)
+  const query = request.query as { timeout?: unknown }
+  if (typeof query.timeout === 'number') query.timeout = restOfTimeout(query.timeout, began)
+  if (missing.length > 0) reply.raw.setHeader(BEHIND_HEADER, 'true')
+  admitted.set(request, {
+    // S6 behind-keeps-positions.
+    token: (options) => joinSessionToken([...missing, waits.sessionToken(options)]),
+    isStreaming: false,
+  })
+}
+
+/** A write never goes ahead: it would leave siblings with the session's earlier writes. Throws BAD_REQUEST. */
+function parseAllowBehind(request: FastifyRequest): boolean {
+  const text = request.headers[ALLOW_BEHIND_HEADER] ?? 'false'
+  if (text !== 'true' && text !== 'false')
+    throw badRequest('Hearsay-Allow-Behind must be true or false')
+  return text === 'true' && rowOf(request)?.access === 'read'
 }

@@ -17,7 +17,7 @@ interface Parts {
   isCorked: boolean
   /** The client has read some answers. */
   onDrain: () => void
-  beforeEnd?: (() => void) | undefined
+  beforeEnd?: (() => string) | undefined
 }
 
 export class WriteResponseBacklog {
@@ -103,8 +103,7 @@ export class WriteResponseBacklog {
     const tail = this.#tail
     this.#tail = ''
     if (this.#isEnded) {
-      this.#parts.beforeEnd?.()
-      response.end(tail)
+      response.end(tail + (this.#parts.beforeEnd?.() ?? ''))
     } else if (tail !== '') response.write(tail)
   }
 }

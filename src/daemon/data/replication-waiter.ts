@@ -29,7 +29,7 @@ import { convergenceCheckAgeMs, ConvergenceCheckCache } from './convergence-chec
 import type { LeafSyncState } from './convergence.ts'
 import { isMemberUnreachable } from '../../api/membership.ts'
 import { readSystemClocks } from '../base/now.ts'
-import { awaitSession, issueSessionToken } from './sessions.ts'
+import { awaitSession, findMissingPositions, issueSessionToken } from './sessions.ts'
 import { WriteDependencyWaiter } from './write-dependency-waiter.ts'
 import { DOTS_MAX, parseToken } from './token.ts'
 
@@ -156,6 +156,10 @@ export class ReplicationWaiter {
 
   session(token: string, options: WaitOptions): Promise<void> {
     return awaitSession(this.#host.driver(), token, options, () => this.#host.members())
+  }
+
+  missingOfSession(token: string, options: WaitOptions): Promise<string[]> {
+    return findMissingPositions(this.#host.driver(), token, options)
   }
 
   sessionToken({ isOpen = false } = {}): string {

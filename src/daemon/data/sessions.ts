@@ -15,40 +15,62 @@ export function issueSessionToken({ view }: CoreDriver, isOpen: boolean): string
   return Buffer.from(view.sessionPosition(isOpen)).toString('base64url')
 }
 
+type Unreached = Extract<SessionOutcome, { isReached: false }>
+
 /** Resolves when this replica includes every position of the token. Throws BAD_TOKEN, NOT_HERE_YET. */
 export async function awaitSession(
   driver: CoreDriver,
   token: string,
-  { timeoutMs }: WaitOptions,
+  options: WaitOptions,
   members: () => Member[],
 ): Promise<void> {
+  for await (const { outcome } of awaitPositions(driver, token, options)) {
+    const message = `this daemon could not confirm within ${options.timeoutMs} ms that it has all that the session has written or seen: ${explain(outcome, members())}. Nothing was read or written. Ask again, or begin a new session`
+    throw new HearsayError('NOT_HERE_YET', message)
+  }
+}
+
+/** The positions of the token that this daemon does not include after the wait. Throws BAD_TOKEN. */
+export async function findMissingPositions(
+  driver: CoreDriver,
+  token: string,
+  options: WaitOptions,
+): Promise<string[]> {
+  const missing: string[] = []
+  for await (const { text } of awaitPositions(driver, token, options)) missing.push(text)
+  return missing
+}
+
+/** Waits for each position of the token, and yields those that were not reached in time. */
+async function* awaitPositions(
+  driver: CoreDriver,
+  token: string,
+  { timeoutMs }: WaitOptions,
+): AsyncGenerator<{ text: string; outcome: Unreached }> {
   const { view } = driver
-  const decode = (text: string): SessionPosition => {
+  const decode = (text: string): { text: string; position: SessionPosition } => {
     const bytes = Buffer.from(text, 'base64url')
     // Node's decoder skips invalid characters, so only a round trip shows that the text is intact.
     const position = bytes.toString('base64url') === text && view.decodeSessionPosition(bytes)
     if (!position) throw badSessionToken()
-    return position
+    return { text, position }
   }
   const missing = splitSessionToken(token)
     .map(decode)
-    .filter((position) => !view.includesSessionPosition(position))
+    .filter(({ position }) => !view.includesSessionPosition(position))
   const deadlineAt = performance.now() + timeoutMs
   while (missing.length > 0) {
     const withinMs = deadlineAt - performance.now()
-    const answers = missing
-      .splice(0, WAITS_AT_ONCE)
-      .map((position) => driver.submitQuery({ type: 'session', position, withinMs }))
-    for (const { outcome } of await Promise.all(answers)) {
-      if (outcome.isReached) continue
-      const message = `this daemon could not confirm within ${timeoutMs} ms that it has all that the session has written or seen: ${explain(outcome, members())}. Nothing was read or written. Ask again, or begin a new session`
-      throw new HearsayError('NOT_HERE_YET', message)
-    }
+    const answers = missing.splice(0, WAITS_AT_ONCE).map(async ({ text, position }) => {
+      const { outcome } = await driver.submitQuery({ type: 'session', position, withinMs })
+      return outcome.isReached ? [] : [{ text, outcome }]
+    })
+    yield* (await Promise.all(answers)).flat()
   }
 }
 
 function explain(
-  { issuer, lacksWrite, unconfirmed }: Extract<SessionOutcome, { isReached: false }>,
+  { issuer, lacksWrite, unconfirmed }: Unreached,
   members: readonly Member[],
 ): string {
   const nameOf = (peer: string): string => members.find((one) => one.peer === peer)?.name ?? peer

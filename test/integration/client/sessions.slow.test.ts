@@ -177,8 +177,10 @@ describe('a session', () => {
     await first.put('price', '1')
     const second = sign!.session(first.token)
     assert.equal(await second.get('price'), '1')
+    // A listing that is longer than the chunk which is held back.
+    await first.put('long', 'v'.repeat(200_000))
     const open = String(
-      (await ask('sign', '/v1/maps/shop/keys', second.token)).headers['hearsay-session'],
+      (await ask('sign', '/v1/maps/shop/keys?values=true', first.token)).headers['hearsay-session'],
     )
     assert.ok(isOpenPosition(open))
     assert.equal(await hub!.session(open).get('price'), '1')

@@ -165,9 +165,13 @@ function serverSuite(served: ServedMap): void {
     const closed = control.close()
     await turns()
     commit()
+    await turnsUntil('the write was answered', () => all[0]!.socket.destroyed)
+    assert.deepEqual(all[0]!.state, ['200', 'closed'])
+    // The response of the watch has promised to keep its connection, so a further request may be on its way.
+    await time.pass(CLOSE_GRACE_MS / 4)
     await closed
     await turns()
-    for (const caller of all) assert.deepEqual(caller.state, ['200', 'closed'])
+    assert.deepEqual(all[1]!.state, ['200', '503', 'closed'])
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 

@@ -207,8 +207,8 @@ describe('the OpenAPI description', () => {
     const response = responseOf(route, method, answer.status)
     for (const [name, { schema }] of Object.entries(response.headers ?? {})) {
       const text = answer.headers[name.toLowerCase()]
-      // Only the response to a request of a session has it.
-      if (name === 'Hearsay-Session' && text === undefined) continue
+      // Only the response to a request of a session has them.
+      if (['Hearsay-Session', 'Hearsay-Behind'].includes(name) && text === undefined) continue
       assert.ok(text !== undefined, `${what}: header ${name} is missing`)
       const number = (schema as { type: string }).type === 'integer'
       check(schema, number ? Number(text) : text, `${what}: header ${name}`)
