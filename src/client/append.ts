@@ -1,55 +1,80 @@
 /** `append` of the client: a producer whose requests go through the client's queue. */
-import type { ControlClient } from '../control/client/client.ts'
+import type { Written } from '../api/daemon.ts'
+import type { AppendRequest } from '../control/client/client.ts'
 import { Producer } from '../control/client/producer.ts'
 import type { ProducerClient } from '../control/client/producer.ts'
 import { hasCode } from '../control/client/retries.ts'
 import type { Appended } from '../control/format/append.ts'
-import { HearsayError } from '../errors.ts'
-import type { Calls } from './calls.ts'
+import type { HearsayError } from '../errors.ts'
+import type { Call } from './call.ts'
+import type { MapCalls } from './calls.ts'
 import type { AppendOptions } from './options.ts'
 
+/** `progress` has the number of acknowledged values, also if the call fails. */
 export async function appendAll(
-  control: ControlClient,
-  calls: Calls,
-  prefix: Uint8Array,
-  values: readonly Uint8Array[],
-  options: AppendOptions,
+  calls: MapCalls,
+  call: Call,
+  {
+    prefix,
+    values,
+    options,
+  }: { prefix: Uint8Array; values: readonly Uint8Array[]; options: AppendOptions },
+  progress: { stored: number },
 ): Promise<Appended> {
-  /** As with any write, TOO_FEW_PEERS means that all is stored. So it is thrown at the end. */
-  let unconfirmed: unknown
-  const client: ProducerClient = {
-    // Behind a queue of other appends, receipts would pile up, and displace those that a retry needs.
-    delete: (key) => control.delete(key),
-    async append(_prefix, batch, request) {
-      const confirm = unconfirmed === undefined ? options : {}
-      const { wait, timeoutMs } = confirm
-      const bytes = batch.reduce((sum, { length }) => sum + length, 0)
-      try {
-        const ask = () => control.append(prefix, batch, { ...request, wait, timeoutMs })
-        return await calls.attempt(ask, bytes, confirm)
-      } catch (error) {
-        if (!hasCode(error, 'TOO_FEW_PEERS')) throw error
-        unconfirmed = error
-        // The retry of a stored batch only fetches its result.
-        return client.append(prefix, batch, request)
-      }
-    },
-  }
-  const producer = new Producer(client, prefix, {
+  const client = new QueuedProducerClient(calls, call, options)
+  const producer: Producer = new Producer(client, prefix, {
     ...options,
+    signal: call.signal,
     whenFull: options.whenFull ?? 'wait',
     onWait: options.onWait ?? createMapFullWarningCallback(),
-    retryTimeoutMs: calls.retryTimeoutMs,
+    onStored: () => void (progress.stored = producer.total.stored),
+    retryTimeoutMs: calls.settings.retryTimeoutMs,
   })
   try {
     await producer.send(values)
-    if (unconfirmed !== undefined) throw unconfirmed
+    if (client.unconfirmed !== undefined) throw client.unconfirmed
     return producer.total
-  } catch (error) {
-    const { stored } = producer.total
-    throw error instanceof HearsayError ? Object.assign(error, { stored }) : error
   } finally {
-    await producer.close()
+    // After an abort a request may still be in flight, and only the receipt stops a duplicate of it.
+    if (!call.signal.aborted) await producer.close()
+  }
+}
+
+class QueuedProducerClient implements ProducerClient {
+  /** As with any write, TOO_FEW_PEERS means that all is stored. So it is thrown at the end. */
+  unconfirmed: unknown
+  readonly #calls: MapCalls
+  readonly #call: Call
+  readonly #options: AppendOptions
+
+  constructor(calls: MapCalls, call: Call, options: AppendOptions) {
+    this.#calls = calls
+    this.#call = call
+    this.#options = options
+  }
+
+  /** Deletes a receipt. Behind a queue of other appends, receipts would pile up, and displace those that a retry needs. */
+  delete(key: Uint8Array): Promise<Written> {
+    return this.#calls.control.forAttempt({ sessionTimeoutMs: 0 }).delete(key)
+  }
+
+  async append(
+    prefix: Uint8Array,
+    batch: readonly Uint8Array[],
+    request?: AppendRequest,
+  ): Promise<Appended> {
+    const confirm = this.unconfirmed === undefined ? this.#options : {}
+    const bytes = batch.reduce((sum, { length }) => sum + length, 0)
+    try {
+      return await this.#calls.attempt(this.#call, confirm, bytes, (control, timeoutMs) =>
+        control.append(prefix, batch, { ...request, wait: confirm.wait, timeoutMs }),
+      )
+    } catch (error) {
+      if (!hasCode(error, 'TOO_FEW_PEERS')) throw error
+      this.unconfirmed = error
+      // The retry of a stored batch only fetches its result.
+      return this.append(prefix, batch, request)
+    }
   }
 }
 

@@ -2,6 +2,7 @@
  * An argument is obeyed or refused, also in a program without types. Only an unknown option that promises nothing is
  * let pass, with a warning, because released programs may give one.
  */
+import { EXPIRY_MS_MAX, PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../api/limits.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import { HearsayError, wrongTypeError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
@@ -32,6 +33,29 @@ const parseNumberOption: Reader = (value, name) => {
   if (typeof value === 'number') return value
   throw wrongTypeError(name, 'a number', value)
 }
+
+/** Throws BAD_REQUEST, as the daemon would. */
+function createRangeChecker(wanted: string, test: (value: number) => boolean): Reader {
+  return (value, name) => {
+    const number = parseNumberOption(value, name) as number
+    if (test(number)) return number
+    throw new HearsayError('BAD_REQUEST', `${name} must be ${wanted}, not ${number}`)
+  }
+}
+
+function integer(least: number, most = Number.MAX_SAFE_INTEGER): Reader {
+  const wanted = `an integer from ${least}${most === Number.MAX_SAFE_INTEGER ? '' : ` to ${most}`}`
+  return createRangeChecker(wanted, (n) => Number.isInteger(n) && n >= least && n <= most)
+}
+
+/** A score, or a time that the client keeps itself. Either may be infinite, and a time may have passed. */
+const anyNumber = createRangeChecker('a number', (value) => !Number.isNaN(value))
+const index = createRangeChecker('an integer', Number.isSafeInteger)
+const timeoutMs = integer(0, WAIT_MS_MAX)
+const ttlMs = createRangeChecker(
+  `an integer of milliseconds above 0 and at most ${EXPIRY_MS_MAX}`,
+  (value) => Number.isInteger(value) && value > 0 && value <= EXPIRY_MS_MAX,
+)
 
 const parseBooleanOption: Reader = (value, name) => {
   if (([true, 'true', 1] as unknown[]).includes(value)) return true
@@ -73,16 +97,20 @@ const parseWhenFullOption: Reader = (value) => {
 const unchecked: Reader = (value) => value
 
 const AS = { as: parseTextOrBytesOption }
-const CONFIRM = { wait: parseNumberOption, timeoutMs: parseNumberOption }
-const TTL = { ttlMs: parseNumberOption, fixed: parseBooleanOption }
-const READ = { after: text, staleMs: parseNumberOption, timeoutMs: parseNumberOption }
+const CALL = { deadlineMs: anyNumber, signal }
+const CONFIRM = { wait: integer(1, PEERS_WAITED_FOR_MAX), timeoutMs, ...CALL }
+const TTL = { ttlMs, fixed: parseBooleanOption }
+const ANY_READ = { allowBehind: parseBooleanOption, ...CALL }
+const AWAITED = { after: text, staleMs: integer(0), timeoutMs }
+const READ = { ...AWAITED, ...ANY_READ }
 const READ_GUARANTEES = ['after', 'staleMs']
 
+/** A write that may create a key. It refuses a TTL, since the key would silently stay for ever. */
 function adding(before: number): Signature {
   return { before, options: CONFIRM, refuses: ['token', 'ttlMs', 'fixed'] }
 }
 
-/** It leaves no value that a TTL could be meant for. */
+/** A write that stores no new value. A TTL would have no effect on it, so that only causes a warning. */
 function removing(before: number): Signature {
   return { before, options: CONFIRM, refuses: ['token'] }
 }
@@ -94,12 +122,12 @@ const RANGE: Signature = {
   before: 1,
   options: {
     ...GET.options,
-    start: parseNumberOption,
-    stop: parseNumberOption,
+    start: index,
+    stop: index,
     reverse: parseBooleanOption,
     // For a list, these get WRONG_KIND.
-    from: parseNumberOption,
-    before: parseNumberOption,
+    from: anyNumber,
+    before: anyNumber,
     cursor,
   },
   isStrict: true,
@@ -109,11 +137,12 @@ const QUERY = {
   before: text,
   reverse: parseBooleanOption,
   after: text,
-  limit: parseNumberOption,
+  limit: integer(1),
   delimiter: text,
   where: conditions,
   whereJson: conditions,
   onScanned: listener,
+  ...ANY_READ,
 }
 const VARIADIC: Signature = { before: Infinity }
 
@@ -126,16 +155,17 @@ export const CONNECT: Signature = {
     tokenFile: text,
     caFile: text,
     plainHttp: parseBooleanOption,
-    retryTimeoutMs: parseNumberOption,
-    patienceMs: parseNumberOption,
+    retryTimeoutMs: anyNumber,
+    patienceMs: anyNumber,
     waitForReady: parseBooleanOption,
-    readyTimeoutMs: parseNumberOption,
+    readyTimeoutMs: anyNumber,
+    ...CALL,
   },
 }
 
 export const SESSION: Signature = {
   before: 1,
-  options: { timeoutMs: parseNumberOption },
+  options: { timeoutMs, deadlineMs: anyNumber, allowBehind: parseBooleanOption },
   isStrict: true,
 }
 
@@ -147,21 +177,22 @@ export function rejectMapPattern(map: string | undefined): void {
 }
 
 export const METHODS = {
-  ready: { before: 0, options: { waitMs: parseNumberOption, signal } },
+  ready: { before: 0, options: { waitMs: anyNumber, ...CALL } },
   get: GET,
   getAll: GET,
-  getMany: { before: 1, options: AS, refuses: READ_GUARANTEES },
+  getMany: { before: 1, options: { ...AS, ...ANY_READ }, refuses: READ_GUARANTEES },
   put: { before: 2, options: { ...CONFIRM, ...TTL, token: text }, isStrict: true },
-  update: { before: 2, options: { ...GET.options, ...CONFIRM, ...TTL }, isStrict: true },
+  update: { before: 2, options: { ...AS, ...AWAITED, ...CONFIRM, ...TTL }, isStrict: true },
   append: {
     before: 2,
-    options: { ...CONFIRM, ...TTL, whenFull: parseWhenFullOption, onWait: listener, signal },
+    options: { ...CONFIRM, ...TTL, whenFull: parseWhenFullOption, onWait: listener },
     isStrict: true,
   },
   lease: {
     before: 2,
     options: {
       ...CONFIRM,
+      wait: integer(0, PEERS_WAITED_FOR_MAX),
       ttlMs: parseNumberOption,
       check: unchecked,
       toleratedFailures: unchecked,
@@ -208,7 +239,7 @@ export const METHODS = {
   rpop: POP,
 } satisfies Record<string, Signature>
 
-/** No released program makes these calls, so they refuse every unknown option. */
+/** The calls of a typed client have always refused every unknown option. */
 function ofJson({ options = {}, ...signature }: Signature, more = {}): Signature {
   const { as: _as, fields: _fields, delimiter: _delimiter, ...kept } = options
   return { ...signature, options: { ...kept, ...more }, isStrict: true }
@@ -225,10 +256,18 @@ export const JSON_METHODS = {
   watchBatches: ofJson(METHODS.watchBatches, { onInvalid: listener }),
 }
 
+type CallOptionName = keyof typeof CONFIRM | keyof typeof READ
+
+/** The options that belong to the operation itself, and not to how its call waits. */
+export function withoutCallOptions<T extends object>(options: T): Omit<T, CallOptionName> {
+  const own = Object.entries(options).filter(([name]) => !(name in CONFIRM || name in READ))
+  return Object.fromEntries(own) as Omit<T, CallOptionName>
+}
+
 /** Any number of values, which the options of the write may follow. */
 export type Variadic = Value[] | [...values: Value[], options: ConfirmOptions]
 
-/** An object with other names is a value by mistake, and is refused as one. */
+/** The last argument is the options if it has only their names. Any other object is a wrong value, and is refused as one. */
 export function splitVariadic(given: Variadic): [Value[], ConfirmOptions] {
   const last = given.at(-1)
   if (!isRecord(last) || Object.keys(last).some((name) => !Object.hasOwn(CONFIRM, name)))
@@ -261,7 +300,7 @@ export function rejectTokenAsPageKey(prefix: string, after: string | undefined):
 
 type Method = (this: unknown, ...args: unknown[]) => unknown
 
-/** Puts the check before each method. It compiles only if each has a signature. */
+/** Wraps each method with the check of its arguments. The call compiles only if each has a signature. */
 export function installArgumentChecks<T>(
   prototype: T,
   signatures: Record<Exclude<keyof T, 'socket' | 'map' | 'json' | 'session'>, Signature>,
@@ -327,6 +366,7 @@ function validateOptions(
   for (const [name, read] of Object.entries(known)) {
     const value = given[name]
     if (value !== undefined && value !== null) options[name] = read(value, name)
+    else if (value === null && (name === 'timeoutMs' || name in CALL)) delete options[name]
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(known, name)) continue
@@ -341,7 +381,7 @@ function validateOptions(
   return options
 }
 
-/** An array, a Map and the like have no names of their own that could be meant. */
+/** Whether it is a plain object. The entries of an array or a Map are no properties, and would be ignored. */
 function isRecord(value: unknown): value is Record<string, unknown> {
   return Object.prototype.toString.call(value) === '[object Object]'
 }

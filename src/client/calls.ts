@@ -1,107 +1,326 @@
-/** How the calls of one `connect`, for all its maps, reach the daemon: through a queue, and again if that is safe. */
+/**
+ * The life of a call: `Calls` admits it and sets its deadline, `MapCalls` gives a write its turn, and
+ * the dispatcher sends its requests. All maps and sessions of one `connect` share one `Calls`.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Written } from '../api/daemon.ts'
 import type { ControlClient } from '../control/client/client.ts'
 import { isIdempotent } from '../control/client/retries.ts'
+import { SessionTracker } from '../control/client/session.ts'
 import type { SentOperation } from '../control/format/mutation-json.ts'
 import { HearsayError } from '../errors.ts'
-import type { ConfirmOptions, ReadOptions } from './options.ts'
-import { RequestQueue } from './request-queue.ts'
-import { retryRead, retryWrite } from './restarts.ts'
+import { Call } from './call.ts'
+import { Dispatcher } from './dispatcher.ts'
+import type { Request, SessionWait } from './dispatcher.ts'
+import { KeyOrder } from './key-order.ts'
+import type { CallOptions, ConfirmOptions, ReadOptions, SessionOptions } from './options.ts'
+import { decodeUtf8 } from './text.ts'
 
 /** Unfinished calls. Each keeps its arguments in memory. */
 const CALLS_MAX = 100_000
+/** Beside `retryTimeoutMs`. It is enough for that many calls, also if each needs a commit of its own. */
+const DEADLINE_MS = 10 * 60_000
 
-class Queues {
-  // Together with those of leases, these requests are fewer than the 512 that a socket of the daemon takes.
-  readonly reads = new RequestQueue(32)
-  readonly writes = new RequestQueue(32)
-  /** Calls that wait for other daemons. In a partition they must not hold up the others. */
-  readonly waits = new RequestQueue(256)
-  unfinished = 0
+export interface Settings {
+  /** The map of `connect`. */
+  map?: string
+  retryTimeoutMs: number
+  deadlineMs?: number | undefined
+  /** Ends the client. */
+  signal?: AbortSignal | undefined
 }
 
 export class Calls {
-  readonly retryTimeoutMs: number
-  readonly #queues: Queues
-  readonly #mayWait: () => boolean
+  readonly settings: Settings
+  readonly dispatcher: Dispatcher
+  /** The run of the daemon that has last served a session. */
+  run: string | undefined
+  readonly #order = new KeyOrder<Call>()
+  /** Within the `merge` of an update, the order of its own writes. They would otherwise wait for that update, and it for them. */
+  readonly #merge = new AsyncLocalStorage<{ order: KeyOrder<Call> | undefined }>()
+  #merges = 0
+  #unfinished = 0
+  readonly #onEnd = (): void => void this.#unfinished--
 
-  constructor(retryTimeoutMs: number, queues = new Queues(), mayWait = (): boolean => false) {
-    this.retryTimeoutMs = retryTimeoutMs
-    this.#queues = queues
-    this.#mayWait = mayWait
+  constructor(settings: Settings) {
+    this.settings = settings
+    this.dispatcher = new Dispatcher(settings.retryTimeoutMs)
   }
 
-  /** The same queues for a session, each of whose calls waits for other daemons while `mayWait`. */
-  ofSession(mayWait: () => boolean): Calls {
-    return new Calls(this.retryTimeoutMs, this.#queues, mayWait)
+  get order(): KeyOrder<Call> {
+    return this.#merge.getStore()?.order ?? this.#order
   }
 
-  read<T>(ask: () => Promise<T>, { after, staleMs }: ReadOptions = {}): Promise<T> {
-    const queue =
-      (after ?? staleMs) === undefined && !this.#mayWait() ? this.#queues.reads : this.#queues.waits
-    return this.admit(() => retryRead(this.retryTimeoutMs, () => queue.run(ask)))
-  }
-
-  /** One write. `ask` sends it in a request of its own. */
-  write(
-    control: ControlClient,
-    operation: SentOperation,
-    options: ConfirmOptions,
-    ask: () => Promise<Written>,
-  ): Promise<Written> {
-    // The answers of a request keep their order, so a write that waits, for peers or the values of its token, would delay the others.
-    const mayWait = options.wait !== undefined || ('token' in operation && operation.token)
-    const load = {
-      bytes: sizeOf([operation]),
-      shared: mayWait ? undefined : { control, operation },
-    }
-    return this.#retryWrite([operation], () => this.#queueOf(options).run(ask, load))
-  }
-
-  /** Atomic writes. */
-  async batch(
-    control: ControlClient,
-    operations: readonly SentOperation[],
-    options: ConfirmOptions,
-  ): Promise<Written[]> {
-    if (operations.length === 0) return []
-    const ask = () => control.batch(operations, options)
-    if (operations.length > 1)
-      return this.#retryWrite(operations, () => this.attempt(ask, sizeOf(operations), options))
-    return [await this.write(control, operations[0]!, options, async () => (await ask())[0]!)]
-  }
-
-  /** One request of a write that is retried by its own rules. */
-  attempt<T>(ask: () => Promise<T>, bytes: number, options: ConfirmOptions): Promise<T> {
-    return this.#queueOf(options).run(ask, { bytes })
-  }
-
-  /** Counts a call while it runs. Throws OVERLOADED. */
-  async admit<T>(call: () => Promise<T>): Promise<T> {
-    if (this.#queues.unfinished >= CALLS_MAX) {
+  /** Throws OVERLOADED, TIMEOUT, or the reason of a signal. */
+  begin(deadlineMs: number, signal: AbortSignal | undefined): Call {
+    const { signal: ofClient } = this.settings
+    if (signal?.aborted === true) throw signal.reason
+    if (ofClient?.aborted === true) throw ofClient.reason
+    if (deadlineMs <= 0)
+      throw new HearsayError(
+        'TIMEOUT',
+        `the call was not sent, because its deadlineMs is ${deadlineMs}`,
+      )
+    if (this.#unfinished >= CALLS_MAX) {
       const message = `${CALLS_MAX} calls of this client are unfinished, so this one was not sent: await some before you make more`
       throw new HearsayError('OVERLOADED', message)
     }
-    this.#queues.unfinished++
+    this.#unfinished++
+    const call = new Call(deadlineMs, this.#onEnd)
+    if (signal !== undefined) call.failOn(signal)
+    if (ofClient !== undefined) call.failOn(ofClient)
+    return call
+  }
+
+  /** Runs the `merge` of an update. Its time is no wait for other daemons. */
+  async merge<T>(call: Call, merge: () => Promise<T>): Promise<T> {
+    const began = performance.now()
+    const scope: { order: KeyOrder<Call> | undefined } = { order: new KeyOrder() }
+    this.#merges++
     try {
-      return await call()
+      // The call may fail while `merge` never ends.
+      return await new Promise<T>((resolve, reject) => {
+        call.throwIfFailed()
+        call.onFailure = reject
+        this.#merge.run(scope, merge).then(resolve, reject)
+      })
     } finally {
-      this.#queues.unfinished--
+      call.onFailure = scope.order = undefined
+      call.waitsFrom += performance.now() - began
+      // While it is enabled, it slows every promise of the process.
+      if (--this.#merges === 0) this.#merge.disable()
+    }
+  }
+}
+
+interface SessionState extends SessionWait, Omit<SessionOptions, 'timeoutMs'> {
+  tracker: SessionTracker
+  /** The writes that wait until the daemon has caught up with the session. */
+  catchingUp: KeyOrder<Call>
+}
+
+export type Ask<T> = Request<T>['ask']
+
+/** The calls of one map, or of one session in it. */
+export class MapCalls {
+  readonly control: ControlClient
+  readonly #calls: Calls
+  /** Tells its keys from those of other maps. Empty for the map of `connect`. */
+  readonly #keyPrefix: string
+  readonly #session: SessionState | undefined
+
+  constructor(calls: Calls, control: ControlClient, keyPrefix = '', session?: SessionState) {
+    this.control = control
+    this.#calls = calls
+    this.#keyPrefix = keyPrefix
+    this.#session = session
+  }
+
+  get settings(): Settings {
+    return this.#calls.settings
+  }
+
+  ofMap(name: string): MapCalls {
+    return new MapCalls(
+      this.#calls,
+      this.control.map(name),
+      name === this.settings.map ? '' : `\0${name}\0`,
+    )
+  }
+
+  /** Throws BAD_TOKEN. */
+  ofSession(token: string | undefined, options: SessionOptions): [MapCalls, SessionTracker] {
+    const calls = this.#calls
+    const { timeoutMs } = options
+    const tracker = new SessionTracker(token, { timeoutMs, onRun: (run) => (calls.run = run) })
+    const cause = (): string => tracker.runsOtherThan(calls.run).sort().join()
+    const session = { ...options, timeoutMs, tracker, cause, catchingUp: new KeyOrder<Call>() }
+    return [new MapCalls(calls, this.control.inSession(tracker), this.#keyPrefix, session), tracker]
+  }
+
+  /** The client for a watch, which has no deadline and takes no slot. */
+  controlOfWatch(): ControlClient {
+    if (this.#session?.allowBehind !== true) return this.control
+    return this.control.forAttempt({ allowsBehind: true })
+  }
+
+  /** Runs `work` as one call. `defaultMs` is its deadline if neither it, its session nor its client has one. */
+  run<T>(options: CallOptions, work: (call: Call) => Promise<T>, defaultMs?: number): Promise<T> {
+    try {
+      return this.#begin(options, defaultMs).race(work)
+    } catch (error) {
+      return Promise.reject(error)
     }
   }
 
-  #queueOf({ wait }: ConfirmOptions): RequestQueue {
-    return wait === undefined && !this.#mayWait() ? this.#queues.writes : this.#queues.waits
+  read<T>(options: ReadOptions, ask: Ask<T>): Promise<T> {
+    return this.run(options, (call) => this.#read(call, options, ask))
   }
 
-  #retryWrite<T>(operations: readonly SentOperation[], ask: () => Promise<T>): Promise<T> {
-    return this.admit(() => retryWrite(this.retryTimeoutMs, ask, operations.every(isIdempotent)))
+  /** A read whose result is a stream. Only a deadline in its own options also covers the time of its reader. */
+  async *stream<T>(options: ReadOptions, open: Ask<AsyncIterable<T>>): AsyncGenerator<T, void> {
+    const call = this.#begin(options)
+    try {
+      const items = await call.race(() => this.#read(call, options, open), true)
+      if (options.deadlineMs === undefined) call.cancelDeadline()
+      // A reader may drop the stream without ending it, and the call would count for ever.
+      if ((options.deadlineMs ?? options.signal ?? this.settings.signal) === undefined) call.end()
+      for await (const item of items) {
+        call.throwIfFailed()
+        yield item
+      }
+    } catch (error) {
+      call.throwIfFailed()
+      throw error
+    } finally {
+      call.end()
+    }
   }
+
+  /** One write. `ask` sends it in a request of its own. */
+  write(operation: SentOperation, options: ConfirmOptions, ask: Ask<Written>): Promise<Written> {
+    return this.#write([operation], options, ask)
+  }
+
+  /** Atomic writes. */
+  async batch(operations: readonly SentOperation[], options: ConfirmOptions): Promise<Written[]> {
+    if (operations.length === 0) return []
+    const ask: Ask<Written[]> = (control, timeoutMs) =>
+      control.batch(operations, withTimeout(options, timeoutMs))
+    if (operations.length > 1) return this.#write(operations, options, ask)
+    return [await this.#write(operations, options, async (...args) => (await ask(...args))[0]!)]
+  }
+
+  /** A read and a write in one turn of the key. `merge` makes the write from what `read` has found. */
+  update<Found>(
+    key: Uint8Array,
+    options: ReadOptions & ConfirmOptions,
+    read: (control: ControlClient, options: ReadOptions) => Promise<Found>,
+    merge: (found: Found) => Promise<[SentOperation, Ask<Written>]>,
+  ): Promise<Written> {
+    const { wait: _wait, ...reading } = { ...options, allowBehind: false }
+    const { after: _after, staleMs: _staleMs, ...writing } = options
+    const plain = withTimeout({ allowBehind: false }, options.timeoutMs)
+    return this.run(options, async (call) => {
+      // A wait for other daemons comes before the turn, where it holds up no other write.
+      if ((options.after ?? options.staleMs) !== undefined)
+        await this.#read(call, reading, (control, ms) => read(control, withTimeout(reading, ms)))
+      await this.#takeTurn(call, [{ key }], options)
+      const found = await this.#read(call, plain, (control) => read(control, {}))
+      const [operation, ask] = await this.#calls.merge(call, () => merge(found))
+      return this.#sendWrites(call, [operation], writing, ask)
+    })
+  }
+
+  /** One request of a write that takes no turn, and is retried by its own rules. */
+  attempt<T>(call: Call, options: ConfirmOptions, bytes: number, ask: Ask<T>): Promise<T> {
+    call.waitsFrom = performance.now()
+    return this.#send(call, 'once', options, ask, bytes)
+  }
+
+  #begin({ deadlineMs, signal }: CallOptions, defaultMs?: number): Call {
+    const { settings } = this.#calls
+    const given = deadlineMs ?? this.#session?.deadlineMs ?? settings.deadlineMs
+    return this.#calls.begin(given ?? defaultMs ?? DEADLINE_MS + settings.retryTimeoutMs, signal)
+  }
+
+  #read<T>(call: Call, options: ReadOptions, ask: Ask<T>): Promise<T> {
+    const allowBehind =
+      this.#session !== undefined && (options.allowBehind ?? this.#session.allowBehind)
+    return this.#send(call, 'read', { ...options, allowBehind: allowBehind === true }, ask)
+  }
+
+  #write<T>(
+    operations: readonly SentOperation[],
+    options: ConfirmOptions,
+    ask: Ask<T>,
+  ): Promise<T> {
+    return this.run(options, (call) => {
+      const send = (): Promise<T> => this.#sendWrites(call, operations, options, ask)
+      return this.#takeTurn(call, operations, options)?.then(send) ?? send()
+    })
+  }
+
+  /**
+   * Joins the order of the keys: at once, or when the promise resolves if its session has moved. The
+   * later requests of the call wait for that turn.
+   */
+  #takeTurn(
+    call: Call,
+    writes: readonly { key: Uint8Array }[],
+    options: ConfirmOptions,
+  ): Promise<void> | undefined {
+    const { order } = this.#calls
+    const session = this.#session
+    const keys = writes.map(({ key }) => this.#keyPrefix + decodeUtf8(key))
+    if (session === undefined || (session.catchingUp.isEmpty && session.cause() === '')) {
+      call.turn = order.take(keys, call)
+      return undefined
+    }
+    return this.#catchUp(call, session, options.timeoutMs).then(() => {
+      call.throwIfFailed()
+      const ofSession = call.turn
+      call.turn = order.take(keys, call)
+      return ofSession?.release()
+    })
+  }
+
+  /**
+   * Waits until the daemon has all of the session. That may be hopeless, so it happens before the
+   * write takes its turn. The writes of the session pass here one by one, which keeps their order.
+   */
+  async #catchUp(call: Call, session: SessionState, timeoutMs: number | undefined): Promise<void> {
+    const turn = (call.turn = session.catchingUp.take([''], call))
+    if (!turn.isFirst) {
+      await new Promise<void>((resolve) => (turn.onFirst = resolve))
+      call.hasWaited = true
+    }
+    if (session.cause() === '') return
+    await this.#send(call, 'read', withTimeout({}, timeoutMs), (control) => control.catchUp())
+  }
+
+  #sendWrites<T>(
+    call: Call,
+    operations: readonly SentOperation[],
+    options: ConfirmOptions,
+    ask: Ask<T>,
+  ): Promise<T> {
+    const [only, second] = operations as [SentOperation, SentOperation?]
+    // The answers of a request keep their order, so a write that waits for the values of its token would delay the others.
+    const shared = second === undefined && !('token' in only && only.token) ? only : undefined
+    const kind = operations.every(isIdempotent) ? 'idempotent' : 'write'
+    return this.#send(call, kind, options, ask, sizeOf(operations), shared)
+  }
+
+  #send<T>(
+    call: Call,
+    kind: Request<T>['kind'],
+    options: Request<T>['options'],
+    ask: Ask<T>,
+    bytes = 0,
+    shared?: SentOperation,
+  ): Promise<T> {
+    const { control } = this
+    const request = { control, session: this.#session, kind, options, ask, bytes, shared }
+    return this.#calls.dispatcher.send(call, request)
+  }
+}
+
+/** The options for one attempt, which has only `timeoutMs` left. */
+export function withTimeout<T extends object>(
+  options: T,
+  timeoutMs: number | undefined,
+): T & { timeoutMs?: number } {
+  return timeoutMs === undefined ? options : { ...options, timeoutMs }
 }
 
 /** The bytes of their keys, values and so on. */
 function sizeOf(operations: readonly SentOperation[]): number {
-  return operations
-    .flatMap((operation) => Object.values<unknown>(operation))
-    .reduce<number>((sum, one) => sum + (ArrayBuffer.isView(one) ? one.byteLength : 0), 0)
+  let bytes = 0
+  for (const operation of operations)
+    for (const name in operation) {
+      const one: unknown = operation[name as keyof SentOperation]
+      if (ArrayBuffer.isView(one)) bytes += one.byteLength
+    }
+  return bytes
 }

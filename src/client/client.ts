@@ -1,13 +1,16 @@
 /** The map, as a program beside its daemon uses it. Leases, appends and watches are loaded on use: most programs have none. */
-import type { Operation, RangeOptions as PartRange, Written } from '../api/daemon.ts'
-import { COLLECTIONS, parseScoreText } from '../api/data-types.ts'
-import type { Collection, Part } from '../api/data-types.ts'
+import type { EntryView, Operation, Written } from '../api/daemon.ts'
+import { joinSessionToken, splitSessionToken } from '../api/session-token.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
-import type { ControlClient, DelimitedListOptions } from '../control/client/client.ts'
-import type { CollectionsClient } from '../control/client/collections-client.ts'
-import { SessionTracker } from '../control/client/session.ts'
+import type {
+  DelimitedListOptions,
+  ListedFolder,
+  ListedKey,
+  Listing,
+  PutOptions as SentOptions,
+} from '../control/client/client.ts'
+import { mayRepeat, retry } from '../control/client/retries.ts'
 import type { Appended } from '../control/format/append.ts'
-import { parseElementJson } from '../control/format/collection-json.ts'
 import { HearsayError, wrongTypeError } from '../errors.ts'
 import {
   installArgumentChecks,
@@ -15,51 +18,47 @@ import {
   rejectMapPattern,
   rejectTokenAsPageKey,
   SESSION,
-  splitVariadic,
   validateArguments,
 } from './arguments.ts'
-import type { Variadic } from './arguments.ts'
-import type { Calls } from './calls.ts'
+import type { Call } from './call.ts'
+import { withTimeout } from './calls.ts'
+import type { Ask, MapCalls } from './calls.ts'
+import { DataTypesClient } from './data-types-client.ts'
 import { JsonClient } from './json-client.ts'
 import type { Schema } from './json-client.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import { toOperation } from './operations.ts'
 import type { Write } from './operations.ts'
 import type {
+  AnyReadOptions,
   AppendOptions,
   As,
   AsBytes,
+  AsText,
   BatchOptions,
-  ConfirmOptions,
   DeleteOptions,
   GetOptions,
   ListOptions,
   PutOptions,
   QueryOptions,
-  RangeOptions,
-  ReadOptions,
   ReadyOptions,
-  ScoreRangeOptions,
   SessionOptions,
   UpdateOptions,
   WatchOptions,
 } from './options.ts'
-import { retryRead } from './restarts.ts'
 import {
   decodeChange,
   decodeHashFields,
-  decodePoppedValue,
   decodeValue,
   kindOf,
   throwIfCollection,
   tokenOfAbsentKey,
   withToken,
 } from './results.ts'
-import type { Change, ChangeBatch, Entry, Scored, Siblings } from './results.ts'
+import type { Change, ChangeBatch, Entry, Siblings } from './results.ts'
 import { decodeKey, encodeKey, encodeValue } from './text.ts'
 import type { Value } from './text.ts'
 
-type AsText = { as?: 'text' }
 type Merge<V> = (values: V[]) => Value | Promise<Value>
 type SentPut = Extract<Operation, { op: 'put' }>
 
@@ -68,21 +67,18 @@ type SentPut = Extract<Operation, { op: 'put' }>
  *
  * Keys that are not UTF-8 are left out of `list` and `watch`.
  */
-export class Client {
+export class Client extends DataTypesClient {
   static {
     installArgumentChecks(Client.prototype, METHODS)
   }
 
   /** Path of the daemon's socket, or its URL. */
   readonly socket: string
-  readonly #control: ControlClient
-  readonly #calls: Calls
-  /** The run of the daemon that has last answered a session of this client. */
-  #run: string | undefined
+  readonly #calls: MapCalls
 
   /** Use `connect` instead. */
-  constructor(control: ControlClient, calls: Calls, socket: string) {
-    this.#control = control
+  constructor(calls: MapCalls, socket: string) {
+    super(calls)
     this.#calls = calls
     this.socket = socket
   }
@@ -91,28 +87,28 @@ export class Client {
   map(name: string): Client {
     if (typeof name !== 'string') throw wrongTypeError('the name of a map', 'a string', name)
     rejectMapPattern(name)
-    return new Client(this.#control.map(name), this.#calls, this.socket)
+    return new Client(this.#calls.ofMap(name), this.socket)
   }
 
   /**
    * The same map for one user or workflow. On whichever daemon the session goes on, its calls see all
-   * that it has written or read, or throw NOT_HERE_YET. Without a token, or with an empty one, it is new. Throws BAD_TOKEN.
+   * that it has written or read, or throw NOT_HERE_YET. Without a token, or with an empty one, it is new.
+   * An array has the tokens of parallel requests, and the session goes on from all of them. Throws BAD_TOKEN.
    */
-  session(token?: string | null, options?: SessionOptions): Session
+  session(token?: string | readonly string[] | null, options?: SessionOptions): Session
   session(...args: unknown[]): Session {
     const [token, options] = validateArguments('session', SESSION, args) as [
       unknown,
       SessionOptions?,
     ]
-    if (typeof (token ?? '') !== 'string') throw wrongTypeError('the token', 'a string', token)
-    const tracker = new SessionTracker((token as string | null) || undefined, {
-      timeoutMs: options?.timeoutMs,
-      onRun: (run) => (this.#run = run),
+    const tokens = [token].flat().map((one: unknown) => {
+      if (typeof (one ?? '') !== 'string') throw wrongTypeError('the token', 'a string', one)
+      return one ? splitSessionToken(one as string) : []
     })
-    const calls = this.#calls.ofSession(() => !tracker.isAt(this.#run))
-    const client = new Client(this.#control.inSession(tracker), calls, this.socket)
-    return Object.defineProperties(client, {
+    const [calls, tracker] = this.#calls.ofSession(joinSessionToken(tokens.flat()), options ?? {})
+    return Object.defineProperties(new Client(calls, this.socket), {
       token: { get: () => tracker.token, enumerable: true },
+      behind: { get: () => tracker.wasBehind, enumerable: true },
       map: { value: refuseInSession },
       session: { value: refuseInSession },
     }) as Session
@@ -128,10 +124,15 @@ export class Client {
    * Whether the daemon has copied the map. Until then a missing key may still arrive. It answers at once, unless `waitMs` says
    * how long to wait for a yes (`Infinity` forever).
    */
-  async ready({ waitMs = 0, signal }: ReadyOptions = {}): Promise<boolean> {
+  async ready({ waitMs = 0, ...options }: ReadyOptions = {}): Promise<boolean> {
     const until = performance.now() + waitMs
-    const ask = () => awaitReady(this.#control, until - performance.now(), signal)
-    return (await retryRead(this.#calls.retryTimeoutMs, ask)).ready
+    const { control, settings } = this.#calls
+    const poll = ({ signal }: Call) => {
+      const ask = () =>
+        awaitReady(control.forAttempt({ signal }), until - performance.now(), signal)
+      return retry(settings.retryTimeoutMs, (error) => mayRepeat('read', error), ask, signal)
+    }
+    return (await this.#calls.run(options, poll, Infinity)).ready
   }
 
   /** The value of a string, or the digits of a counter; undefined if there is none. */
@@ -139,7 +140,9 @@ export class Client {
   get(key: string, options?: GetOptions & AsText): Promise<string | undefined>
   async get(key: string, { as, ...options }: GetOptions = {}): Promise<Value | undefined> {
     const name = encodeKey(key)
-    const found = await this.#calls.read(() => this.#control.get(name, options), options)
+    const found = await this.#calls.read(options, (control, timeoutMs) =>
+      control.get(name, withTimeout(options, timeoutMs)),
+    )
     if (!found.found) return undefined
     throwIfCollection(key, found.kind)
     return decodeValue(found.value, as)
@@ -153,20 +156,30 @@ export class Client {
   getAll(key: string, options?: GetOptions & AsText): Promise<Siblings>
   async getAll(key: string, { as, ...options }: GetOptions = {}): Promise<Siblings<Value>> {
     const name = encodeKey(key)
-    const { entry } = await this.#calls.read(() => this.#control.getAll(name, options), options)
-    const siblings = entry?.siblings ?? []
-    throwIfCollection(key, siblings[0]?.kind)
-    const values = siblings.map(({ value }) => decodeValue(value, as))
-    return withToken(values, entry?.token ?? tokenOfAbsentKey(name))
+    const { entry } = await this.#calls.read(options, (control, timeoutMs) =>
+      control.getAll(name, withTimeout(options, timeoutMs)),
+    )
+    return decodeSiblings(key, entry, as)
   }
 
   /** What `get` returns for each key, all at one moment. 10,000 at most. Daemons up to 0.6.0 reject it. */
-  getMany(keys: readonly string[], options: AsBytes): Promise<(Uint8Array | undefined)[]>
-  getMany(keys: readonly string[], options?: AsText): Promise<(string | undefined)[]>
-  async getMany(keys: readonly string[], { as }: As = {}): Promise<(Value | undefined)[]> {
+  getMany(
+    keys: readonly string[],
+    options: AnyReadOptions & AsBytes,
+  ): Promise<(Uint8Array | undefined)[]>
+  getMany(
+    keys: readonly string[],
+    options?: AnyReadOptions & AsText,
+  ): Promise<(string | undefined)[]>
+  async getMany(
+    keys: readonly string[],
+    { as, ...options }: AnyReadOptions & As = {},
+  ): Promise<(Value | undefined)[]> {
     if (!Array.isArray(keys)) throw wrongTypeError('the keys', 'an array', keys)
     const names = [...new Set<string>(keys)].map((key) => encodeKey(key))
-    const listed = await this.#calls.read(() => this.#control.getMany(names))
+    const listed = await this.#calls.read(pickAnyReadOptions(options), (control) =>
+      control.getMany(names),
+    )
     const found = new Map(listed.map((one) => [decodeKey(one.key), one]))
     return keys.map((key: string) => {
       const { kind, value } = found.get(key) ?? {}
@@ -176,17 +189,14 @@ export class Client {
   }
 
   /** Resolves when the value is on the disk of this machine. No other machine has to be reachable. */
-  async put(key: string, value: Value, options: PutOptions = {}): Promise<Written> {
-    const { token, ...rest } = options
-    const { wait: _wait, timeoutMs: _timeoutMs, ...ttl } = rest
-    const operation = toOperation({ ...ttl, op: 'put', key, value, token }) as SentPut
-    const ask = () => this.#control.put(operation.key, operation.value, { ...rest, ...operation })
-    return this.#calls.write(this.#control, operation, options, ask)
+  put(key: string, value: Value, options: PutOptions = {}): Promise<Written> {
+    const [operation, ask] = preparePut(key, value, options)
+    return this.#calls.write(operation, options, ask)
   }
 
   /**
-   * Reads all values of a key, none if it is absent, and replaces them by the result of `merge`, which runs once. It is no
-   * compare-and-set: a value that was written meanwhile stays as a sibling, and the next `update` gets both.
+   * Reads all values of a key, none if it is absent, and replaces them by the result of `merge`, which runs once. The updates of a key by
+   * one client run in turn. It is no compare-and-set: a value that another client has written meanwhile stays as a sibling, and the next `update` gets both.
    */
   update(key: string, merge: Merge<Uint8Array>, options: UpdateOptions & AsBytes): Promise<Written>
   update(key: string, merge: Merge<string>, options?: UpdateOptions & AsText): Promise<Written>
@@ -195,11 +205,17 @@ export class Client {
     merge: Merge<never>,
     options: UpdateOptions & As = {},
   ): Promise<Written> {
-    const { as, after, staleMs, ...write } = options
-    const read = { as, after, staleMs, timeoutMs: write.timeoutMs }
-    const values = await this.getAll(key, read as ReadOptions)
-    const merged = encodeValue(await merge(values as never[]), 'the result of merge')
-    return this.put(key, merged, { ...write, token: values.token })
+    const name = encodeKey(key)
+    return this.#calls.update(
+      name,
+      options,
+      (control, waits) => control.getAll(name, waits),
+      async ({ entry }) => {
+        const values = decodeSiblings(key, entry, options.as)
+        const merged = encodeValue(await merge(values as never[]), 'the result of merge')
+        return preparePut(key, merged, { ...options, token: values.token })
+      },
+    )
   }
 
   /**
@@ -212,9 +228,14 @@ export class Client {
     options: AppendOptions = {},
   ): Promise<Appended> {
     const all = [values].flat().map((value) => encodeValue(value))
-    const start = encodeKey(prefix, 'the prefix')
-    const { appendAll } = await import('./append.ts')
-    return this.#calls.admit(() => appendAll(this.#control, this.#calls, start, all, options))
+    const request = { prefix: encodeKey(prefix, 'the prefix'), values: all, options }
+    const progress = { stored: 0 }
+    const work = async (call: Call) =>
+      (await import('./append.ts')).appendAll(this.#calls, call, request, progress)
+    // It has no deadline by default, because it waits for room in a full map.
+    return this.#calls.run(options, work, Infinity).catch((error: unknown) => {
+      throw error instanceof HearsayError ? Object.assign(error, progress) : error
+    })
   }
 
   /**
@@ -222,22 +243,18 @@ export class Client {
    * also if no daemon runs or the check fails: it keeps trying. A lease does not keep the process running.
    */
   async lease(key: string, value: Value, options: LeaseOptions = {}): Promise<Lease> {
-    const { LeaseKeeper } = await import('./lease.ts')
     const [name, bytes] = [encodeKey(key), encodeValue(value)]
-    const lease = new LeaseKeeper(this.#control, name, bytes, options)
-    const confirmedPut = (ttlMs: number) => {
-      const ask = () => this.#control.put(name, bytes, { ...options, ttlMs })
-      return this.#calls.attempt(ask, bytes.length, options)
-    }
-    await lease.start(options.wait ? confirmedPut : undefined)
-    return lease
+    return this.#calls.run(options, async (call) =>
+      (await import('./lease.ts')).acquireLease(this.#calls, call, name, bytes, options),
+    )
   }
 
   /** Deletes a key of any type. Returns whether it was there. */
   async delete(key: string, { token, ...options }: DeleteOptions = {}): Promise<boolean> {
     const operation = toOperation({ op: 'delete', key, token })
-    const ask = () => this.#control.delete(operation.key, { ...options, ...operation })
-    return (await this.#calls.write(this.#control, operation, options, ask)).dot !== undefined
+    const ask: Ask<Written> = (control, timeoutMs) =>
+      control.delete(operation.key, { ...withTimeout(options, timeoutMs), ...operation })
+    return (await this.#calls.write(operation, options, ask)).dot !== undefined
   }
 
   /** The keys with `prefix`, with their values, in the order of their bytes. */
@@ -250,8 +267,10 @@ export class Client {
       values: true,
       fields: options.fields ?? false,
     }
-    const listing = await this.#calls.read(() => this.#control.list(query))
-    for await (const listed of listing) {
+    let listing: Listing<ListedKey | ListedFolder> | undefined
+    const open: Ask<NonNullable<typeof listing>> = async (control) =>
+      (listing = await control.list(query))
+    for await (const listed of this.#calls.stream(pickAnyReadOptions(options), open)) {
       const key = decodeKey('folder' in listed ? listed.folder : listed.key)
       if (key === undefined) continue
       if ('folder' in listed) {
@@ -261,13 +280,15 @@ export class Client {
         yield { key, value: decodeValue(listed.value, as), ...kindOf(listed.kind), ...fields }
       }
     }
-    if (listing.summary !== undefined) options.onScanned?.(listing.summary.scanned)
+    if (listing?.summary !== undefined) options.onScanned?.(listing.summary.scanned)
   }
 
   /** How many keys and folders a listing has, with those that are not UTF-8. The daemon reads each of them. */
   async count(prefix = '', options: QueryOptions = {}): Promise<number> {
     const query = encodeListOptions(prefix, options)
-    const { count, scanned } = await this.#calls.read(() => this.#control.count(query))
+    const { count, scanned } = await this.#calls.read(pickAnyReadOptions(options), (control) =>
+      control.count(query),
+    )
     options.onScanned?.(scanned)
     return count
   }
@@ -283,10 +304,7 @@ export class Client {
     prefix = '',
     { as, changesOnly = false, signal }: WatchOptions = {},
   ): AsyncGenerator<Change<Value>, void> {
-    const begin = encodeKey(prefix, 'the prefix')
-    const options = { retryTimeoutMs: this.#calls.retryTimeoutMs, signal }
-    const { watchKeyChanges } = await import('./watch.ts')
-    for await (const event of watchKeyChanges(this.#control, begin, options)) {
+    for await (const event of await this.#watchKeys(prefix, signal, false)) {
       if ('order' in event || (event.isFirst && changesOnly)) continue
       const change = decodeChange(event, as)
       if (change !== undefined) yield change
@@ -306,11 +324,8 @@ export class Client {
     prefix = '',
     { as, signal }: BatchOptions = {},
   ): AsyncGenerator<ChangeBatch<Value>, void> {
-    const begin = encodeKey(prefix, 'the prefix')
-    const options = { retryTimeoutMs: this.#calls.retryTimeoutMs, signal, checkpoints: true }
     const changes = new Map<string, Change<Value>>()
-    const { watchKeyChanges } = await import('./watch.ts')
-    for await (const event of watchKeyChanges(this.#control, begin, options)) {
+    for await (const event of await this.#watchKeys(prefix, signal, true)) {
       if ('order' in event) {
         yield { changes: [...changes.values()], order: event.order }
         changes.clear()
@@ -323,277 +338,16 @@ export class Client {
     }
   }
 
-  /**
-   * Applies several changes atomically: if one is refused, none is made. 10,000 at most; a thousand at a time is the fast way to write
-   * much.
-   */
-  async batch(writes: readonly Write[], options: ConfirmOptions = {}): Promise<Written[]> {
-    return this.#writeAll(writes, options)
-  }
-
-  /**
-   * Adds to a counter, and gives its value as this machine knows it. Two machines can be given the same one, so it is no unique id.
-   * Above 2^53, `get` has the exact digits.
-   */
-  async incr(key: string, by: number | bigint = 1, options: ConfirmOptions = {}): Promise<number> {
-    return Number((await this.#write({ op: 'incr', key, by }, options)).value)
-  }
-
-  /** Sets the TTL of a key of any type. Returns whether the key exists. */
-  async expire(key: string, ttlMs: number, options: ConfirmOptions = {}): Promise<boolean> {
-    return (await this.#write({ op: 'expire', key, ttlMs }, options)).dot !== undefined
-  }
-
-  /** Removes the TTL of a key. */
-  async persist(key: string, options: ConfirmOptions = {}): Promise<void> {
-    await this.#write({ op: 'persist', key }, options)
-  }
-
-  /** Writes fields of a hash; others stay. */
-  async hset(
-    key: string,
-    fields: Record<string, Value>,
-    options: ConfirmOptions = {},
-  ): Promise<void> {
-    const writes = Object.entries(fields).map(([field, value]): Write => {
-      return { op: 'hset', key, field, value }
-    })
-    await this.#writeAll(writes, options)
-  }
-
-  /** One field of a hash; undefined if there is none. */
-  hget(key: string, field: string, options: ReadOptions & AsBytes): Promise<Uint8Array | undefined>
-  hget(key: string, field: string, options?: ReadOptions & AsText): Promise<string | undefined>
-  async hget(
-    key: string,
-    field: string,
-    { as, ...options }: ReadOptions & As = {},
-  ): Promise<Value | undefined> {
-    const [name, part] = [encodeKey(key), encodeKey(field, 'the field')]
-    const found = await this.#readParts(options, (kinds) => kinds.field(name, part))
-    return found.found ? decodeValue(found.value, as) : undefined
-  }
-
-  /** Every field of a hash; empty if there is none. */
-  hgetall(key: string, options: ReadOptions & AsBytes): Promise<Record<string, Uint8Array>>
-  hgetall(key: string, options?: ReadOptions & AsText): Promise<Record<string, string>>
-  async hgetall(
-    key: string,
-    { as, ...options }: ReadOptions & As = {},
-  ): Promise<Record<string, Value>> {
-    const name = encodeKey(key)
-    const fields = await this.#readAllParts(options, (kinds) => kinds.fields(name))
-    return decodeHashFields(fields, as)
-  }
-
-  /** Deletes a field of a hash. Returns whether it was there. */
-  async hdel(key: string, field: string, options: ConfirmOptions = {}): Promise<boolean> {
-    return (await this.#write({ op: 'hdel', key, field }, options)).dot !== undefined
-  }
-
-  /** Adds to a number in a field of a hash, and returns the sum as this machine knows it. */
-  async hincr(
-    key: string,
-    field: string,
-    by: number | bigint = 1,
-    options: ConfirmOptions = {},
-  ): Promise<number> {
-    return Number((await this.#write({ op: 'hincr', key, field, by }, options)).value)
-  }
-
-  /** Adds members to a set. Returns how many of them are new. */
-  async sadd(key: string, ...members: Variadic): Promise<number> {
-    const done = await this.#writeMembers('sadd', key, members)
-    return done.filter(({ added }) => added === true).length
-  }
-
-  /** Removes members of a set. Returns how many of them were there. */
-  async srem(key: string, ...members: Variadic): Promise<number> {
-    const done = await this.#writeMembers('srem', key, members)
-    return done.filter(({ dot }) => dot !== undefined).length
-  }
-
-  /** Every member of a set; empty if there is none. */
-  smembers(key: string, options: ReadOptions & AsBytes): Promise<Uint8Array[]>
-  smembers(key: string, options?: ReadOptions & AsText): Promise<string[]>
-  async smembers(key: string, { as, ...options }: ReadOptions & As = {}): Promise<Value[]> {
-    const name = encodeKey(key)
-    const members = await this.#readAllParts(options, (kinds) => kinds.members(name))
-    return members.map((member) => decodeValue(member, as))
-  }
-
-  async sismember(key: string, member: Value, options: ReadOptions = {}): Promise<boolean> {
-    const [name, part] = [encodeKey(key), encodeValue(member, 'the member')]
-    return (await this.#readParts(options, (kinds) => kinds.has(name, part))).isMember
-  }
-
-  /** Adds a number that may have a fraction to a counter. The sum is exact; `get` has all its digits. */
-  async incrFloat(key: string, by: number | string, options: ConfirmOptions = {}): Promise<number> {
-    return Number((await this.#write({ op: 'incrfloat', key, by }, options)).value)
-  }
-
-  /** Adds a number that may have a fraction to a field of a hash. */
-  async hincrFloat(
-    key: string,
-    field: string,
-    by: number | string,
-    options: ConfirmOptions = {},
-  ): Promise<number> {
-    return Number((await this.#write({ op: 'hincrfloat', key, field, by }, options)).value)
-  }
-
-  /**
-   * Sets scores in a sorted set. Returns how many members are new. Of concurrent scores the latest stays. With `greater` a score only
-   * rises, and of concurrent ones the greatest stays; `less` is the opposite.
-   */
-  async zadd(
-    key: string,
-    scores: Record<string, number>,
-    options: ConfirmOptions & { greater?: boolean; less?: boolean } = {},
-  ): Promise<number> {
-    const { wait: _wait, timeoutMs: _timeoutMs, ...only } = options
-    const writes = Object.entries(scores).map(([member, score]): Write => {
-      return { ...only, op: 'zadd', key, member, score }
-    })
-    return (await this.#writeAll(writes, options)).filter(({ added }) => added === true).length
-  }
-
-  /** Adds to a score, and gives it as this machine knows it. Concurrent increments add up. */
-  async zincr(key: string, member: Value, by = 1, options: ConfirmOptions = {}): Promise<number> {
-    return parseScoreText((await this.#write({ op: 'zincr', key, member, by }, options)).value!)!
-  }
-
-  /** Removes members of a sorted set. Returns how many of them were there. */
-  async zrem(key: string, ...members: Variadic): Promise<number> {
-    const done = await this.#writeMembers('zrem', key, members)
-    return done.filter(({ dot }) => dot !== undefined).length
-  }
-
-  /** Undefined if the sorted set does not have the member. Rank 0 has the least score. */
-  async zscore(
-    key: string,
-    member: Value,
-    options: ReadOptions = {},
-  ): Promise<{ score: number; rank: number } | undefined> {
-    const [name, part] = [encodeKey(key), encodeValue(member, 'the member')]
-    const found = await this.#readParts(options, (kinds) => kinds.score(name, part))
-    return found.found ? { score: found.score, rank: found.rank } : undefined
-  }
-
-  /** Members of a sorted set by score; empty if there is none. */
-  zrange(key: string, options: ScoreRangeOptions & AsBytes): Promise<Scored<Uint8Array>[]>
-  zrange(key: string, options?: ScoreRangeOptions & AsText): Promise<Scored[]>
-  async zrange(key: string, options: ScoreRangeOptions = {}): Promise<Scored<Value>[]> {
-    const { as, cursor: last, ...range } = options
-    const cursor = last && { score: last.score, member: encodeValue(last.member, 'cursor.member') }
-    const parts = await this.#readRange(key, 'zset', { ...range, ...(cursor && { cursor }) })
-    return parts.map(({ member, score }) => ({ member: decodeValue(member!, as), score: score! }))
-  }
-
-  /** Adds each value at the head of a list. Returns its length. Concurrent pushes all stay, in the same order everywhere. */
-  lpush(key: string, value: Value, ...more: Variadic): Promise<number> {
-    return this.#push('lpush', key, value, more)
-  }
-
-  /** Adds each value at the tail of a list. Returns its length. */
-  rpush(key: string, value: Value, ...more: Variadic): Promise<number> {
-    return this.#push('rpush', key, value, more)
-  }
-
-  /** Elements of a list; empty if there is none. */
-  lrange(key: string, options: RangeOptions & AsBytes): Promise<Uint8Array[]>
-  lrange(key: string, options?: RangeOptions & AsText): Promise<string[]>
-  async lrange(key: string, { as, ...range }: RangeOptions = {}): Promise<Value[]> {
-    return (await this.#readRange(key, 'list', range)).map(({ value }) => decodeValue(value!, as))
-  }
-
-  /** Keeps the elements from `start` to `stop`. Returns how many it has removed. */
-  async ltrim(
-    key: string,
-    start: number,
-    stop: number,
-    options: ConfirmOptions = {},
-  ): Promise<number> {
-    return (await this.#write({ op: 'ltrim', key, start, stop }, options)).count ?? 0
-  }
-
-  /** Removes the elements with this value: all, the first `count`, or the last ones if that is negative. Returns how many. */
-  async lrem(key: string, value: Value, count = 0, options: ConfirmOptions = {}): Promise<number> {
-    return (await this.#write({ op: 'lrem', key, value, count }, options)).count ?? 0
-  }
-
-  /** Removes the first element; undefined if there is none. Two machines can pop the same one. */
-  lpop(key: string, options: ConfirmOptions & AsBytes): Promise<Uint8Array | undefined>
-  lpop(key: string, options?: ConfirmOptions & AsText): Promise<string | undefined>
-  async lpop(
-    key: string,
-    { as, ...options }: ConfirmOptions & As = {},
-  ): Promise<Value | undefined> {
-    return decodePoppedValue(await this.#write({ op: 'lpop', key }, options), as)
-  }
-
-  /** Removes the last element; undefined if there is none. Two machines can pop the same one. */
-  rpop(key: string, options: ConfirmOptions & AsBytes): Promise<Uint8Array | undefined>
-  rpop(key: string, options?: ConfirmOptions & AsText): Promise<string | undefined>
-  async rpop(
-    key: string,
-    { as, ...options }: ConfirmOptions & As = {},
-  ): Promise<Value | undefined> {
-    return decodePoppedValue(await this.#write({ op: 'rpop', key }, options), as)
-  }
-
-  async #push(op: 'lpush' | 'rpush', key: string, first: Value, more: Variadic): Promise<number> {
-    const [rest, options] = splitVariadic(more)
-    const writes = [first, ...rest].map((value) => ({ op, key, value }))
-    return (await this.#writeAll(writes, options)).at(-1)!.size!
-  }
-
-  #writeMembers(op: 'sadd' | 'srem' | 'zrem', key: string, given: Variadic): Promise<Written[]> {
-    const [members, options] = splitVariadic(given)
-    return this.#writeAll(
-      members.map((member) => ({ op, key, member })),
-      options,
-    )
-  }
-
-  async #readRange(
-    key: string,
-    kind: Collection,
-    options: PartRange & ReadOptions,
-  ): Promise<Part[]> {
-    const { after: _after, staleMs: _staleMs, timeoutMs: _timeoutMs, ...range } = options
-    const [name, type] = [encodeKey(key), COLLECTIONS[kind]]
-    const lines = await this.#readAllParts(options, (kinds) => kinds.lines(name, type, range))
-    return lines.map((line) => parseElementJson(type, line))
-  }
-
-  async #write(write: Write, options: ConfirmOptions): Promise<Written> {
-    const [written] = await this.#writeAll([write], options)
-    return written!
-  }
-
-  /** As `batch`, for options that were checked as those of another call. */
-  #writeAll(writes: readonly Write[], options: ConfirmOptions): Promise<Written[]> {
-    return this.#calls.batch(this.#control, writes.map(toOperation), options)
-  }
-
-  #readParts<T>(options: ReadOptions, read: (kinds: CollectionsClient) => Promise<T>): Promise<T> {
-    return this.#calls.read(() => read(this.#control.kindsAfter(options)), options)
-  }
-
-  /** All fields or members of a key; none if it is absent. */
-  #readAllParts<T>(
-    options: ReadOptions,
-    read: (kinds: CollectionsClient) => Promise<AsyncIterable<T>>,
-  ): Promise<T[]> {
-    return this.#readParts(options, async (kinds) => {
-      const parts: T[] = []
-      try {
-        for await (const part of await read(kinds)) parts.push(part)
-      } catch (error) {
-        if (!(error instanceof HearsayError && error.code === 'NOT_FOUND')) throw error
-      }
-      return parts
+  async #watchKeys(prefix: string, ofWatch: AbortSignal | undefined, checkpoints: boolean) {
+    const begin = encodeKey(prefix, 'the prefix')
+    const { retryTimeoutMs, signal: ofClient } = this.#calls.settings
+    const signal =
+      ofWatch && ofClient ? AbortSignal.any([ofWatch, ofClient]) : (ofWatch ?? ofClient)
+    const { watchKeyChanges } = await import('./watch.ts')
+    return watchKeyChanges(this.#calls.controlOfWatch(), begin, {
+      retryTimeoutMs,
+      signal,
+      checkpoints,
     })
   }
 }
@@ -602,10 +356,35 @@ export class Client {
 export interface Session extends Client {
   /** Stands for all that the session has written or read so far. Keep it after the last call, for example in a cookie. */
   readonly token: string
+  /** Whether a read with `allowBehind` has been answered before the daemon had all that the session has written or read. */
+  readonly behind: boolean
 }
 
 function refuseInSession(): never {
   throw new TypeError('a session is of one map: call map() and session() on the client')
+}
+
+function preparePut(key: string, value: Value, options: PutOptions): [SentPut, Ask<Written>] {
+  const { ttlMs, fixed, token } = options
+  const operation = toOperation({ op: 'put', key, value, ttlMs, fixed, token } as Write) as SentPut
+  const ask: Ask<Written> = (control, timeoutMs) =>
+    control.put(operation.key, operation.value, {
+      ...withTimeout(options, timeoutMs),
+      ...operation,
+    } as SentOptions)
+  return [operation, ask]
+}
+
+function decodeSiblings(key: string, entry: EntryView | undefined, as: As['as']): Siblings<Value> {
+  const siblings = entry?.siblings ?? []
+  throwIfCollection(key, siblings[0]?.kind)
+  const values = siblings.map(({ value }) => decodeValue(value, as))
+  return withToken(values, entry?.token ?? tokenOfAbsentKey(encodeKey(key)))
+}
+
+/** In a listing, `after` is a key, and nothing to wait for. */
+function pickAnyReadOptions({ deadlineMs, signal, allowBehind }: AnyReadOptions): AnyReadOptions {
+  return { deadlineMs, signal, ...(allowBehind !== undefined && { allowBehind }) }
 }
 
 function encodeListOptions(prefix: string, options: QueryOptions): DelimitedListOptions {

@@ -1,15 +1,16 @@
+import { DEFAULT_MAP } from '../api/maps.ts'
 import { processEnvironment } from '../config/config.ts'
 import { findDaemon } from '../config/find-daemon.ts'
 import type { MapOptions, UrlOptions } from '../config/find-daemon.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import { notReadyError } from '../control/client/http.ts'
 import { ControlClient } from '../control/client/client.ts'
+import { mayRepeat, retry } from '../control/client/retries.ts'
 import { HearsayError, REMOVED_FROM_FLEET } from '../errors.ts'
 import { once } from '../util/once.ts'
 import { validateArguments, CONNECT, rejectMapPattern } from './arguments.ts'
-import { Calls } from './calls.ts'
+import { Calls, MapCalls } from './calls.ts'
 import { Client } from './client.ts'
-import { retryWrite } from './restarts.ts'
 
 /** A restart of the daemon takes far less. */
 const RETRY_TIMEOUT_MS = 10_000
@@ -31,13 +32,23 @@ export interface ConnectOptions extends UrlOptions, MapOptions {
   waitForReady?: boolean
   /** With `waitForReady`: `connect` throws NOT_READY after this time. If absent, it waits forever. */
   readyTimeoutMs?: number
+  /** The default deadline of the client's calls. */
+  deadlineMs?: number
+  /** Ends the client: `connect` and every call throw its reason, watches end, and leases are released. */
+  signal?: AbortSignal
 }
 
 /** The map of the daemon on this machine, or of the one at a URL. Throws NO_DAEMON if none runs. */
 export function connect(options?: ConnectOptions): Promise<Client>
 export async function connect(...args: unknown[]): Promise<Client> {
   const [options = {}] = validateArguments('connect', CONNECT, args) as [ConnectOptions?]
-  const { socket: named, waitForReady = false, readyTimeoutMs = Infinity } = options
+  const {
+    socket: named,
+    waitForReady = false,
+    readyTimeoutMs = Infinity,
+    deadlineMs,
+    signal,
+  } = options
   const retryTimeoutMs = options.retryTimeoutMs ?? options.patienceMs
   if (named === '') {
     throw new HearsayError('BAD_ARGUMENT', 'socket: the path is empty; is a variable not set?')
@@ -49,18 +60,31 @@ export async function connect(...args: unknown[]): Promise<Client> {
   )
   const control = new ControlClient({ ...address, refusesSyncing: waitForReady, onRemoved })
   try {
-    await retryWrite(retryTimeoutMs ?? 0, () => control.id(), true)
+    const probe = control.forAttempt({ signal })
+    await retry(
+      retryTimeoutMs ?? 0,
+      (error) => mayRepeat('idempotent', error),
+      () => probe.id(),
+      signal,
+    )
     // A map that is not held fails here, not at the first use.
-    if (address.map !== undefined) await control.ready()
-    const answer = waitForReady ? await awaitReady(control, readyTimeoutMs) : undefined
+    if (address.map !== undefined) await probe.ready()
+    const answer = waitForReady ? await awaitReady(probe, readyTimeoutMs, signal) : undefined
     if (answer?.ready === false) throw notReadyError(answer)
   } catch (error) {
+    signal?.throwIfAborted()
     throw error instanceof HearsayError && error.code === 'NO_DAEMON' && 'socketPath' in address
       ? withStartHint(error, address.others)
       : error
   }
   const socket = 'url' in address ? address.url : address.socketPath
-  return new Client(control, new Calls(retryTimeoutMs ?? RETRY_TIMEOUT_MS), socket)
+  const calls = new Calls({
+    retryTimeoutMs: retryTimeoutMs ?? RETRY_TIMEOUT_MS,
+    deadlineMs,
+    signal,
+    map: address.map ?? DEFAULT_MAP,
+  })
+  return new Client(new MapCalls(calls, control), socket)
 }
 
 function withStartHint(error: HearsayError, others: string[] = []): HearsayError {

@@ -4,7 +4,9 @@ export type { ConnectOptions } from './connect.ts'
 export type { Client, Session } from './client.ts'
 export type { JsonClient } from './json-client.ts'
 export type {
+  AnyReadOptions,
   AppendOptions,
+  CallOptions,
   ConfirmOptions,
   DeleteOptions,
   GetOptions,

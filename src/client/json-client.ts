@@ -1,8 +1,10 @@
 /** The values of a map as JSON of one type. Any program may have written them, so each one that is read is validated. */
 import type { Written } from '../api/daemon.ts'
+import { isDeepStrictEqual } from 'node:util'
 import { HearsayError, wrongTypeError } from '../errors.ts'
 import { installArgumentChecks, JSON_METHODS } from './arguments.ts'
 import type {
+  AnyReadOptions,
   ListOptions,
   PutOptions,
   ReadOptions,
@@ -37,7 +39,7 @@ interface Tolerance {
 interface TextClient {
   get(key: string, options: ReadOptions): Promise<string | undefined>
   getAll(key: string, options: ReadOptions): Promise<Siblings>
-  getMany(keys: readonly string[]): Promise<(string | undefined)[]>
+  getMany(keys: readonly string[], options: AnyReadOptions): Promise<(string | undefined)[]>
   put(key: string, value: string, options: PutOptions): Promise<Written>
   update(
     key: string,
@@ -75,8 +77,8 @@ export class JsonClient<T, Input = T> {
     return withToken(await this.#parseAll(key, texts), texts.token!)
   }
 
-  async getMany(keys: readonly string[]): Promise<(T | undefined)[]> {
-    const texts = await this.#map.getMany(keys)
+  async getMany(keys: readonly string[], options: AnyReadOptions = {}): Promise<(T | undefined)[]> {
+    const texts = await this.#map.getMany(keys, options)
     return Promise.all(texts.map((text, at) => this.#parseIfPresent(keys[at]!, text)))
   }
 
@@ -85,13 +87,14 @@ export class JsonClient<T, Input = T> {
     return this.#map.put(key, await this.#format(key, value), options)
   }
 
+  /** What `merge` returns as it got it stays as it is stored. What it changes is input of the schema. */
   update(
     key: string,
     merge: (values: T[]) => Input | Promise<Input>,
     options: UpdateOptions = {},
   ): Promise<Written> {
     const mergeTexts = async (texts: string[]): Promise<string> =>
-      this.#format(key, await merge(await this.#parseAll(key, texts)))
+      this.#patch(key, texts, await merge(await this.#parseAll(key, texts)))
     return this.#map.update(key, mergeTexts, options)
   }
 
@@ -129,6 +132,45 @@ export class JsonClient<T, Input = T> {
     if (text === undefined) throw wrongTypeError('the value', 'something that JSON has', value)
     await this.#parse(key, text)
     return text
+  }
+
+  async #patch(key: string, texts: readonly string[], result: Input): Promise<string> {
+    if (texts.length === 0) return this.#format(key, result)
+    // The values are parsed again, because `merge` may have mutated the first ones.
+    const seen = await this.#parseAll(key, texts)
+    const { JsonPatch } = await import('./json-patch.ts')
+    const patch = new JsonPatch(
+      texts.map((text, at) => ({ text, seen: seen[at] })),
+      result,
+    )
+    if (patch.text === undefined)
+      throw wrongTypeError('the value', 'something that JSON has', result)
+    const refuse = (path: readonly unknown[], why: string): never => {
+      throw new HearsayError(
+        'INVALID_VALUE',
+        `the update of ${key} was not written: ${path.join('.') || 'the value'} ${why}`,
+      )
+    }
+    if (patch.roundedAt)
+      refuse(patch.roundedAt, 'is a long number that has moved, and JavaScript has rounded it')
+    const output = await this.#parse(key, patch.text)
+    const ignored = patch.findIgnored(output)
+    if (ignored) refuse(ignored, 'is computed by the schema, so its change would be lost')
+    const altered = patch.findAltered(output)
+    if (altered === undefined) return patch.text
+    // The schema moves parts, as by sorting. The plain result is right if its output is also valid input.
+    if (patch.hasRoundedNumbers || !(await this.#readsAsItself(key, seen)))
+      refuse(altered, 'was not changed, but the schema would read it differently')
+    return this.#format(key, result)
+  }
+
+  async #readsAsItself(key: string, values: readonly T[]): Promise<boolean> {
+    try {
+      const texts = values.map((value) => JSON.stringify(value))
+      return isDeepStrictEqual(await this.#parseAll(key, texts), values)
+    } catch {
+      return false
+    }
   }
 
   async #parse(key: string, text: string): Promise<T> {

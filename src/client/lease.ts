@@ -11,6 +11,10 @@ import type { ControlClient } from '../control/client/client.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
+import { onAbort } from './call.ts'
+import type { Call } from './call.ts'
+import { withTimeout } from './calls.ts'
+import type { MapCalls } from './calls.ts'
 import { createUrlHealthCheck } from './health-check.ts'
 import type { HealthCheck } from './health-check.ts'
 import type { ConfirmOptions } from './options.ts'
@@ -116,6 +120,11 @@ export class LeaseKeeper implements Lease {
     if (!isPermanent && confirmedPut === undefined) return
     await this.release()
     throw status.error
+  }
+
+  releaseOn(signal: AbortSignal): void {
+    const unsubscribe = onAbort(signal, () => void this.release())
+    this.#released.signal.addEventListener('abort', unsubscribe)
   }
 
   async release(): Promise<void> {
@@ -247,4 +256,24 @@ function failureSummary(status: LeaseStatus): string {
 function errorMessageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   return error.message || ((error as NodeJS.ErrnoException).code ?? error.name)
+}
+
+/** `lease` of the client. Its deadline and signal cover the first attempt; the end of the client releases the lease. */
+export async function acquireLease(
+  calls: MapCalls,
+  call: Call,
+  key: Uint8Array,
+  value: Uint8Array,
+  options: LeaseOptions,
+): Promise<Lease> {
+  call.throwIfFailed()
+  const lease = new LeaseKeeper(calls.control, key, value, options)
+  lease.releaseOn(call.signal)
+  if (calls.settings.signal !== undefined) lease.releaseOn(calls.settings.signal)
+  const confirmedPut: Put = (ttlMs) =>
+    calls.attempt(call, options, value.length, (control, timeoutMs) =>
+      control.put(key, value, { ...withTimeout(options, timeoutMs), ttlMs }),
+    )
+  await lease.start(options.wait ? confirmedPut : undefined)
+  return lease
 }

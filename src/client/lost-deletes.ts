@@ -90,7 +90,7 @@ async function keyExistsIfKnown(
     return found || completeness.state !== 'syncing' ? found : undefined
   } catch (error) {
     const code = error instanceof HearsayError ? error.code : undefined
-    if (isOutage(error) || code === 'NOT_READY') return undefined
+    if (isOutage(error) || code === 'NOT_READY' || code === 'NOT_HERE_YET') return undefined
     if (code === 'NO_SUCH_MAP') return false
     throw error
   }

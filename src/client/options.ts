@@ -9,26 +9,44 @@ export interface AsBytes {
   as: 'bytes'
 }
 
+export interface AsText {
+  as?: 'text'
+}
+
 export interface As {
   as?: 'text' | 'bytes'
 }
 
+/** What every call takes, except a watch. A write that one of them ends may be done or not. */
+export interface CallOptions {
+  /** The call throws TIMEOUT after this time, whatever it waits for. If absent, that of the session or of `connect`, or ten minutes. */
+  deadlineMs?: number | undefined
+  /** Ends the call with its reason. */
+  signal?: AbortSignal | undefined
+}
+
+/** What every read takes. */
+export interface AnyReadOptions extends CallOptions {
+  /** In a session: if the daemon cannot catch up within 250 ms, answer with what it has, and set `session.behind`. */
+  allowBehind?: boolean
+}
+
 /** What a read of one key, of any type, waits for. */
-export interface ReadOptions {
+export interface ReadOptions extends AnyReadOptions {
   /** Wait until the write that returned this token has arrived, whichever daemon took it. Throws NOT_HERE_YET. */
   after?: string
   /** Answer only if the data is at most this old. Throws TOO_STALE. */
   staleMs?: number
-  /** How long to wait for other daemons. 10,000 if absent. */
+  /** How long to wait for other daemons, with the time in the queue and the wait of a session. 10,000 if absent. */
   timeoutMs?: number
 }
 
 export interface GetOptions extends ReadOptions, As {}
 
-export interface ConfirmOptions {
+export interface ConfirmOptions extends CallOptions {
   /** Resolve when this many other daemons have the change on disk, too. Throws TOO_FEW_PEERS; the change is made anyway. */
   wait?: number
-  /** How long to wait for other daemons. 10,000 if absent. */
+  /** How long to wait for other daemons, with the time in the queue and the wait of a session. 10,000 if absent. */
   timeoutMs?: number
 }
 
@@ -44,19 +62,18 @@ export interface PutOptions extends DeleteOptions {
   fixed?: boolean
 }
 
-export interface UpdateOptions extends ReadOptions, Omit<PutOptions, 'token'> {}
+export interface UpdateOptions
+  extends Omit<ReadOptions, 'allowBehind'>, Omit<PutOptions, 'token'> {}
 
 export interface AppendOptions extends Omit<PutOptions, 'token'> {
   /** `wait` if absent. `fail` throws MEMORY_FULL. */
   whenFull?: WhenFull
   /** Called before each wait for room or for the daemon. Without it, a full map causes a process warning. */
   onWait?: (cause: HearsayError) => void
-  /** Ends a wait with its reason. */
-  signal?: AbortSignal
 }
 
 /** Chooses among the keys with a prefix. `from` and `before` are whole keys, so they begin with the prefix. */
-export interface QueryOptions {
+export interface QueryOptions extends AnyReadOptions {
   /** Only this key and greater ones. */
   from?: string
   /** Only lesser keys. */
@@ -101,14 +118,16 @@ export interface ScoreRangeOptions extends RangeOptions {
 }
 
 export interface SessionOptions {
-  /** How long each call waits for other daemons. 10,000 if absent. */
+  /** How long each call waits for the daemon to catch up with the session. 10,000 if absent. */
   timeoutMs?: number
+  /** The default for its calls. */
+  deadlineMs?: number
+  /** The default for its reads and watches. A write always waits. */
+  allowBehind?: boolean
 }
 
-export interface ReadyOptions {
+export interface ReadyOptions extends CallOptions {
   waitMs?: number
-  /** Ends the wait with its reason. */
-  signal?: AbortSignal
 }
 
 export interface WatchOptions {

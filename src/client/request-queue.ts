@@ -1,132 +1,162 @@
 /**
- * Limits the requests in flight. The others wait in the order of their calls, and writes that wait behind each other share a
- * request. It uses no timer: a call is sent at once if it can be, also in a test with fake timers.
+ * Limits the requests in flight. Reads and writes have a lane each. So has each cause for which a
+ * request may wait for other daemons, because the waits of one cause become hopeless together.
+ *
+ * A request is sent at once if its lane has room, without a timer, so also in a test with fake timers.
  */
-import type { ControlClient } from '../control/client/client.ts'
-import { hasCode, isTtlUnknown } from '../control/client/retries.ts'
-import type { SentOperation } from '../control/format/mutation-json.ts'
-import { HearsayError } from '../errors.ts'
+import assert from 'node:assert/strict'
+
+// Together with those of leases, these requests are fewer than the 512 that a socket of the daemon takes.
+const PROMPT_REQUESTS_MAX = 32
+/** A waiting lane takes no more of these slots than it leaves free, so one alone takes half. */
+const WAITS_SHARED = 256
+/** The further slots are for the first request of a lane. */
+const WAITS_MAX = 320
 
 /** As many as the daemon has in progress for one request. */
 const SHARED_WRITES_MAX = 1_000
 /** Their keys and values. With JSON's escapes, that stays below the 1 MiB that nginx accepts by default. */
 const SHARED_BYTES_MAX = 256 * 1024
-
 /** While so many calls are in flight, no request begins. More would be no faster, and all are in doubt after a crash of the daemon. */
 const CALLS_IN_FLIGHT_MAX = 2_000
 /** A large write waits until it fits into these bytes in flight, or is alone: the daemon refuses many at once. */
 const BYTES_IN_FLIGHT_MAX = 16 * 1024 * 1024
 
-/** What a call sends. */
 export interface Load {
   bytes: number
-  /** Present if it may share a request with other writes of this client. */
-  shared?: { control: ControlClient; operation: SentOperation } | undefined
+  /** Consecutive jobs with the same value here may share a request. */
+  sharesWith: object | undefined
 }
 
-interface Call extends Load {
-  /** Sends it alone. */
-  ask(): Promise<unknown>
-  resolve(result: unknown): void
-  reject(error: unknown): void
-  next?: Call | undefined
+/** A place in a lane. Clearing `job` withdraws it. */
+export interface Ticket<Job> {
+  job: Job | undefined
+  next?: Ticket<Job> | undefined
 }
 
-export class RequestQueue {
-  readonly #requestsMax: number
-  readonly #inFlight = { requests: 0, calls: 0, bytes: 0 }
+interface Sender<Job> {
+  /** Resolves with the timeout error if the daemon stayed silent. It never rejects. */
+  send(jobs: Job[]): Promise<Error | undefined>
+  /** The jobs that are in no lane yet, and may follow this one in its request. */
+  followers(job: Job): Iterable<Job>
+  /** Fails jobs that would only time out too. */
+  abandon(unsent: Job[], timedOut: Job[], timeout: Error): void
+}
+
+class Lane<Job> {
+  readonly cause: string | undefined
+  readonly inFlight = { requests: 0, calls: 0, bytes: 0 }
   /** How many requests have ended without a timeout. */
-  #ended = 0
-  #first: Call | undefined
-  #last: Call | undefined
+  answered = 0
+  #first: Ticket<Job> | undefined
+  #last: Ticket<Job> | undefined
 
-  constructor(requestsMax: number) {
-    this.#requestsMax = requestsMax
+  constructor(cause?: string) {
+    this.cause = cause
   }
 
-  /** With `shared`, the result must be a `Written`. */
-  run<T>(ask: () => Promise<T>, load: Load = { bytes: 0 }): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const call: Call = { ...load, ask, resolve, reject }
-      if (this.#last === undefined) this.#first = call
-      else this.#last.next = call
-      this.#last = call
-      this.#dispatch()
-    })
+  push(ticket: Ticket<Job>): void {
+    if (this.#first === undefined) this.#first = ticket
+    else this.#last!.next = ticket
+    this.#last = ticket
   }
 
-  #dispatch(): void {
-    while (this.#first !== undefined && this.#hasRoomFor(this.#first))
-      void this.#send(this.#takeRequest())
+  peek(): Job | undefined {
+    while (this.#first !== undefined && this.#first.job === undefined)
+      this.#first = this.#first.next
+    return this.#first?.job
   }
 
-  #hasRoomFor(call: Call): boolean {
-    const { requests, calls, bytes } = this.#inFlight
-    if (requests >= this.#requestsMax || calls >= CALLS_IN_FLIGHT_MAX) return false
-    return (
-      requests === 0 || call.bytes <= SHARED_BYTES_MAX || bytes + call.bytes <= BYTES_IN_FLIGHT_MAX
-    )
+  shift(): Job {
+    const job = this.peek()
+    assert(job !== undefined, 'the lane is empty')
+    this.#first!.job = undefined
+    return job
+  }
+}
+
+export class RequestQueue<Job extends Load> {
+  readonly #sender: Sender<Job>
+  readonly #prompt = { reads: new Lane<Job>(), writes: new Lane<Job>() }
+  /** By cause. A lane is dropped when it has no job and no request. */
+  readonly #waiting = new Map<string, Lane<Job>>()
+  #waits = 0
+
+  constructor(sender: Sender<Job>) {
+    this.#sender = sender
   }
 
-  async #send(calls: readonly Call[]): Promise<void> {
-    const endedBefore = this.#ended
-    this.#account(calls, 1)
-    try {
-      if (calls.length > 1) await this.#sendTogether(calls)
-      else calls[0]!.resolve(await calls[0]!.ask())
-      this.#ended++
-    } catch (error) {
-      // Those that have their answers already ignore it.
-      for (const call of calls) call.reject(error)
-      if (!hasCode(error, 'TIMEOUT')) this.#ended++
-      else if (this.#ended === endedBefore) this.#rejectWaiting(error)
+  add(ticket: Ticket<Job>, kind: 'reads' | 'writes', cause?: string): void {
+    let lane = cause === undefined ? this.#prompt[kind] : this.#waiting.get(cause)
+    if (lane === undefined) this.#waiting.set(cause!, (lane = new Lane(cause)))
+    lane.push(ticket)
+    this.#dispatch(lane)
+  }
+
+  #dispatch(lane: Lane<Job>): void {
+    for (let job = lane.peek(); job !== undefined; job = lane.peek()) {
+      if (!this.#hasRoom(lane, job)) return
+      void this.#send(lane, this.#takeRequest(lane))
     }
-    this.#account(calls, -1)
-    this.#dispatch()
+    if (lane.cause !== undefined && lane.inFlight.requests === 0) this.#waiting.delete(lane.cause)
   }
 
-  #account(calls: readonly Call[], sign: 1 | -1): void {
-    this.#inFlight.requests += sign
-    this.#inFlight.calls += sign * calls.length
-    for (const { bytes } of calls) this.#inFlight.bytes += sign * bytes
+  #hasRoom({ cause, inFlight: { requests, calls, bytes } }: Lane<Job>, job: Job): boolean {
+    if (requests === 0) return cause === undefined || this.#waits < WAITS_MAX
+    const requestsMax = cause === undefined ? PROMPT_REQUESTS_MAX : WAITS_SHARED - this.#waits
+    if (requests >= requestsMax || calls >= CALLS_IN_FLIGHT_MAX) return false
+    return job.bytes <= SHARED_BYTES_MAX || bytes + job.bytes <= BYTES_IN_FLIGHT_MAX
   }
 
-  #take(): Call {
-    const call = this.#first!
-    this.#first = call.next
-    call.next = undefined
-    if (this.#first === undefined) this.#last = undefined
-    return call
-  }
-
-  #takeRequest(): Call[] {
-    const calls = [this.#take()]
-    const { shared } = calls[0]!
-    if (shared === undefined) return calls
-    let { bytes } = calls[0]!
-    while (calls.length < SHARED_WRITES_MAX && this.#first?.shared?.control === shared.control) {
-      bytes += this.#first.bytes
-      if (bytes > SHARED_BYTES_MAX) break
-      calls.push(this.#take())
+  #takeRequest(lane: Lane<Job>): Job[] {
+    const { sharesWith } = lane.peek()!
+    if (sharesWith === undefined) return [lane.shift()]
+    const jobs: Job[] = []
+    let bytes = 0
+    const fits = (job: Job | undefined): boolean =>
+      job?.sharesWith === sharesWith &&
+      jobs.length < SHARED_WRITES_MAX &&
+      (jobs.length === 0 || bytes + job.bytes <= SHARED_BYTES_MAX)
+    while (fits(lane.peek())) {
+      const first = lane.shift()
+      jobs.push(first)
+      bytes += first.bytes
+      for (const follower of this.#sender.followers(first)) {
+        if (!fits(follower)) break
+        jobs.push(follower)
+        bytes += follower.bytes
+      }
     }
-    return calls
+    return jobs
   }
 
-  async #sendTogether(calls: readonly Call[]): Promise<void> {
-    const operations = calls.map(({ shared }) => shared!.operation)
-    for await (const answer of calls[0]!.shared!.control.writeEach(operations)) {
-      const call = calls[answer.line - 1]!
-      if ('written' in answer) call.resolve(answer.written)
-      // `resolve` follows that promise, so a later failure of this request does not settle the call.
-      else if (isTtlUnknown(answer.error)) call.resolve(this.run(() => call.ask()))
-      else call.reject(answer.error)
+  async #send(lane: Lane<Job>, jobs: Job[]): Promise<void> {
+    const answeredBefore = lane.answered
+    this.#account(lane, jobs, 1)
+    const timeout = await this.#sender.send(jobs)
+    if (timeout === undefined) lane.answered++
+    else if (lane.answered === answeredBefore) {
+      // The daemon has answered nothing for a whole timeout. Each few of the other jobs would take that long again.
+      const unsent: Job[] = []
+      while (lane.peek() !== undefined) unsent.push(lane.shift())
+      this.#sender.abandon(unsent, jobs, timeout)
+    }
+    this.#account(lane, jobs, -1)
+    if (lane.cause === undefined) return this.#dispatch(lane)
+    // The lane that has had its slot goes last, so that the lanes take turns.
+    this.#waiting.delete(lane.cause)
+    this.#waiting.set(lane.cause, lane)
+    for (const one of this.#waiting.values()) {
+      if (this.#waits >= WAITS_MAX) break
+      this.#dispatch(one)
     }
   }
 
-  /** The daemon has answered nothing for a whole timeout. Otherwise each few of the waiting calls would take that long again. */
-  #rejectWaiting(cause: unknown): void {
-    const message = 'the call was not sent, because the daemon does not answer earlier ones'
-    const error = new HearsayError('TIMEOUT', message, { cause })
-    while (this.#first !== undefined) this.#take().reject(error)
+  #account({ cause, inFlight }: Lane<Job>, jobs: readonly Job[], sign: 1 | -1): void {
+    inFlight.requests += sign
+    inFlight.calls += sign * jobs.length
+    for (const { bytes } of jobs) inFlight.bytes += sign * bytes
+    if (cause !== undefined) this.#waits += sign
+    assert(this.#waits >= 0 && this.#waits <= WAITS_MAX, 'the waits exceed their slots')
   }
 }

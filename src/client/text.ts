@@ -30,6 +30,7 @@ function encodeUtf8(text: string, what: string): Uint8Array {
 
 /** Bytes that are not UTF-8 become U+FFFD, as everywhere in Node. */
 export function decodeUtf8(bytes: Uint8Array): string {
+  if (bytes instanceof Buffer) return bytes.toString()
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString()
 }
 

@@ -4,8 +4,8 @@
  */
 import type { OrderState, SiblingView } from '../api/daemon.ts'
 import type { ControlClient } from '../control/client/client.ts'
+import { mayRepeat, retry } from '../control/client/retries.ts'
 import { watchAndRecoverDeletes } from './lost-deletes.ts'
-import { retryRead } from './restarts.ts'
 
 export interface KeyChange {
   key: Uint8Array
@@ -30,12 +30,16 @@ export async function* watchKeyChanges(
 ): AsyncGenerator<KeyChange | { order: OrderState }> {
   let isCaughtUp = false
   try {
-    const events = await retryRead(retryTimeoutMs, () =>
-      watchAndRecoverDeletes(control, prefix, {
-        after: '',
-        checkpoints,
-        ...(signal && { signal }),
-      }),
+    const events = await retry(
+      retryTimeoutMs,
+      (error) => mayRepeat('read', error),
+      () =>
+        watchAndRecoverDeletes(control, prefix, {
+          after: '',
+          checkpoints,
+          ...(signal && { signal }),
+        }),
+      signal,
     )
     for await (const { notice, key, entry, cursor, order, wasSeen } of events) {
       if (order !== undefined) yield { order }

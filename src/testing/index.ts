@@ -2,6 +2,7 @@
  * `hearsay/testing`: real daemons for the tests of an application. They run in a child process, so the module loader, the fake
  * timers and the threads of a test runner do not affect them.
  */
+import { setMaxListeners } from 'node:events'
 import { connect, HearsayError } from '../client/index.ts'
 import type { Client } from '../client/index.ts'
 import { HostProcess } from './host-process.ts'
@@ -18,7 +19,7 @@ export interface Fleet<Name extends string = string> {
   heal(): Promise<void>
   /** Resolves when each daemon has every earlier write of those that it can reach. Throws NOT_CONVERGED after a minute. */
   converged(): Promise<void>
-  /** Ends the daemons, and deletes their data. The end of this process does the same. */
+  /** Ends the daemons and their `clients`, with all calls and watches, and deletes the data. The end of this process does the same. */
   stop(): Promise<void>
 }
 
@@ -29,10 +30,16 @@ export async function startFleet<const Name extends string>(
   if (!isListOfNames(names) || names.length > DAEMONS_MAX || new Set(names).size < names.length)
     throw new TypeError(`startFleet takes an array of 1 to ${DAEMONS_MAX} different names`)
   const host = new HostProcess()
+  const stopped = new AbortController()
+  // All clients listen to it while they connect.
+  setMaxListeners(0, stopped.signal)
+  const { signal } = stopped
   try {
     const sockets = await host.ask({ type: 'start', names })
     // The environment may name the map of a daemon outside of the test.
-    const clients = await Promise.all(sockets.map((socket) => connect({ socket, map: 'default' })))
+    const clients = await Promise.all(
+      sockets.map((socket) => connect({ socket, map: 'default', signal })),
+    )
     return {
       clients: Object.fromEntries(names.map((name, at) => [name, clients[at]!])) as Record<
         Name,
@@ -47,7 +54,10 @@ export async function startFleet<const Name extends string>(
       async converged() {
         await host.ask({ type: 'converge' })
       },
-      stop: () => host.stop(),
+      stop() {
+        stopped.abort(new HearsayError('NO_DAEMON', 'the fleet of this client was stopped'))
+        return host.stop()
+      },
     }
   } catch (error) {
     await host.stop()

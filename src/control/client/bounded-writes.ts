@@ -38,7 +38,7 @@ export async function* sendWritesInSizeLimitedRequests<A extends WriteAnswer | G
     resultsSoFar: A[],
   ): Promise<void> {
     const lines = unacknowledgedLines(requestLines, resultsSoFar).map(({ text }) => text)
-    const answer = await requests.open({
+    const answer = await requests.openLines({
       method: 'POST',
       path: writeRequestPath(call),
       headers: { 'content-type': NDJSON },

@@ -11,6 +11,8 @@
  *
  * Streams (`list`, `export`, `watch`, `write`) are read as fast as the caller reads. Leaving a `for await` early ends the
  * request.
+ *
+ * Modules that only a rare method needs are loaded on use, because every application loads this one.
  */
 import type {
   BlockOperation,
@@ -28,7 +30,6 @@ import type {
 } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { checkBytes } from '../../util/check-bytes.ts'
-import { sendWritesInSizeLimitedRequests } from './bounded-writes.ts'
 import { DaemonClient } from './daemon-client.ts'
 import { connectionLostError, readBodyChunks, readBodyLines, readBody } from './http.ts'
 import type { Answer } from './http.ts'
@@ -36,7 +37,7 @@ import { CollectionsClient } from './collections-client.ts'
 import type { Query } from './collections-client.ts'
 import { readSyncStateHeader, parseJsonResponse, RequestSender } from './requests.ts'
 import type { SessionTracker } from './session.ts'
-import type { Call, ClientOptions, Found, Stream } from './requests.ts'
+import type { Attempt, Call, ClientOptions, Found, Stream } from './requests.ts'
 import { isTtlUnknown } from './retries.ts'
 import { parseWriteResponse, parseGroupedWriteResponse, streamWrites } from './streaming-writes.ts'
 import type {
@@ -45,11 +46,9 @@ import type {
   WriteCall,
   WritesOptions,
 } from './streaming-writes.ts'
-import { encodeAppendBody } from '../format/append.ts'
 import type { Appended, Position } from '../format/append.ts'
 import { parseWatchEventJson, parseListingLine } from '../format/entry-json.ts'
 import type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
-import { throwOnTrailingError } from './exported-bytes.ts'
 import { watchWithReconnect } from './reconnecting-watch.ts'
 import type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconnecting-watch.ts'
 import { VALUE_KINDS } from '../../api/data-types.ts'
@@ -172,6 +171,22 @@ export class ControlClient extends DaemonClient {
   /** @internal A client for the same map, whose requests are those of a session. */
   inSession(session: SessionTracker): ControlClient {
     return new ControlClient(this.#requests.deriveOptions(this.#options, { session }))
+  }
+
+  /** @internal The same client, for one attempt at a call. */
+  forAttempt(attempt: Attempt): ControlClient {
+    return new ControlClient(this.#requests.deriveOptions(this.#options, { attempt }))
+  }
+
+  /** @internal Resolves when the daemon has all of the session. It reads no key, so a daemon that is syncing may answer. */
+  async catchUp(): Promise<void> {
+    await this.#requests.fetchBody({
+      method: 'POST',
+      path: '/v1/read',
+      body: '',
+      headers: { 'content-type': header.NDJSON },
+      refusesSyncing: false,
+    })
   }
 
   /**
@@ -309,7 +324,7 @@ export class ControlClient extends DaemonClient {
 
   /** @internal Independent writes in one request, which is not repeated. Each gets its answer, in order. */
   async *writeEach(operations: readonly SentOperation[]): AsyncGenerator<WriteAnswer> {
-    const answer = await this.#requests.open({
+    const answer = await this.#requests.openLines({
       method: 'POST',
       path: '/v1/write',
       headers: { 'content-type': header.NDJSON },
@@ -335,6 +350,7 @@ export class ControlClient extends DaemonClient {
     const { ttlMs: ttl, fixed, dropOldest, producer, sequence, position, wait } = request
     const confirm = wait === undefined ? {} : { wait, timeout: request.timeoutMs }
     const query = { prefix, ttl, fixed, 'drop-oldest': dropOldest, producer, sequence, ...confirm }
+    const { encodeAppendBody } = await import('../format/append.ts')
     const { format, body } = encodeAppendBody(values, position)
     const call: Call = {
       method: 'POST',
@@ -400,6 +416,7 @@ export class ControlClient extends DaemonClient {
 
   /** The export as the bytes of its file. Unlike `export`, it also has keys whose line is longer than a string can be. */
   async exportBytes(range: KeyRange = {}): Promise<Stream<Uint8Array>> {
+    const { throwOnTrailingError } = await import('./exported-bytes.ts')
     const answer = await this.#export(range)
     return {
       completeness: readSyncStateHeader(answer),
@@ -502,9 +519,12 @@ export class ControlClient extends DaemonClient {
     const timeoutMs =
       call.wait === undefined ? this.#requests.timeoutMs : this.#requests.totalTimeoutMs(call)
     const { endpoint } = this.#requests
-    return endpoint.isRemote
-      ? sendWritesInSizeLimitedRequests(this.#requests, timeoutMs, mutations, call)
-      : streamWrites(endpoint, timeoutMs, mutations, call)
+    if (!endpoint.isRemote) return streamWrites(endpoint, timeoutMs, mutations, call)
+    const requests = this.#requests
+    return (async function* () {
+      const { sendWritesInSizeLimitedRequests } = await import('./bounded-writes.ts')
+      yield* sendWritesInSizeLimitedRequests(requests, timeoutMs, mutations, call)
+    })()
   }
 
   #buildGetRequest(key: Uint8Array, options: GetOptions, more: Query = {}): Call {

@@ -53,7 +53,6 @@ import { parseBytesField } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
 import { CLIENT_NETWORK_TIMEOUT_MS } from '../format/limits.ts'
 import { formatQueryString } from '../format/percent.ts'
-import { parseSnapshotLine } from '../format/snapshot-json.ts'
 
 /** The longest `drainTimeout`. */
 const DRAIN_MS_MAX = 3_600_000
@@ -306,6 +305,7 @@ export class DaemonClient {
 
   /** A consistent copy of the store; the manifest comes last. If the store is damaged, it throws STORE_DAMAGED instead. */
   async snapshot(): Promise<AsyncIterable<SnapshotPart>> {
+    const { parseSnapshotLine } = await import('../format/snapshot-json.ts')
     return this.#requests.stream({ method: 'GET', path: '/v1/snapshot' }, parseSnapshotLine)
   }
 

@@ -9,9 +9,11 @@ import type {
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ERROR_CODES, HearsayError, type ErrorCode, REMOVED_FROM_FLEET } from '../../errors.ts'
 import {
+  APPLIED_HEADER,
   COMPLETENESS_HEADER,
   END_MARKER,
   END_MARKER_HEADER,
+  TOKEN_LINE_START,
   VERSION_HEADER,
 } from '../format/headers.ts'
 import type { JsonObject } from '../format/json.ts'
@@ -64,7 +66,12 @@ export interface Call {
   isIncremental?: boolean
   /** An answer of a daemon that is syncing throws NOT_READY, whatever its status. */
   refusesSyncing?: boolean
-  signal?: AbortSignal
+  signal?: AbortSignal | undefined
+  /**
+   * Called when a write with `wait` is applied, and returns the signal for the rest of the request. Never
+   * called at a URL, because some proxies take the interim response for the final one.
+   */
+  onApplied?: (() => AbortSignal) | undefined
 }
 
 export interface Answer {
@@ -133,6 +140,7 @@ function sendRequestWithBody(
  */
 function isSafeToResend(request: InFlightRequest, call: Call, error: unknown): boolean {
   const { sent, timeout, status } = request
+  if (call.signal?.aborted === true) return false
   if (call.isIncremental === true || !(sent.reusedSocket || timeout.hasPaused)) return false
   const code = ((error as Error).cause as { code?: string } | undefined)?.code
   if (code === 'ECONNRESET') return call.method === 'GET'
@@ -141,17 +149,26 @@ function isSafeToResend(request: InFlightRequest, call: Call, error: unknown): b
 
 /** Begins a request whose body the caller writes. */
 export function send(endpoint: Endpoint, call: Call, keepAliveAgent?: Agent): InFlightRequest {
-  const { method, path, signal } = call
+  const { method, path, timeoutMs } = call
+  // Node would throw only when the request exists, and that would be left without a listener for its errors.
+  if (!Number.isFinite(timeoutMs) || timeoutMs < 0)
+    throw new HearsayError(
+      'BAD_REQUEST',
+      'timeoutMs must be a finite number of milliseconds from 0',
+    )
+  const onApplied = endpoint.isRemote ? undefined : call.onApplied
   const body = call.body === undefined ? {} : { 'content-length': Buffer.byteLength(call.body) }
   // The client closes the connection, even if it is for one request only. If a daemon refuses a body before its end and
   // closes the connection while data is unread, the refusal is lost.
-  const headers = { connection: 'keep-alive', ...call.headers, ...body }
+  const headers = {
+    connection: 'keep-alive',
+    ...call.headers,
+    ...body,
+    ...(onApplied && { [APPLIED_HEADER]: 'true' }),
+  }
   const sent = endpoint.request({ path, method, headers, agent: keepAliveAgent ?? false })
-  const abort = (): void => void sent.destroy()
-  if (signal?.aborted === true) abort()
-  signal?.addEventListener('abort', abort)
-  sent.once('close', () => signal?.removeEventListener('abort', abort))
-  const { timeoutMs } = call
+  if (call.signal !== undefined) destroyOnAbort(sent, call.signal)
+  if (onApplied !== undefined) sent.once('information', () => destroyOnAbort(sent, onApplied()))
   // The reader of an answer that has begun does not get the errors of the request.
   let awaited: ClientRequest | IncomingMessage = sent
   sent.once('response', (message) => (awaited = message))
@@ -173,6 +190,13 @@ export function send(endpoint: Endpoint, call: Call, keepAliveAgent?: Agent): In
   const request: InFlightRequest = { sent, answered, timeout }
   sent.once('response', ({ statusCode }) => (request.status = statusCode))
   return request
+}
+
+function destroyOnAbort(sent: ClientRequest, signal: AbortSignal): void {
+  const abort = (): void => void sent.destroy()
+  if (signal.aborted) return abort()
+  signal.addEventListener('abort', abort)
+  sent.once('close', () => signal.removeEventListener('abort', abort))
 }
 
 /**
@@ -201,6 +225,13 @@ const withoutSession = new WeakSet<IncomingMessage>()
 /** The response to a request of a session has no token. */
 export function markSessionIgnored(message: IncomingMessage): void {
   withoutSession.add(message)
+}
+
+const tokenListeners = new WeakMap<IncomingMessage, (token: string) => void>()
+
+/** `listener` gets the session token in the last line of the response, if `readBodyLines` reads one. */
+export function onTokenInBody(message: IncomingMessage, listener: (token: string) => void): void {
+  tokenListeners.set(message, listener)
 }
 
 /** Checks that a response comes from hearsay, and turns an error status into a `HearsayError`. */
@@ -275,11 +306,37 @@ export async function readBody(answer: Answer): Promise<Buffer> {
 }
 
 /** The lines of the body without heartbeats. Throws the error that a failure line contains. */
-export async function* readBodyLines(answer: Answer): AsyncGenerator<string> {
+export function readBodyLines(answer: Answer): AsyncGenerator<string> {
+  const onToken = tokenListeners.get(answer.message)
+  return onToken === undefined ? readLines(answer) : readLinesAndToken(answer, onToken)
+}
+
+/** The line of the token also follows a failure line, so that is thrown at the end. */
+async function* readLinesAndToken(
+  answer: Answer,
+  onToken: (token: string) => void,
+): AsyncGenerator<string> {
+  let failure: HearsayError | undefined
+  try {
+    for await (const text of readLines(answer, (error) => (failure = error))) {
+      if (text.startsWith(TOKEN_LINE_START))
+        onToken((JSON.parse(text) as { session: string }).session)
+      else yield text
+    }
+  } catch (error) {
+    throw failure ?? error
+  }
+  if (failure !== undefined) throw failure
+}
+
+async function* readLines(
+  answer: Answer,
+  onFailure?: (error: HearsayError) => void,
+): AsyncGenerator<string> {
   const splitter = new LineSplitter(ANSWER_BYTES_MAX)
   for await (const chunk of readBodyChunks(answer)) {
     for (const line of splitter.push(chunk)) {
-      const text = lineTextOrThrow(line)
+      const text = lineTextOrThrow(line, onFailure)
       if (text !== '') yield text
     }
   }
@@ -299,14 +356,17 @@ function isJson(text: string): boolean {
   }
 }
 
-function lineTextOrThrow(line: Line): string {
+/** A failure line gives an empty text if `onFailure` takes its error. */
+function lineTextOrThrow(line: Line, onFailure?: (error: HearsayError) => void): string {
   if (line.fault !== undefined) {
     throw new HearsayError('DAEMON_FAILED', `line ${line.number} of the answer is ${line.fault}`)
   }
   // The server begins no other line with this name.
-  if (line.text.startsWith('{"error":'))
-    throw parseErrorJson((JSON.parse(line.text) as JsonObject).error)
-  return line.text
+  if (!line.text.startsWith('{"error":')) return line.text
+  const error = parseErrorJson((JSON.parse(line.text) as JsonObject).error)
+  if (onFailure === undefined) throw error
+  onFailure(error)
+  return ''
 }
 
 /** The chunks of the body. If it is truncated, it throws DAEMON_FAILED. */

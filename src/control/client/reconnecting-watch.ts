@@ -121,7 +121,8 @@ async function reopenWatch(
       return await watch({ after }, signal)
     } catch (error) {
       if (hasErrorCode(error, 'BAD_REQUEST')) break
-      if (!isOutage(error)) throw error
+      // The daemon of a session may have to catch up after its restart.
+      if (!isOutage(error) && !hasErrorCode(error, 'NOT_HERE_YET')) throw error
     }
   }
   throw loss

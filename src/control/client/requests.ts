@@ -8,7 +8,7 @@ import { HearsayError } from '../../errors.ts'
 import { endpointOf } from './endpoint.ts'
 import { readBody, readBodyLines, readErrorResponse, sendAndAwaitHeaders } from './http.ts'
 import type { Answer, Call as HttpCall, Endpoint } from './http.ts'
-import type { SessionTracker } from './session.ts'
+import type { SessionAttempt, SessionTracker } from './session.ts'
 import * as header from '../format/headers.ts'
 import { isMapScopedPath } from '../format/map-path.ts'
 import { findRoute } from '../format/routes.ts'
@@ -33,12 +33,20 @@ export interface ClientOptions extends UrlOptions, MapOptions {
   view?: string
   /** @internal Every request about keys is one of this session. */
   session?: SessionTracker
+  /** @internal */
+  attempt?: Attempt
 }
+
+/** @internal What holds for one attempt at a call of `hearsay/client`. */
+export interface Attempt extends SessionAttempt, Pick<HttpCall, 'signal' | 'onApplied'> {}
 
 export type Call = Omit<HttpCall, 'timeoutMs'> & { timeoutMs?: number }
 
 /** The connections that the client of a map shares with the one that made it. A daemon takes fewer connections than it has maps. */
-const shared = new WeakMap<ClientOptions, { kept: Agent; endpoint?: Endpoint }>()
+const shared = new WeakMap<
+  ClientOptions,
+  { kept: Agent; endpoint?: Endpoint; address?: DaemonAddress }
+>()
 
 /** The releases before named maps. */
 const WITHOUT_MAPS = /^0\.[0-3]\./
@@ -50,6 +58,8 @@ export class RequestSender {
   readonly #view: string | undefined
   readonly #onRemoved: (() => void) | undefined
   readonly #kept: Agent
+  readonly #attempt: Attempt | undefined
+  readonly #inSession: boolean
   readonly #withoutSession: Endpoint
   /** How long to wait for answers that need no other machine. */
   readonly timeoutMs: number
@@ -57,12 +67,15 @@ export class RequestSender {
   constructor(options: ClientOptions) {
     const { socketPath, url, map, timeoutMs = CLIENT_TIMEOUT_MS, refusesSyncing } = options
     this.address =
-      socketPath !== undefined && url === undefined
+      shared.get(options)?.address ??
+      (socketPath !== undefined && url === undefined
         ? { socketPath, ...(map === undefined ? {} : { map }) }
-        : findDaemon(processEnvironment(), { ...options, socket: socketPath })
+        : findDaemon(processEnvironment(), { ...options, socket: socketPath }))
     const { kept, endpoint = endpointOf(this.address) } = shared.get(options) ?? {}
-    const { session } = options
-    this.endpoint = session?.wrap(endpoint) ?? endpoint
+    const { session, attempt } = options
+    this.#attempt = attempt
+    this.#inSession = session !== undefined
+    this.endpoint = session?.wrap(endpoint, attempt) ?? endpoint
     this.#withoutSession = endpoint
     this.#kept =
       kept ??
@@ -75,16 +88,22 @@ export class RequestSender {
     this.#view = options.view
     this.#onRemoved = options.onRemoved
     this.timeoutMs =
-      timeoutMs + (session === undefined ? 0 : (session.timeoutMs ?? WAIT_TIMEOUT_MS))
+      timeoutMs +
+      (session === undefined
+        ? 0
+        : Math.max(attempt?.sessionTimeoutMs ?? 0, session.timeoutMs ?? WAIT_TIMEOUT_MS))
   }
 
   /** @internal The options of a client for another map, view or session of the same daemon. */
   deriveOptions(
     own: ClientOptions,
-    other: Pick<ClientOptions, 'map' | 'view' | 'session'>,
+    other: Pick<ClientOptions, 'map' | 'view' | 'session' | 'attempt'>,
   ): ClientOptions {
     const options = { ...own, ...this.address, ...other }
-    const ofSameMap = other.map === undefined && { endpoint: this.#withoutSession }
+    const ofSameMap = other.map === undefined && {
+      endpoint: this.#withoutSession,
+      address: this.address,
+    }
     shared.set(options, { kept: this.#kept, ...ofSameMap })
     return options
   }
@@ -124,15 +143,25 @@ export class RequestSender {
     let { path } = call
     if (this.#view !== undefined && isKeyRead(call))
       path += `${path.includes('?') ? '&' : '?'}view=${encodeURIComponent(this.#view)}`
+    const { signal, onApplied } = this.#attempt ?? {}
     const answer = await sendAndAwaitHeaders(
       this.endpoint,
-      { timeoutMs: this.timeoutMs, refusesSyncing, ...call, path },
+      { timeoutMs: this.timeoutMs, refusesSyncing, signal, onApplied, ...call, path },
       kept,
     )
     const isWrite = call.method !== 'GET' && call.method !== 'HEAD' && !isKeyRead(call)
     if (isWrite && answer.header(header.WARNING_HEADER) === 'REMOVED_FROM_FLEET')
       this.#onRemoved?.()
     return answer
+  }
+
+  /** As `open`, for a response that `readBodyLines` reads. */
+  openLines(call: Call): Promise<Answer> {
+    if (!this.#inSession) return this.open(call)
+    return this.open({
+      ...call,
+      headers: { ...call.headers, [header.TOKEN_IN_BODY_HEADER]: 'true' },
+    })
   }
 
   /** Sends a request, and reads its whole response. */
@@ -149,7 +178,7 @@ export class RequestSender {
 
   /** Sends a request whose response is lines, which are read as fast as the caller takes them. */
   async stream<T>(call: Call, decode: (line: string) => T): Promise<Stream<T>> {
-    const answer = await this.open({ ...call, stream: true }).catch((error: unknown) => {
+    const answer = await this.openLines({ ...call, stream: true }).catch((error: unknown) => {
       call.signal?.throwIfAborted()
       throw error
     })

@@ -4,7 +4,7 @@ import type { BlockOperation, Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
 import type { SentOperation } from '../format/mutation-json.ts'
-import { isRateLimited } from './proxy-error.ts'
+import { isGatewayError, isRateLimited } from './proxy-error.ts'
 
 const RETRY_MS = 100
 /** After OVERLOADED the delay doubles up to this, or the retries of many calls would keep the daemon so. */
@@ -47,22 +47,41 @@ export function isTtlUnknown(error: unknown): boolean {
   return hasCode(error, 'BAD_REQUEST') && (error as Error).message.includes('unknown field "ttlMs"')
 }
 
-/** Repeats `ask` while `mayRepeat` accepts its error. `timeoutMs` after the first one, it throws the last. */
+export type Repeatable = 'read' | 'idempotent' | 'write'
+
+/**
+ * Whether `hearsay/client` sends a request again. A gateway error does not say whether a daemon has
+ * acted, so only an idempotent write is repeated after it. After a broken connection only a read is.
+ */
+export function mayRepeat(kind: Repeatable, error: unknown): boolean {
+  if (failedBeforeDaemonActed(error) || hasCode(error, 'OVERLOADED')) return true
+  if (kind === 'read') return hasCode(error, 'DAEMON_FAILED', 'NOT_READY')
+  return kind === 'idempotent' && isGatewayError(error)
+}
+
+/** `lastMs` is 0 before the first retry. */
+export function nextRetryDelayMs(error: unknown, lastMs: number): number {
+  if (!hasCode(error, 'OVERLOADED')) return RETRY_MS
+  return Math.min(Math.max(2 * lastMs, RETRY_MS), OVERLOADED_RETRY_MS_MAX)
+}
+
+/** Repeats `ask` while `isRepeatable` accepts its error. `timeoutMs` after the first one, it throws the last. */
 export async function retry<T>(
   timeoutMs: number,
-  mayRepeat: (error: unknown) => boolean,
+  isRepeatable: (error: unknown) => boolean,
   ask: () => Promise<T>,
+  signal?: AbortSignal,
 ): Promise<T> {
   let until: number | undefined
-  for (let delayMs = RETRY_MS / 2; ;) {
+  for (let delayMs = 0; ;) {
+    signal?.throwIfAborted()
     try {
       return await ask()
     } catch (error) {
+      signal?.throwIfAborted()
       until ??= performance.now() + timeoutMs
-      if (!mayRepeat(error) || performance.now() >= until) throw error
-      delayMs = hasCode(error, 'OVERLOADED')
-        ? Math.min(2 * delayMs, OVERLOADED_RETRY_MS_MAX)
-        : RETRY_MS
+      if (!isRepeatable(error) || performance.now() >= until) throw error
+      delayMs = nextRetryDelayMs(error, delayMs)
     }
     await setTimeout(delayMs)
   }

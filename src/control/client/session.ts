@@ -13,9 +13,9 @@ import {
   splitSessionToken,
   supersedes,
 } from '../../api/session-token.ts'
-import { SESSION_HEADER } from '../format/headers.ts'
+import { ALLOW_BEHIND_HEADER, BEHIND_HEADER, SESSION_HEADER } from '../format/headers.ts'
 import { isSessionPath } from '../format/map-path.ts'
-import { markSessionIgnored } from './http.ts'
+import { markSessionIgnored, onTokenInBody } from './http.ts'
 import type { Endpoint } from './http.ts'
 
 /** A read in a view shows the moment at which the view was opened, which the session has waited for. */
@@ -30,6 +30,12 @@ export interface SessionOptions {
   onRun?: ((run: string) => void) | undefined
 }
 
+/** What differs between the requests of one session. */
+export interface SessionAttempt {
+  sessionTimeoutMs?: number | undefined
+  allowsBehind?: boolean | undefined
+}
+
 /** An open position means more as time passes, so a request covers the entries that it brought, and not equal ones. */
 interface Entry {
   position: string
@@ -37,11 +43,13 @@ interface Entry {
 
 export class SessionTracker {
   readonly timeoutMs: number | undefined
+  /** Whether a response has been marked as behind. */
+  wasBehind = false
   readonly #onToken: SessionOptions['onToken']
   readonly #onRun: SessionOptions['onRun']
   readonly #byRun = new Map<string, Entry>()
-  /** The open positions of the responses that are being read. No later response replaces them. */
-  readonly #streams = new Map<IncomingMessage, string>()
+  /** The positions of the responses whose exact token is still to come. No later response replaces them. */
+  readonly #streams = new Map<IncomingMessage, string[]>()
 
   /** Throws BAD_TOKEN. */
   constructor(token = NEW_SESSION, { timeoutMs, onToken, onRun }: SessionOptions = {}) {
@@ -61,13 +69,16 @@ export class SessionTracker {
       .concat(...this.#streams.values())
   }
 
-  /** Whether all its positions are of this run of a daemon, which then serves it without a wait. */
-  isAt(run: string | undefined): boolean {
-    return this.#positions.every((position) => runOf(position) === run)
+  /** If there is none, this run of a daemon serves the session without a wait. */
+  runsOtherThan(run: string | undefined): string[] {
+    return this.#positions.map(runOf).filter((other) => other !== run)
   }
 
   /** The same endpoint for the requests of this session. */
-  wrap(endpoint: Endpoint): Endpoint {
+  wrap(endpoint: Endpoint, attempt: SessionAttempt = {}): Endpoint {
+    const timeoutMs = attempt.sessionTimeoutMs ?? this.timeoutMs
+    const timeout = timeoutMs === undefined ? '' : `; timeout=${timeoutMs}`
+    const behind = attempt.allowsBehind === true && { [ALLOW_BEHIND_HEADER]: 'true' }
     return {
       name: endpoint.name,
       isRemote: endpoint.isRemote,
@@ -76,11 +87,10 @@ export class SessionTracker {
       request: (outgoing) => {
         if (!isSessionPath(outgoing.path) || IN_VIEW.test(outgoing.path))
           return endpoint.request(outgoing)
-        // One that its reader has left emits `close` only later, and this request must cover it.
+        // A stream that its reader has left emits `close` only later, and this request must cover it.
         for (const stream of this.#streams.keys()) if (isOver(stream)) this.#endStream(stream)
         const sent = new Set(this.#byRun.values())
-        const timeout = this.timeoutMs === undefined ? '' : `; timeout=${this.timeoutMs}`
-        const headers = { ...outgoing.headers, [SESSION_HEADER]: this.token + timeout }
+        const headers = { ...outgoing.headers, ...behind, [SESSION_HEADER]: this.token + timeout }
         return endpoint
           .request({ ...outgoing, headers })
           .once('response', (response) => this.#onResponse(response, sent))
@@ -91,24 +101,30 @@ export class SessionTracker {
   #onResponse(response: IncomingMessage, sent: ReadonlySet<Entry>): void {
     const next = response.headers[SESSION_HEADER]
     if (typeof next !== 'string') return markSessionIgnored(response)
-    this.#onRun?.(runOf(next))
+    // The position of the daemon is the last. Others are those that it lacks (S6 behind-keeps-positions).
+    const positions = next.split('.')
+    this.#onRun?.(runOf(positions.at(-1)!))
+    this.wasBehind ||= response.headers[BEHIND_HEADER] !== undefined
     for (const [run, entry] of this.#byRun) if (sent.has(entry)) this.#byRun.delete(run)
-    if (!isOpenPosition(next)) return this.#take(next)
-    this.#streams.set(response, next)
+    if (!positions.some(isOpenPosition)) return this.#take(positions)
+    this.#streams.set(response, positions)
     this.#onToken?.(this.token)
-    const end = (): void => this.#endStream(response)
-    response.once('end', end).once('close', end)
+    onTokenInBody(response, (token) => this.#endStream(response, token))
+    // Without a trailer, the reader may still come to a token in the body.
+    response.once('end', () => {
+      if (response.trailers[SESSION_HEADER] !== undefined) this.#endStream(response)
+    })
   }
 
-  #endStream(response: IncomingMessage): void {
+  #endStream(response: IncomingMessage, exact = response.trailers[SESSION_HEADER]): void {
     const open = this.#streams.get(response)
     if (open === undefined) return
     this.#streams.delete(response)
-    this.#take(response.trailers[SESSION_HEADER] ?? open)
+    this.#take(exact?.split('.') ?? open)
   }
 
-  #take(position: string): void {
-    this.#keep(position)
+  #take(positions: readonly string[]): void {
+    for (const position of positions) this.#keep(position)
     this.#onToken?.(this.token)
   }
 

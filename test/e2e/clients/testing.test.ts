@@ -44,6 +44,20 @@ describe('hearsay/testing', () => {
     await assert.rejects(fleet.heal(), { code: 'NO_DAEMON' })
   })
 
+  it('ends the watches, leases and calls of its clients when it stops', async () => {
+    fleet = await startFleet(['a', 'b', 'c'])
+    const a = fleet.clients.a
+    const lease = await a.lease('k', 'v')
+    const watch = a.session().watch('k')
+    await watch.next()
+    const next = watch.next()
+    const waiting = assert.rejects(a.put('w', 'v', { wait: 3, timeoutMs: 60_000 }), /was stopped/)
+    await fleet.stop()
+    await waiting
+    assert.deepEqual([(await next).done, lease.held], [true, false])
+    await assert.rejects(a.get('k'), { code: 'NO_DAEMON', message: /was stopped/ })
+  })
+
   it('refuses names that make no fleet', async () => {
     for (const names of [[], ['a', 'a'], 3])
       await assert.rejects(startFleet(names as never), TypeError)

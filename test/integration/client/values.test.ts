@@ -55,6 +55,30 @@ describeEachMap('Node client: values', (world) => {
     assert.deepEqual([[...only!.value], only!.expiresAt! > Date.now(), more], [[0, 255], true, []])
   })
 
+  it('runs the updates of a key in turn, also those of many sessions, and in order with its puts', async () => {
+    const guests = Array.from({ length: 200 }, (_, at) => `${at}`)
+    await Promise.all([
+      map.put('party', 'host'),
+      ...guests.map((guest, at) =>
+        (at % 2 === 0 ? map : map.session()).update('party', async (all) => [...all, guest].join()),
+      ),
+    ])
+    assert.deepEqual(await map.getAll('party'), [['host', ...guests].join()])
+    await Promise.all([map.update('party', () => 'over'), map.put('party', 'last')])
+    assert.deepEqual(await map.getAll('party'), ['last'])
+  })
+
+  it('lets a merge write its own key, and goes on after one that never ends', async () => {
+    await map.update('nested', async () => {
+      await map.update('nested', () => 'inner')
+      return 'outer'
+    })
+    assert.deepEqual(await sorted('nested'), ['inner', 'outer'])
+    const stuck = map.update('nested', () => new Promise(() => undefined), { deadlineMs: 50 })
+    await Promise.all([assert.rejects(stuck, { code: 'TIMEOUT' }), map.put('nested', 'later')])
+    assert.deepEqual(await sorted('nested'), ['later'])
+  })
+
   it('writes nothing if the merge fails or returns nothing', async () => {
     await map.put('kept', 'v')
     await assert.rejects(

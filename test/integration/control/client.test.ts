@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer as createHttpServer } from 'node:http'
+import { createServer as createHttpServer, type ServerResponse } from 'node:http'
 import { createServer, type Server, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -163,13 +163,13 @@ describe('control API clients', () => {
 
   it('extend the timeout only by the time that the daemon may wait for peers', async () => {
     const noRetry = new ControlClient({ socketPath, timeoutMs: 50 })
-    // Answers come much later than this client waits for the daemon itself.
+    // The answers come only after later requests, which wait for no peer, have timed out.
+    const held: ServerResponse[] = []
     const late = createHttpServer((request, response) => {
       request.resume()
-      setTimeout(() => response.writeHead(200, EMPTY).end('{}\n'), 400)
+      if (request.url !== '/v1/status') held.push(response)
     })
     await open(late)
-    await assert.rejects(noRetry.status(), { code: 'TIMEOUT' })
     const [key, value, timeoutMs] = [utf8('k'), utf8('v'), 60_000]
     const confirmed = { wait: 1, timeoutMs }
     const waiting: Promise<unknown>[] = [
@@ -183,8 +183,13 @@ describe('control API clients', () => {
       noRetry.converged({ timeoutMs }),
       noRetry.convergedFleet({ timeoutMs }),
     ]
+    const settled = Promise.allSettled(waiting)
+    await until('all requests', () => held.length === waiting.length)
+    for (let times = 0; times < 3; times++)
+      await assert.rejects(noRetry.status(), { code: 'TIMEOUT' })
     // The answers are empty, so some are refused for that.
-    const ends = await Promise.allSettled(waiting)
+    for (const response of held) response.writeHead(200, EMPTY).end('{}\n')
+    const ends = await settled
     const codes = ends.map((end) => end.status === 'rejected' && (end.reason as HearsayError).code)
     assert.ok(!codes.includes('TIMEOUT'), codes.join(' '))
   })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { addAbortSignal, PassThrough, Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
-import { Calls } from '../../../src/client/calls.ts'
+import { Calls, MapCalls } from '../../../src/client/calls.ts'
 import { Client } from '../../../src/client/client.ts'
 import type { WatchOptions } from '../../../src/client/index.ts'
 import { watchKeyChanges, type KeyChange } from '../../../src/client/watch.ts'
@@ -120,7 +120,10 @@ function watching(options: Pick<WatchOptions, 'changesOnly' | 'signal'> = {}) {
       addAbortSignal(signal!, events),
     get: async (_key: Uint8Array) => ABSENT,
   }
-  const map = new Client(daemon as unknown as ControlClient, new Calls(0), '')
+  const map = new Client(
+    new MapCalls(new Calls({ retryTimeoutMs: 0 }), daemon as unknown as ControlClient),
+    '',
+  )
   const seen: string[] = []
   const read = async (): Promise<void> => {
     for await (const { key, value } of map.watch('', options)) {

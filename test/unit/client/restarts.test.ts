@@ -1,7 +1,8 @@
 /** How long the small client waits for a daemon that is away, and which calls it repeats. */
 import assert from 'node:assert/strict'
 import { connect } from '../../../src/client/index.ts'
-import { retryWrite, retryRead } from '../../../src/client/restarts.ts'
+import { Calls, MapCalls } from '../../../src/client/calls.ts'
+import { ControlClient } from '../../../src/control/client/client.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { ScriptedSocket } from '../../harness/scripted-socket.ts'
 import { NOW } from '../../harness/status-fixture.ts'
@@ -9,6 +10,11 @@ import { useStoppedTime } from '../../harness/stopped-time.ts'
 
 describe('Node client (daemon down)', () => {
   const time = useStoppedTime()
+  const callsFor = (retryTimeoutMs: number) =>
+    new MapCalls(new Calls({ retryTimeoutMs }), new ControlClient({ socketPath: 'unused' }))
+  const retryRead = (ms: number, ask: () => never) => callsFor(ms).read({}, ask)
+  const retryWrite = (ms: number, ask: () => never) =>
+    callsFor(ms).write({ op: 'persist', key: Uint8Array.of(1) }, {}, ask)
 
   for (const [what, call, code, times] of [
     ['a write', retryWrite, 'NO_DAEMON', [0, 100, 200]],
