@@ -1,5 +1,6 @@
 /** How a client sends a request to a daemon, and reads the answer. */
 import type { Agent } from 'node:http'
+import type { Duplex } from 'node:stream'
 import type { Completeness, DotView, SiblingView } from '../../api/daemon.ts'
 import { processEnvironment } from '../../config/config.ts'
 import { findDaemon } from '../../config/find-daemon.ts'
@@ -79,11 +80,13 @@ export class RequestSender {
     this.#withoutSession = endpoint
     this.#kept =
       kept ??
-      this.endpoint.newAgent({
-        keepAlive: true,
-        maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
-        timeout: CLIENT_IDLE_MS,
-      })
+      closeOnUnaskedData(
+        this.endpoint.newAgent({
+          keepAlive: true,
+          maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
+          timeout: CLIENT_IDLE_MS,
+        }),
+      )
     this.#refusesSyncing = refusesSyncing === true
     this.#view = options.view
     this.#onRemoved = options.onRemoved
@@ -198,6 +201,21 @@ export class RequestSender {
 
 function isKeyRead({ method, path }: Call): boolean {
   return findRoute(method, path)?.takesView === true
+}
+
+/**
+ * A stopping daemon sends STOPPING on an idle connection before it closes that. Node 20 discards the
+ * data and reuses the connection, which would leave the next write in doubt.
+ */
+function closeOnUnaskedData(agent: Agent): Agent {
+  const [keep, reuse] = [agent.keepSocketAlive.bind(agent), agent.reuseSocket.bind(agent)]
+  agent.keepSocketAlive = (socket) => keep(socket.on('data', destroy))
+  agent.reuseSocket = (socket, request) => reuse(socket.off('data', destroy), request)
+  return agent
+}
+
+function destroy(this: Duplex): void {
+  this.destroy()
 }
 
 export function parseJsonResponse(body: Buffer): JsonObject {

@@ -6,16 +6,20 @@
  * 2. Each further response has `Connection: close`, which retires the connections of busy clients.
  * 3. A connection that stays idle gets STOPPING unasked. That answers a request which crosses it.
  */
+import { unlink } from 'node:fs/promises'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { Server as NetServer } from 'node:net'
 import type { Socket } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
 import { Server as TlsServer } from 'node:tls'
+import { CLOSE_GRACE_MS } from '../../api/limits.ts'
 import { stoppingError } from './context.ts'
 import { endWithError } from './no-route.ts'
 
 /** A busy client reuses its connection within this time, and then gets a regular response. */
 const IDLE_MS = 100
+/** A new connection is about to carry a request, whose client would not repeat it if its write failed. */
+const UNUSED_MS = CLOSE_GRACE_MS / 2
 /** After a longer turn of the event loop, new connections may be in the backlog. */
 const SHORT_TURN_MS = 1
 /** Under a flood of connections the backlog never empties. */
@@ -23,7 +27,8 @@ const ACCEPT_TURNS_MAX = 1_000
 
 interface Connection {
   responses: Set<ServerResponse>
-  idleSince: number
+  /** From when it counts as idle, unless it has a response in progress. */
+  idleAt: number
   farewell?: NodeJS.Timeout
 }
 
@@ -52,6 +57,9 @@ export class ConnectionDrain {
         if (!response.headersSent) response.setHeader('connection', 'close')
       this.#closeWhenIdle(socket, connection)
     }
+    const address = this.#server.address()
+    // Without its file, a unix socket gets no further connection. A TCP port has no such step.
+    if (typeof address === 'string') await unlink(address).catch(() => undefined)
     await this.#acceptBacklog()
     // The method of the HTTP server would also destroy the idle connections.
     NetServer.prototype.close.call(this.#server)
@@ -69,7 +77,7 @@ export class ConnectionDrain {
   }
 
   #track(socket: Socket): void {
-    const connection: Connection = { responses: new Set(), idleSince: performance.now() }
+    const connection: Connection = { responses: new Set(), idleAt: performance.now() + UNUSED_MS }
     this.#connections.set(socket, connection)
     socket.once('close', () => {
       clearTimeout(connection.farewell)
@@ -86,7 +94,7 @@ export class ConnectionDrain {
     connection.responses.add(response)
     response.once('close', () => {
       connection.responses.delete(response)
-      connection.idleSince = performance.now()
+      connection.idleAt = performance.now() + IDLE_MS
       this.#closeWhenIdle(socket, connection)
     })
   }
@@ -97,7 +105,7 @@ export class ConnectionDrain {
       if (!socket.writable) return void socket.destroy()
       endWithError(socket, this.#version, '503 Service Unavailable', stoppingError())
     }
-    const restMs = connection.idleSince + IDLE_MS - performance.now()
+    const restMs = connection.idleAt - performance.now()
     if (restMs > 0) connection.farewell = setTimeout(sayFarewell, restMs)
     else sayFarewell()
   }

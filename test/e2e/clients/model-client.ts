@@ -51,9 +51,9 @@ const proxied = await connect({ url, tokenFile, retryTimeoutMs })
 const far = await connect({ socket: farSocket })
 const writers = {
   socket: direct,
-  'socket-session': direct.session(),
+  'socket-session': direct.session(null, { timeoutMs: 1_000 }),
   proxy: proxied,
-  'proxy-session': proxied.session(),
+  'proxy-session': proxied.session(null, { timeoutMs: 1_000 }),
 }
 
 function violate(rule: string, what: string): void {

@@ -66,8 +66,9 @@ describe('the Node client, compared with a model', () => {
     client.once('close', () => (said.hasExited = true))
     const rounds = (): number => said.out.split('round').length
     const work = async (): Promise<void> => {
-      const wanted = rounds() + ROUNDS_PER_STEP
-      await until('more rounds', () => rounds() >= wanted || said.hasExited)
+      const before = rounds()
+      for (let more = 1; more <= ROUNDS_PER_STEP; more++)
+        await until('another round', () => rounds() >= before + more || said.hasExited)
       assert.equal(said.err, '')
     }
     const cut = (isCut: boolean): Promise<unknown> => {
