@@ -6,7 +6,7 @@ import { EXPIRY_MS_MAX, PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../api/limits.
 import { refuseUnknownFields } from '../control/format/json.ts'
 import { HearsayError, wrongTypeError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
-import type { ConfirmOptions } from './options.ts'
+import type { ConfirmOptions, SessionOptions } from './options.ts'
 import type { Value } from './text.ts'
 
 /** Returns the value as the client needs it. Throws if it cannot be obeyed. */
@@ -165,8 +165,18 @@ export const CONNECT: Signature = {
 
 export const SESSION: Signature = {
   before: 1,
-  options: { timeoutMs, deadlineMs: anyNumber, allowBehind: parseBooleanOption },
+  options: {
+    timeoutMs: parseNumberOption,
+    deadlineMs: parseNumberOption,
+    allowBehind: parseBooleanOption,
+  },
   isStrict: true,
+}
+
+/** `session` is synchronous, and programs catch only its calls. So those reject a number out of range. Throws BAD_REQUEST. */
+export function checkSessionRanges(options: SessionOptions): void {
+  timeoutMs(options.timeoutMs ?? 0, 'timeoutMs')
+  anyNumber(options.deadlineMs ?? 0, 'deadlineMs')
 }
 
 /** Keys of several maps could not be told apart in the results of this client. Throws BAD_ARGUMENT. */

@@ -9,6 +9,7 @@ import { isIdempotent } from '../control/client/retries.ts'
 import { SessionTracker } from '../control/client/session.ts'
 import type { SentOperation } from '../control/format/mutation-json.ts'
 import { HearsayError } from '../errors.ts'
+import { checkSessionRanges } from './arguments.ts'
 import { Call } from './call.ts'
 import { Dispatcher } from './dispatcher.ts'
 import type { Request, SessionWait } from './dispatcher.ts'
@@ -140,6 +141,7 @@ export class MapCalls {
 
   /** The client for a watch, which has no deadline and takes no slot. */
   controlOfWatch(): ControlClient {
+    this.#checkSession()
     if (this.#session?.allowBehind !== true) return this.control
     return this.control.forAttempt({ allowsBehind: true })
   }
@@ -218,7 +220,12 @@ export class MapCalls {
     return this.#send(call, 'once', options, ask, bytes)
   }
 
+  #checkSession(): void {
+    if (this.#session !== undefined) checkSessionRanges(this.#session as SessionOptions)
+  }
+
   #begin({ deadlineMs, signal }: CallOptions, defaultMs?: number): Call {
+    this.#checkSession()
     const { settings } = this.#calls
     const given = deadlineMs ?? this.#session?.deadlineMs ?? settings.deadlineMs
     return this.#calls.begin(given ?? defaultMs ?? DEADLINE_MS + settings.retryTimeoutMs, signal)

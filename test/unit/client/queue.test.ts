@@ -151,8 +151,12 @@ describe('Node client: deadlines and signals', () => {
   it('refuse a wrong number by its name, before a request exists', async () => {
     const socket = daemon.socketPath
     const map = await daemon.answer(connect({ socket }), '{}')
-    const calls: [string, (value: number) => unknown, number[]][] = [
-      ['timeoutMs', (timeoutMs) => map.session(null, { timeoutMs }), [Infinity, -1, 0.5, 60_001]],
+    const calls: [string, (value: number) => Promise<unknown>, number[]][] = [
+      [
+        'timeoutMs',
+        (timeoutMs) => map.session(null, { timeoutMs }).get('k'),
+        [Infinity, -1, 0.5, 60_001],
+      ],
       ['timeoutMs', (timeoutMs) => map.put('k', 'v', { wait: 1, timeoutMs }), [Infinity, -1]],
       ['timeoutMs', (timeoutMs) => map.hgetall('k', { timeoutMs }), [Infinity]],
       ['timeoutMs', (timeoutMs) => daemon.client.get(utf8('k'), { timeoutMs }), [Infinity]],
@@ -170,7 +174,7 @@ describe('Node client: deadlines and signals', () => {
     ]
     for (const [name, call, values] of calls) {
       const wrong = { code: 'BAD_REQUEST', message: new RegExp(`^${name} must be`) }
-      for (const value of [NaN, ...values]) await assert.rejects(async () => call(value), wrong)
+      for (const value of [NaN, ...values]) await assert.rejects(call(value), wrong)
     }
     const last = map.put('last', 'v')
     const { request, response } = await daemon.next()
