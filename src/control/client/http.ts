@@ -141,8 +141,10 @@ function sendRequestWithBody(
 function isSafeToResend(request: InFlightRequest, call: Call, error: unknown): boolean {
   const { sent, timeout, status } = request
   if (call.signal?.aborted === true) return false
-  if (call.isIncremental === true || !(sent.reusedSocket || timeout.hasPaused)) return false
   const code = ((error as Error).cause as { code?: string } | undefined)?.code
+  // Node 24 fails a request like this, before it gives it the connection, if unasked data waits there.
+  if (code === 'ECONNRESET' && sent.socket === null) return true
+  if (call.isIncremental === true || !(sent.reusedSocket || timeout.hasPaused)) return false
   if (code === 'ECONNRESET') return call.method === 'GET'
   return code === 'EPIPE' || status === REQUEST_TIMEOUT
 }

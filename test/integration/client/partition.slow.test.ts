@@ -244,9 +244,13 @@ describe('Node client: sessions on a bad day', () => {
     const put = (): Promise<unknown> =>
       new Promise((resolve) => {
         const options = { socketPath: socketOf('hub'), path: '/v1/keys/k', method: 'PUT', agent }
-        request(options, (one) => one.resume().once('end', () => resolve(one.statusCode)))
-          .on('error', ({ code }: NodeJS.ErrnoException) => resolve(code))
-          .end('v')
+        const sent = request(options, (one) =>
+          one.resume().once('end', () => resolve(one.statusCode)),
+        )
+        sent.on('error', ({ code }: NodeJS.ErrnoException) =>
+          resolve(sent.socket ? code : 'unsent'),
+        )
+        sent.end('v')
       })
     const writers = times(24, async () => {
       for (let end = await put(); ; end = await put()) {
@@ -261,7 +265,7 @@ describe('Node client: sessions on a bad day', () => {
     const farewell = text(idle)
     await Promise.all([fleet.hub.stop(), unconfirmed, ...writers])
     // After each of these, no daemon has read the request.
-    for (const refusal of [503, 'ENOENT', 'ECONNREFUSED', 'EPIPE']) ends.delete(refusal)
+    for (const refusal of [503, 'ENOENT', 'ECONNREFUSED', 'EPIPE', 'unsent']) ends.delete(refusal)
     assert.deepEqual([...ends], [])
     assert.match(await farewell, /^HTTP\/1.1 503 [^]*STOPPING/)
   })

@@ -5,6 +5,7 @@ import { endpointOf } from '../../../src/control/client/endpoint.ts'
 import { sendAndAwaitHeaders } from '../../../src/control/client/http.ts'
 import { utf8 } from '../../harness/control.ts'
 import { ScriptedSocket } from '../../harness/scripted-socket.ts'
+import { turns } from '../../harness/turns.ts'
 
 function block(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
@@ -33,6 +34,19 @@ describe('a client in a busy process', () => {
     response.end('{"peerId":"a"}')
     block(1.2 * TIMEOUT_MS)
     assert.equal((await asked).peerId, 'a')
+  })
+
+  it('sends a write on a new connection if the daemon has just said farewell on the kept one', async () => {
+    const first = daemon.client.put(utf8('k'), utf8('v'))
+    const { request, response } = await daemon.next()
+    response.end('{}')
+    await first
+    await turns()
+    const written = daemon.client.put(utf8('k'), utf8('v'))
+    request.socket.write('HTTP/1.1 503 Service Unavailable\r\n\r\n')
+    request.socket.destroy()
+    const again = daemon.answer(written, '{"token":"t"}')
+    assert.equal((await Promise.race([written, again])).token, 't')
   })
 
   it('still gives up on a silent daemon after a pause', async () => {
