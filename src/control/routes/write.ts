@@ -33,7 +33,7 @@ import { COMPLETENESS_HEADERS, ndjsonOrErrorResponse, componentRef } from '../sc
 import type { ControlContext } from '../server/context.ts'
 import { rejectUnsupportedQueryParameters } from '../server/ignored-parameters.ts'
 import { beginStreamOfSession, lastLineOfSession } from '../server/sessions.ts'
-import { WriteSession } from '../server/write-session.ts'
+import { StreamingWrite } from '../server/streaming-write.ts'
 
 export const WRITE_ROUTE = '/v1/write'
 
@@ -103,7 +103,7 @@ export function writeRoute(app: App, context: ControlContext): void {
       // A streaming client may wait for the headers before it sends its first line.
       if (!isBounded) reply.raw.flushHeaders()
       const { input } = context
-      new WriteSession({
+      new StreamingWrite({
         map,
         input,
         signal,

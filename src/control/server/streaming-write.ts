@@ -61,7 +61,7 @@ interface Parts {
   beforeEnd?: () => string
 }
 
-export class WriteSession {
+export class StreamingWrite {
   readonly #parts: Parts
   readonly #splitter = new LineSplitter(LINE_BYTES_MAX)
   /** Lines that were read and wait until fewer are in progress. */
@@ -84,7 +84,7 @@ export class WriteSession {
   /** Runs while the body of a bounded request arrives. */
   #stallTimer: NodeJS.Timeout | undefined
   #stalledMs = 0
-  /** The last line, if the session ends before its request. */
+  /** The last line, if the write ends before its request. */
   #failure: unknown
   #inputEnded = false
   #finished = false
@@ -129,7 +129,7 @@ export class WriteSession {
     this.#backlog.uncork()
   }
 
-  /** A client may be waiting for answers before it sends more, or be deadlocked with this session. */
+  /** A client may be waiting for answers before it sends more, or be deadlocked with this write. */
   #handleStalledClient(): void {
     if (this.#oldest !== undefined) return
     // The first check after some progress may come at once, so it does not count.

@@ -16,7 +16,7 @@ import {
   WRITE_BYTES_IN_FLIGHT_MAX,
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../../../src/control/format/limits.ts'
-import { WriteSession } from '../../../src/control/server/write-session.ts'
+import { StreamingWrite } from '../../../src/control/server/streaming-write.ts'
 import type { DaemonMap, Operation, Written } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../harness/control.ts'
 import { objectsOf, STAMP } from '../../harness/entry-views.ts'
@@ -27,8 +27,8 @@ const DELETE = '{"op":"delete","key":"k"}'
 const LINE = `${DELETE}\n`
 const WRITTEN: Written = { token: 'T', superseded: 0 }
 
-/** A session with a stub of a map, which commits when the test says so. */
-class Session {
+/** A streaming write with a stub of a map, which commits when the test says so. */
+class Upload {
   readonly input = new ByteQuota(INPUT_BYTES_RESERVED_MAX)
   readonly stop = new AbortController()
   readonly request = new PassThrough()
@@ -44,13 +44,13 @@ class Session {
   readonly begun: Operation[] = []
   readonly #commits: ((written: Written[]) => void)[] = []
 
-  constructor(parts: Partial<ConstructorParameters<typeof WriteSession>[0]> = {}) {
+  constructor(parts: Partial<ConstructorParameters<typeof StreamingWrite>[0]> = {}) {
     const waits: Partial<DaemonMap['waits']> = { confirm: () => Promise.resolve(['far']) }
     const write: DaemonMap['write'] = (operations) => {
       this.begun.push(...operations)
       return new Promise((resolve) => this.#commits.push(resolve))
     }
-    new WriteSession({
+    new StreamingWrite({
       map: { waits, write } as DaemonMap,
       input: this.input,
       memory: new MemoryReservation(new RequestMemoryBudget()),
@@ -99,46 +99,46 @@ describe('control API: the bulk write handler', () => {
   const time = useStoppedTime()
 
   it('responds in request order, and ends after the last commit', async () => {
-    const session = new Session()
-    await session.send(Buffer.from(`${LINE}nonsense\n\n\r\n\xff\n${DELETE}`, 'latin1'))
-    session.request.end()
+    const upload = new Upload()
+    await upload.send(Buffer.from(`${LINE}nonsense\n\n\r\n\xff\n${DELETE}`, 'latin1'))
+    upload.request.end()
     await turns()
-    assert.deepEqual(session.chunks, [])
-    await session.commit(1)
-    assert.deepEqual(session.answers, ['1', '2 BAD_REQUEST', '5 BAD_REQUEST'])
-    assert.match(session.chunks.join(''), /the line is not UTF-8/)
-    await session.commit()
-    assert.deepEqual(session.answers.slice(3), ['6', 'end'])
+    assert.deepEqual(upload.chunks, [])
+    await upload.commit(1)
+    assert.deepEqual(upload.answers, ['1', '2 BAD_REQUEST', '5 BAD_REQUEST'])
+    assert.match(upload.chunks.join(''), /the line is not UTF-8/)
+    await upload.commit()
+    assert.deepEqual(upload.answers.slice(3), ['6', 'end'])
   })
 
   it('stays open between lines, and sends the responses of one commit together', async () => {
-    const session = new Session()
+    const upload = new Upload()
     for (const lines of [3, 1]) {
-      await session.send(LINE.repeat(lines))
-      await session.commit()
+      await upload.send(LINE.repeat(lines))
+      await upload.commit()
     }
-    assert.deepEqual(session.answers, ['1', '2', '3', '4'])
-    assert.equal(session.chunks.length, 2, 'chunks of the answer')
+    assert.deepEqual(upload.answers, ['1', '2', '3', '4'])
+    assert.equal(upload.chunks.length, 2, 'chunks of the answer')
   })
 
   it("responds with every field of the daemon's write result", async () => {
-    const session = new Session({ waiting: { wait: 1 } })
+    const upload = new Upload({ waiting: { wait: 1 } })
     const written = { ...WRITTEN, dot: STAMP.dot, value: '5', added: false, clockDoubt: 'a "jump"' }
-    await session.send(LINE + LINE)
-    await session.commit(1, written)
-    await session.commit()
-    assert.deepEqual(objectsOf(session.chunks.join('')), [
+    await upload.send(LINE + LINE)
+    await upload.commit(1, written)
+    await upload.commit()
+    assert.deepEqual(objectsOf(upload.chunks.join('')), [
       { line: 1, written: { ...written, durableOn: ['far'] } },
       { line: 2, written: WRITTEN },
     ])
   })
 
   it('lifts the limit on concurrent values of a key only if anySiblings is set', async () => {
-    const sessions = [new Session(), new Session({ anySiblings: true })]
-    for (const session of sessions) await session.send('{"op":"put","key":"k","value":"v"}\n')
+    const uploads = [new Upload(), new Upload({ anySiblings: true })]
+    for (const upload of uploads) await upload.send('{"op":"put","key":"k","value":"v"}\n')
     const put = { op: 'put', key: utf8('k'), value: utf8('v') }
     assert.deepEqual(
-      sessions.map(({ begun }) => begun),
+      uploads.map(({ begun }) => begun),
       [[put], [{ ...put, anySiblings: true }]],
     )
   })
@@ -148,26 +148,26 @@ describe('control API: the bulk write handler', () => {
     ['bytes', 2, WRITE_BYTES_IN_FLIGHT_MAX / 2],
   ] as const) {
     it(`stops reading the body while too many ${what} are uncommitted`, async () => {
-      const session = new Session()
-      const state = () => ({ begun: session.begun.length, paused: session.request.isPaused() })
-      await session.send(`${DELETE.padEnd(bytes)}\n`.repeat(count) + LINE)
+      const upload = new Upload()
+      const state = () => ({ begun: upload.begun.length, paused: upload.request.isPaused() })
+      await upload.send(`${DELETE.padEnd(bytes)}\n`.repeat(count) + LINE)
       assert.deepEqual(state(), { begun: count, paused: true })
-      await session.commit(1)
+      await upload.commit(1)
       assert.deepEqual(state(), { begun: count + 1, paused: false })
     })
   }
 
   it('buffers responses while the client is not reading, and frees the buffer afterwards', async () => {
-    const session = new Session()
-    session.response.cork()
-    for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
-    assert.equal(session.begun.length, 1)
-    session.request.end()
-    await session.commit()
-    session.response.uncork()
+    const upload = new Upload()
+    upload.response.cork()
+    for (const text of [NONSENSE, NONSENSE, LINE]) await upload.send(text)
+    assert.equal(upload.begun.length, 1)
+    upload.request.end()
+    await upload.commit()
+    upload.response.uncork()
     await turns()
-    assert.deepEqual(session.answers.slice(3999), ['4000 BAD_REQUEST', '4001', 'end'])
-    session.assertReserved(0)
+    assert.deepEqual(upload.answers.slice(3999), ['4000 BAD_REQUEST', '4001', 'end'])
+    upload.assertReserved(0)
   })
 
   const withoutMemory = (): MemoryReservation => {
@@ -181,49 +181,49 @@ describe('control API: the bulk write handler', () => {
     ['the available memory', () => ({ backlogMemory: withoutMemory() })],
   ] as const) {
     it(`applies backpressure when unsent responses exceed ${what}`, async () => {
-      const session = new Session(parts())
-      session.response.cork()
-      for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
+      const upload = new Upload(parts())
+      upload.response.cork()
+      for (const text of [NONSENSE, NONSENSE, LINE]) await upload.send(text)
       await time.pass(10 * WRITE_DEADLOCK_MS)
-      assert.deepEqual(session.begun, [])
-      session.response.uncork()
+      assert.deepEqual(upload.begun, [])
+      upload.response.uncork()
       await turns()
-      assert.deepEqual(session.begun, [{ op: 'delete', key: utf8('k') }])
+      assert.deepEqual(upload.begun, [{ op: 'delete', key: utf8('k') }])
     })
   }
 
   it('responds to a fixed-length body only once the upload has finished or stalled', async () => {
-    const sessions = [new Session({ isBounded: true }), new Session({ isBounded: true })]
-    for (const session of sessions) {
-      await session.send(LINE)
-      await session.commit()
-      assert.deepEqual([session.hasFlushedHeaders, session.answers], [false, []])
+    const uploads = [new Upload({ isBounded: true }), new Upload({ isBounded: true })]
+    for (const upload of uploads) {
+      await upload.send(LINE)
+      await upload.commit()
+      assert.deepEqual([upload.hasFlushedHeaders, upload.answers], [false, []])
     }
-    sessions[0]!.request.end()
+    uploads[0]!.request.end()
     await turns()
-    assert.deepEqual(sessions[0]!.answers, ['1', 'end'])
+    assert.deepEqual(uploads[0]!.answers, ['1', 'end'])
     await time.pass(20_000)
-    assert.deepEqual(sessions[1]!.answers, ['1'])
+    assert.deepEqual(uploads[1]!.answers, ['1'])
     await time.pass(10 * WRITE_DEADLOCK_MS)
-    assert.deepEqual(sessions[1]!.answers, ['1'])
+    assert.deepEqual(uploads[1]!.answers, ['1'])
   })
 
   it('rejects the rest of an upload rather than deadlock with a client that is not reading', async () => {
-    const session = new Session({ isBounded: true, input: new ByteQuota(0) })
-    session.response.cork()
-    for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
+    const upload = new Upload({ isBounded: true, input: new ByteQuota(0) })
+    upload.response.cork()
+    for (const text of [NONSENSE, NONSENSE, LINE]) await upload.send(text)
     await time.pass(2 * WRITE_DEADLOCK_MS)
-    assert.equal(session.request.readableLength, 0, 'the caller cannot finish sending')
-    session.response.uncork()
+    assert.equal(upload.request.readableLength, 0, 'the caller cannot finish sending')
+    upload.response.uncork()
     await turns()
-    assert.deepEqual(session.answers.slice(-2), ['BAD_REQUEST', 'end'])
-    assert.match(session.chunks.at(-1)!, /send fewer lines in one request/)
-    assert.deepEqual(session.begun, [])
+    assert.deepEqual(upload.answers.slice(-2), ['BAD_REQUEST', 'end'])
+    assert.match(upload.chunks.at(-1)!, /send fewer lines in one request/)
+    assert.deepEqual(upload.begun, [])
     time.assertNoTimers()
   })
 
   it('reserves memory for a large line until that line or the request ends', async () => {
-    const session = new Session()
+    const upload = new Upload()
     for (const [text, reserved] of [
       [DELETE.padEnd(CHUNK_BYTES), 0],
       [' ', CHUNK_BYTES + 1],
@@ -231,64 +231,64 @@ describe('control API: the bulk write handler', () => {
       ['\n', 0],
       [DELETE.padEnd(2 * CHUNK_BYTES), 2 * CHUNK_BYTES],
     ] as const) {
-      await session.send(text)
-      session.assertReserved(reserved)
+      await upload.send(text)
+      upload.assertReserved(reserved)
     }
-    session.request.end()
+    upload.request.end()
     await turns()
-    await session.commit()
-    session.assertReserved(0)
+    await upload.commit()
+    upload.assertReserved(0)
     // The signal of every request aborts when it is over.
-    session.stop.abort()
-    session.assertReserved(0)
-    assert.deepEqual(session.answers, ['1', '2', 'end'])
+    upload.stop.abort()
+    upload.assertReserved(0)
+    assert.deepEqual(upload.answers, ['1', '2', 'end'])
   })
 
   it('drops a line for which there is no memory, and writes the next', async () => {
-    const session = new Session()
+    const upload = new Upload()
     const others = INPUT_BYTES_RESERVED_MAX - 2 * CHUNK_BYTES
-    session.input.tryTake(others)
-    await session.send(DELETE.padEnd(2 * CHUNK_BYTES))
+    upload.input.tryTake(others)
+    await upload.send(DELETE.padEnd(2 * CHUNK_BYTES))
     for (const more of [1, 2 * CHUNK_BYTES]) {
-      await session.send(' '.repeat(more))
-      session.assertReserved(others)
+      await upload.send(' '.repeat(more))
+      upload.assertReserved(others)
     }
-    await session.send(`\n${LINE}`)
-    await session.commit()
-    assert.deepEqual(session.answers, ['1 OVERLOADED', '2'])
+    await upload.send(`\n${LINE}`)
+    await upload.commit()
+    assert.deepEqual(upload.answers, ['1 OVERLOADED', '2'])
   })
 
   it('rejects a line that exceeds the value size limit', async () => {
-    const session = new Session()
-    await session.send(Buffer.alloc(LINE_BYTES_MAX + 1))
-    await session.send('\n')
-    assert.deepEqual(session.answers, ['1 VALUE_TOO_LARGE'])
+    const upload = new Upload()
+    await upload.send(Buffer.alloc(LINE_BYTES_MAX + 1))
+    await upload.send('\n')
+    assert.deepEqual(upload.answers, ['1 VALUE_TOO_LARGE'])
   })
 
   it('completes the writes in progress when the daemon stops, and starts no others', async () => {
-    const session = new Session()
-    await session.send(`${DELETE.padEnd(WRITE_BYTES_IN_FLIGHT_MAX)}\n${LINE}`)
-    session.stop.abort(stoppingError())
-    await session.send(LINE)
-    assert.equal(session.request.readableLength, 0, 'the caller cannot finish sending')
-    await session.commit()
-    assert.deepEqual(session.answers, ['1', 'STOPPING', 'end'])
-    assert.equal(session.begun.length, 1, 'writes that were begun')
+    const upload = new Upload()
+    await upload.send(`${DELETE.padEnd(WRITE_BYTES_IN_FLIGHT_MAX)}\n${LINE}`)
+    upload.stop.abort(stoppingError())
+    await upload.send(LINE)
+    assert.equal(upload.request.readableLength, 0, 'the caller cannot finish sending')
+    await upload.commit()
+    assert.deepEqual(upload.answers, ['1', 'STOPPING', 'end'])
+    assert.equal(upload.begun.length, 1, 'writes that were begun')
   })
 
   it('ends at once if the daemon is already stopping', () => {
-    const session = new Session({ signal: AbortSignal.abort(stoppingError()) })
-    assert.deepEqual(session.answers, ['STOPPING', 'end'])
+    const upload = new Upload({ signal: AbortSignal.abort(stoppingError()) })
+    assert.deepEqual(upload.answers, ['STOPPING', 'end'])
   })
 
   it('releases its memory and sends nothing when the caller has disconnected', async () => {
-    const session = new Session()
-    await session.send(LINE.padEnd(2 * CHUNK_BYTES))
-    session.request.destroy(new Error('aborted'))
-    session.response.destroy()
-    session.stop.abort()
-    session.assertReserved(0)
-    await session.commit()
-    assert.deepEqual(session.answers, [])
+    const upload = new Upload()
+    await upload.send(LINE.padEnd(2 * CHUNK_BYTES))
+    upload.request.destroy(new Error('aborted'))
+    upload.response.destroy()
+    upload.stop.abort()
+    upload.assertReserved(0)
+    await upload.commit()
+    assert.deepEqual(upload.answers, [])
   })
 })
