@@ -34,6 +34,11 @@ export const InviteRequest = z.strictObject({
   leaf: flag.describe('The new daemon holds only the maps that it is granted.').exactOptional(),
   ownMap: flag.describe('Each leaf writes a map of its own name.').exactOptional(),
   bytesMax: count.describe('The size of each own map. By default 1 MiB.').exactOptional(),
+  refused: text
+    .describe(
+      'The id of a peer or a ticket that this member has refused. It is let in on these terms.',
+    )
+    .exactOptional(),
 })
 export type InviteRequest = z.infer<typeof InviteRequest>
 
@@ -93,6 +98,12 @@ export const KeyChangeRequest = z.strictObject({
     .exactOptional(),
 })
 export type KeyChangeRequest = z.infer<typeof KeyChangeRequest>
+
+export const ReviewRequest = z.strictObject({
+  accept: texts.describe('The ids of the lost changes to sign again.').exactOptional(),
+  dismiss: texts.describe('The ids of those that stay void.').exactOptional(),
+})
+export type ReviewRequest = z.infer<typeof ReviewRequest>
 
 export const RemovalDecision = z.enum(['approve', 'refuse'])
 export type RemovalDecision = z.infer<typeof RemovalDecision>

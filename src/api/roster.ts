@@ -8,6 +8,7 @@ import type {
   MapRequest,
   RecoveryKeyRequest,
   RemoveRequest,
+  ReviewRequest,
 } from './requests.ts'
 
 export const NamedPeer = z.strictObject({
@@ -82,6 +83,25 @@ export const KeyConflict = z.strictObject({
 })
 export type KeyConflict = z.infer<typeof KeyConflict>
 
+/** A change that some machine knew, and that the roster lacks. */
+export const LostChangeView = z.strictObject({
+  id: text,
+  kind: z.enum(['removal', 'lateJoin', 'revocation', 'ungrant', 'drop', 'machine', 'map', 'grant']),
+  name: text.describe('The name of its machine, ticket or map.'),
+  text: text.describe('What would be signed if it is accepted.'),
+  peer: text.exactOptional(),
+  knownBy: text.describe('The machine that has reported it, which may be lying.').exactOptional(),
+})
+export type LostChangeView = z.infer<typeof LostChangeView>
+
+/** A device that was refused, and has not proved who it is. */
+export const Refusal = z.strictObject({
+  kind: z.enum(['peer', 'ticket']),
+  id: text.describe('Its peer id, or the public id of its ticket.'),
+  name: text.describe('The name of the ticket, if the roster has it.').exactOptional(),
+})
+export type Refusal = z.infer<typeof Refusal>
+
 export const RosterView = z.strictObject({
   admin: text.describe('public label of the admin key'),
   isAdmin: flag.describe('Whether the data directory of this daemon has an admin key.'),
@@ -103,10 +123,21 @@ export const RosterView = z.strictObject({
     )
     .exactOptional(),
   laterKeyOn: text
+    .describe('A peer that obeys a later admin key, which this daemon cannot adopt.')
+    .exactOptional(),
+  laterKeySigner: text
     .describe(
-      'A leaf that refuses this member, which the roster of a later admin key does not list.',
+      'The removed daemon that has signed that key. If absent, its roster does not list this one.',
     )
     .exactOptional(),
+  lacksLineage: flag
+    .describe('Present, and true, while it is unknown whether the admin key has replaced another.')
+    .exactOptional(),
+  lostChanges: z
+    .array(LostChangeView)
+    .describe('What the operator has yet to decide. Absent if there is nothing.')
+    .exactOptional(),
+  refused: z.array(Refusal).describe('The latest 16. Absent if there are none.').exactOptional(),
   hasRivalRecoveryKey: flag
     .describe('Present, and true, if the admin key has also named another one.')
     .exactOptional(),
@@ -223,6 +254,10 @@ export const KeyChanged = z.strictObject({
   adminKeyFile: text,
   kept: Listings.extend({ maps: texts }),
   leftOut: Listings.describe('Its members and leaves are removed.'),
+  voidedRemovals: z
+    .array(NamedPeer)
+    .describe('Present if a recovery lists a removed machine again.')
+    .exactOptional(),
   tooOld: z.array(NamedPeer).describe('They keep the old key until they are upgraded.'),
   unheard: z
     .array(NamedPeer)
@@ -237,7 +272,7 @@ export const RosterCopy = z.strictObject({
 })
 export type RosterCopy = z.infer<typeof RosterCopy>
 
-/** Each change is on disk when it resolves. On a leaf it throws NOT_A_MEMBER. The first one about leaves or maps may throw NEEDS_UPGRADE. */
+/** Each change is on disk when it resolves. On a leaf and on a removed daemon it throws NOT_A_MEMBER. The first one about leaves or maps may throw NEEDS_UPGRADE. */
 export interface RosterAdmin {
   /** Whether a member has said that this daemon was removed. Its writes then stay here, until it joins again. */
   readonly wasRemoved: boolean
@@ -257,6 +292,8 @@ export interface RosterAdmin {
   setRecoveryKey(request: RecoveryKeyRequest): Promise<RosterView>
   /** Makes a new admin key, with a roster that every daemon adopts. Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT, BUSY, ROSTER_FULL. */
   changeKey(request?: KeyChangeRequest): Promise<KeyChanged>
+  /** Accepts or dismisses lost changes. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, ROSTER_FULL. */
+  review(request: ReviewRequest): Promise<RosterView>
   /** For a backup. Throws NO_ROSTER. */
   copy(): RosterCopy
   /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, BAD_ADDRESS. */

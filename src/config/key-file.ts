@@ -159,7 +159,7 @@ function loadKeyFile(file: string, isSafe: PermissionCheck): NetworkKey {
   const resolved = path.resolve(file)
   checkKeyFilePermissions(resolved, file, isSafe)
   const yaml = readYamlFile(resolved, 'BAD_KEY_FILE', { shown: file, secret: true })
-  const result = keySchema.safeParse(yaml.content)
+  const result = keySchema.safeParse(withLowerCaseNames(yaml.content))
   if (!result.success) {
     const issue = result.error.issues[0]
     const at = issue?.path ?? []
@@ -176,6 +176,14 @@ function loadKeyFile(file: string, isSafe: PermissionCheck): NetworkKey {
     secrets: secrets as NetworkKey['secrets'],
     ...(rotation === undefined ? {} : { rotation }),
   }
+}
+
+/** A key file that was kept on paper or in a password manager may come back in capitals. */
+function withLowerCaseNames(content: unknown): unknown {
+  if (typeof content !== 'object' || content === null || !('VERSION' in content)) return content
+  return Object.fromEntries(
+    Object.entries(content).map(([name, value]) => [name.toLowerCase(), value]),
+  )
 }
 
 /** The message does not show the unknown key: a secret may be where a name should be. */

@@ -38,9 +38,9 @@ export interface LeafRosterPort extends Pick<
     signal: AbortSignal,
   ): Promise<boolean>
   /** On a member: keeps the roster of a leaf up to date. */
-  openSessionWithLeafNode(leaf: PeerId, link: RosterLink): RosterSession
+  serveLeafLink(leaf: PeerId, link: RosterLink): RosterReceiver
   /** On a leaf: answers its member. */
-  openSessionWithUpstream(member: PeerId, link: RosterLink): RosterSession
+  answerUpstreamLink(member: PeerId, link: RosterLink): RosterReceiver
 }
 
 /** A link, as far as it carries the roster. */
@@ -51,7 +51,7 @@ export interface RosterLink {
   end(reason: string): void
 }
 
-export interface RosterSession {
+export interface RosterReceiver {
   /** Throws PROTOCOL_VIOLATION. */
   receive(bytes: Uint8Array): void
   /** The link has ended. */

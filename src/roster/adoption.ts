@@ -3,40 +3,72 @@
  * Rules: docs/internals/admin-key.md#adoption
  */
 import * as z from 'zod'
+import { invariant } from '../core/base/invariant.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { Channel } from './channel.ts'
 import { exchangeRoster } from './exchange.ts'
 import type { Exchanged } from './exchange.ts'
 import type { RosterState } from './files.ts'
-import { LOSSES_MAX } from './limits.ts'
-import { Endorsements, Lineage } from './lineage.ts'
+import { LOSSES_MAX, REFUSALS_MAX } from './limits.ts'
+import { certifiedKeyOf, Endorsements, isCertified, Lineage } from './lineage.ts'
+import type { Certified } from './lineage.ts'
+import { changesLostTo, openChanges } from './lost-changes.ts'
+import { parseRecord } from './records.ts'
+import type { LostChange } from './records.ts'
 import { Roster } from './roster.ts'
-import { keyFromText, parseJson, protocolViolationError } from './signed.ts'
+import {
+  keyFromText,
+  labelOf,
+  parseJson,
+  protocolViolationError,
+  Signed,
+  verify,
+} from './signed.ts'
+import { keptOutPeers } from './standing.ts'
 
-const Offer = z.object({ endorsements: Endorsements })
+/** `proof`: the record that lists the sender in its own roster. 0.7.0 sends none. */
+const Offer = z.object({ endorsements: Endorsements, proof: Signed.optional() })
 
 export interface AdoptionHost {
   self: PeerId
   /** Undefined while no roster is in force. */
   roster(): Roster | undefined
+  /** The saved lost changes. */
+  lostChanges(): LostChange[] | undefined
   /** Puts the successor in force at once, and then saves it. */
   adopt(successor: Roster): void
+  /** A peer has reported lost changes to this member. */
+  onReport(changes: LostChange[], reporter: PeerId): void
+  /** This member has refused a peer of an earlier admin key, which has not shown who it is. */
+  onStranger(peer: PeerId): void
+}
+
+/** A later admin key that a peer obeys, and that this daemon cannot adopt. */
+export interface LaterKey {
+  shownBy: PeerId
+  /** Present if a daemon that is removed here has signed it (A16 removed-cannot-administer). Otherwise its roster does not list this daemon. */
+  removedSigner: PeerId | undefined
 }
 
 export class RosterExchanger {
   readonly #host: AdoptionHost
   /** A successor whose records have not all arrived. */
   #unfinished: { lineage: Lineage; roster: Roster } | undefined
-
-  #leftOut: { admin: string; by: PeerId } | undefined
+  /** The latest key that could not be adopted. It counts only while the key with the label `own` is in force. */
+  #laterKey: (LaterKey & { own: string }) | undefined
+  readonly #certified = new Map<string, Certified>()
 
   constructor(host: AdoptionHost) {
     this.#host = host
   }
 
-  /** A leaf that has shown a successor of the roster in force which does not list this daemon. */
-  get leftOutBy(): PeerId | undefined {
-    return this.#leftOut?.admin === this.#host.roster()?.label ? this.#leftOut?.by : undefined
+  get laterKey(): LaterKey | undefined {
+    return this.#laterKey?.own === this.#host.roster()?.label ? this.#laterKey : undefined
+  }
+
+  /** For each recovery key the highest lineage that a peer has shown since the start (A14 recovery-file-suffices). */
+  get shownRecoveryKeys(): ReadonlyMap<string, Certified> {
+    return this.#certified
   }
 
   /** As `exchangeRoster`. `roster` of the result is the one to which its revision belongs. */
@@ -46,51 +78,130 @@ export class RosterExchanger {
     channel: Channel,
     since: number | 'no receipts',
   ): Promise<Exchanged & { roster: Roster }> {
+    const result = await this.#exchangeAndAdopt(own, peer, channel, since)
+    const roster = this.#host.roster()!
+    const isListed = ['member', 'leaf'].includes(roster.membershipOf(peer))
+    if (result.lost.length > 0 && result.admin === roster.label && isListed && this.#isMember)
+      this.#host.onReport(result.lost, peer)
+    return result
+  }
+
+  get #isMember(): boolean {
+    return this.#host.roster()!.membershipOf(this.#host.self) === 'member'
+  }
+
+  async #exchangeAndAdopt(
+    own: Roster,
+    peer: PeerId,
+    channel: Channel,
+    since: number | 'no receipts',
+  ): Promise<Exchanged & { roster: Roster }> {
     const { self } = this.#host
     const run = async (roster: Roster, from: typeof since) => {
       const proof = since === 'no receipts' ? roster.membershipRecordOf(self) : undefined
-      return { ...(await exchangeRoster(roster, peer, channel, from, proof)), roster }
+      const report = (): LostChange[] => this.#openChangesIn(roster)
+      return { ...(await exchangeRoster(roster, peer, channel, from, proof, report)), roster }
     }
     let result = await run(own, since)
-    if (result.admin !== own.label && result.origin === own.lineage.origin) {
-      const successor = await this.#swapLineages(own, peer, channel)
+    const { certificate } = result
+    if (result.admin === own.label) await this.#noteCertificate(own.lineage, certificate)
+    else if (result.origin === own.lineage.origin) {
+      const successor = await this.#swapLineages(own, peer, channel, certificate)
       result = await run(successor?.roster ?? own, since === 'no receipts' ? since : 0)
       if (successor !== undefined) {
-        this.#adoptIfWhole(successor.roster, successor.lineage, peer)
         const isLeftOut = result.standing === 'removed' || result.standing === 'unlisted'
+        const removedSigner = removedSignerOf(own, successor.lineage, successor.roster)
+        this.#adoptIfWhole(successor.roster, successor.lineage, peer)
+        if (isLeftOut || removedSigner !== undefined)
+          this.#laterKey = { own: own.label, shownBy: peer, removedSigner }
         result.wasRemoved ||= isLeftOut && own.membershipOf(peer) === 'member'
-        if (isLeftOut && own.membershipOf(peer) === 'leaf')
-          this.#leftOut = { admin: own.label, by: peer }
+        result.wasRemoved &&= removedSigner === undefined
         // Without an adoption, the peer has had all of `own` that it takes.
         const revision = since === 'no receipts' ? 0 : own.revision
         return result.roster === this.#host.roster() ? result : { ...result, roster: own, revision }
       }
     }
-    // A7: the peer may repeat what a replaced key has signed.
+    // The peer may repeat a removal that a replaced key has signed (A7 old-key-void).
     if (result.admin !== own.label && own.lineage.length > 0) result.wasRemoved = false
     return result
   }
 
+  /** The changes to report under `roster`. For a successor these are the ones that its adoption will lose, so they need no second exchange. */
+  #openChangesIn(roster: Roster): LostChange[] {
+    const known = { roster: this.#host.roster()!, lostChanges: this.#host.lostChanges() }
+    if (roster === known.roster) return openChanges(known)
+    if (roster !== this.#unfinished?.roster || roster.size < this.#unfinished.lineage.records)
+      return []
+    return openChanges({ roster, lostChanges: changesLostTo(known, roster, this.#host.self) })
+  }
+
   /** Returns the successor to fetch, if this daemon may adopt the peer's. Throws PROTOCOL_VIOLATION. */
-  async #swapLineages(own: Roster, peer: PeerId, channel: Channel) {
-    channel.send({ endorsements: own.lineage.endorsements })
-    const { endorsements } = parseJson(Offer, await channel.receive(), 'lineage')
-    const lineage = new Lineage(own.lineage.admin, endorsements)
-    if (!mayAdopt(own, lineage, peer)) return undefined
+  async #swapLineages(own: Roster, peer: PeerId, channel: Channel, certificate?: Signed) {
+    const ownProof = own.membershipRecordOf(this.#host.self)
+    channel.send({ endorsements: own.lineage.endorsements, proof: ownProof })
+    const { endorsements, proof } = parseJson(Offer, await channel.receive(), 'lineage')
+    const lineage = new Lineage(own.lineage.originKey, endorsements)
+    if (lineage.origin !== own.lineage.origin) return undefined
+    await this.#noteCertificate(lineage, certificate)
+    if (!mayAdopt(own, lineage, peer)) {
+      if (own.membershipOf(peer) === 'unlisted' && this.#isMember)
+        await this.#noteRefusal(peer, lineage, proof)
+      return undefined
+    }
     await lineage.verify()
     if (this.#unfinished === undefined || !isSame(this.#unfinished.lineage, lineage))
       this.#unfinished = { lineage, roster: new Roster(keyFromText(lineage.admin)) }
     return this.#unfinished
   }
 
-  /** A6. Another exchange may have replaced the roster in force meanwhile. Throws PROTOCOL_VIOLATION. */
+  /** Remembers a recovery key that this roster lacks, or a later recovery by the one that it has. */
+  async #noteCertificate(lineage: Lineage, shown: Signed | undefined): Promise<void> {
+    const own = this.#host.roster()!
+    const certificate = lineage.certificate ?? shown
+    if (certificate === undefined || own.isOrWasLeaf(this.#host.self)) return
+    const key = certifiedKeyOf(certificate)
+    if (
+      own.recoveryKey !== undefined &&
+      (key !== own.recoveryKey || !lineage.outranks(own.lineage))
+    )
+      return
+    // The peer may only repeat what a thief has signed, so a bad certificate does not end the link.
+    if (!(await isCertified({ lineage, certificate }))) return
+    const before = this.#certified.get(key)?.lineage
+    if (before === undefined ? this.#certified.size < REFUSALS_MAX : lineage.outranks(before))
+      this.#certified.set(key, { lineage, certificate })
+  }
+
+  /** Names a peer that another admin key of this fleet has listed (A13 no-silent-lockout). Throws PROTOCOL_VIOLATION. */
+  async #noteRefusal(peer: PeerId, lineage: Lineage, proof: Signed | undefined): Promise<void> {
+    if (proof === undefined) return this.#host.onStranger(peer)
+    await lineage.verify()
+    await verify(keyFromText(lineage.admin), 'record', proof)
+    const { statement } = parseRecord(proof)
+    if ((statement?.type !== 'member' && statement?.type !== 'leaf') || statement.peer !== peer)
+      throw protocolViolationError('a proof of another peer')
+    const { name, ticket } = statement
+    const role =
+      statement.type === 'leaf'
+        ? { isLeaf: true, ownMapBytes: statement.ownMapBytes }
+        : { isLeaf: false }
+    const from = labelOf(lineage.admin)
+    this.#host.onReport(
+      [{ kind: 'machine', peer, name, ticket, ...role, from, knownBy: name }],
+      peer,
+    )
+  }
+
+  /** Adopts a successor that has arrived whole (A6 atomic-adoption). Another exchange may have replaced the roster in force meanwhile. Throws PROTOCOL_VIOLATION. */
   #adoptIfWhole(successor: Roster, lineage: Lineage, peer: PeerId): void {
     const { self } = this.#host
     const own = this.#host.roster()!
     if (successor.size < lineage.records || !mayAdopt(own, lineage, peer)) return
+    const isOfLineage = isSame(successor.lineage, lineage)
+    // A refused successor stays, so that a leaf does not fetch it again at each connection.
+    if (isOfLineage && removedSignerOf(own, lineage, successor) !== undefined) return
     this.#unfinished = undefined
-    if (!isSame(successor.lineage, lineage))
-      throw protocolViolationError('a roster of another lineage')
+    if (!isOfLineage) throw protocolViolationError('a roster of another lineage')
     const role = own.isOrWasLeaf(self) ? 'leaf' : 'member'
     if (successor.membershipOf(self) === role) this.#host.adopt(successor)
   }
@@ -98,7 +209,7 @@ export class RosterExchanger {
 
 const isSame = (a: Lineage, b: Lineage): boolean => a.length === b.length && a.continues(b)
 
-/** A2, A4 and A5. It does not check signatures. */
+/** Whether a lineage has the recovery key of `own` (A2 first-certificate), ranks above it (A4 only-upward), and comes from a peer that may bring it (A5 rivals-from-members). It checks no signature. */
 function mayAdopt(own: Roster, offered: Lineage, peer: PeerId): boolean {
   const { lineage, recoveryKey } = own
   if (recoveryKey !== undefined && offered.recoveryKey !== recoveryKey) return false
@@ -107,30 +218,56 @@ function mayAdopt(own: Roster, offered: Lineage, peer: PeerId): boolean {
   return offered.continues(lineage) || isRecovery || own.membershipOf(peer) === 'member'
 }
 
-/** The state of a daemon after it has adopted `successor` (A8). */
-export function stateAfterAdoption(state: RosterState, successor: Roster): RosterState {
+/**
+ * A daemon that `own` has removed, that has signed a planned change since, and that the successor keeps (A16 removed-cannot-administer). A daemon that the
+ * successor leaves out gets none of its records, and assumes that it keeps its signers.
+ */
+function removedSignerOf(own: Roster, lineage: Lineage, successor: Roster): PeerId | undefined {
+  if (!lineage.hasSameRecovery(own.lineage)) return undefined
+  const isKept = (peer: PeerId): boolean =>
+    successor.size < lineage.records || successor.membershipOf(peer) === 'member'
+  return lineage
+    .signersSince(own.lineage)
+    .map((peer) => peer ?? successor.firstMember)
+    .find((peer) => peer !== undefined && own.membershipOf(peer) === 'removed' && isKept(peer))
+}
+
+/** The state of the daemon `self` after it has adopted `successor` (A8 report-losses). */
+export function stateAfterAdoption(
+  state: RosterState,
+  successor: Roster,
+  self: PeerId,
+): RosterState {
   const { roster } = state
-  const isRecovery = successor.lineage.recoveries > roster.lineage.recoveries
-  const isRival = !isRecovery && !successor.lineage.continues(roster.lineage)
-  // Only the signer of a later change can have seen the alarm. A rival has not.
-  const unsettled = isRival ? state : undefined
-  const removed = successor
-    .memberAndLeafNodes()
-    .map(({ peer }) => peer)
-    .filter((peer) => roster.membershipOf(peer) === 'removed' || unsettled?.keptOut?.includes(peer))
-  const dropped = [...roster.maps.droppedMaps, ...(unsettled?.losses?.dropped ?? [])].filter(
-    (map) => successor.maps.has(map),
+  const { lineage } = successor
+  invariant(lineage.outranks(roster.lineage), 'A4 only-upward', 'an adoption moves down')
+  invariant(successor.size >= lineage.records, 'A6 atomic-adoption', 'records are missing')
+  const isRecovery = lineage.recoveries > roster.lineage.recoveries
+  const isRival = !isRecovery && !lineage.continues(roster.lineage)
+  const lostChanges = changesLostTo(state, successor, self)
+  const keptOut = new Set(keptOutPeers(state))
+  const removed = lostChanges.flatMap((one) =>
+    one.kind === 'removal' &&
+    successor.membershipOf(one.peer) !== 'unlisted' &&
+    (roster.membershipOf(one.peer) === 'removed' || keptOut.has(one.peer))
+      ? [one.peer]
+      : [],
+  )
+  const dropped = lostChanges.flatMap((one) =>
+    one.kind === 'drop' && successor.maps.has(one.map) ? [one.map] : [],
   )
   const losses = {
     rival: isRival ? roster.label : undefined,
-    removed: removed.slice(0, LOSSES_MAX),
-    dropped: dropped.slice(0, LOSSES_MAX),
+    removed: [...new Set(removed)].slice(0, LOSSES_MAX),
+    dropped: [...new Set(dropped)].slice(0, LOSSES_MAX),
   }
   return {
     ...state,
     roster: successor,
     wasRemoved: undefined,
+    lacksLineage: undefined,
+    lostChanges,
     losses: isRival || removed.length + dropped.length > 0 ? losses : undefined,
-    keptOut: successor.lineage.hasSameRecovery(roster.lineage) ? removed : undefined,
+    keptOut: lineage.hasSameRecovery(roster.lineage) ? [...new Set(removed)] : undefined,
   }
 }

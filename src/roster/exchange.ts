@@ -11,7 +11,9 @@
 import * as z from 'zod'
 import type { PeerId } from '../net/transport.ts'
 import type { Channel } from './channel.ts'
-import { OFFER_BYTES_MAX, PARENTS_MAX, ROUNDS_MAX } from './limits.ts'
+import { LOST_CHANGES_MAX, OFFER_BYTES_MAX, PARENTS_MAX, ROUNDS_MAX } from './limits.ts'
+import { Certificate } from './lineage.ts'
+import { LostChange } from './records.ts'
 import type { Roster, MembershipState } from './roster.ts'
 import { Hash, parseJson, Signed, sizeOf, protocolViolationError } from './signed.ts'
 
@@ -29,6 +31,10 @@ const Message = z.object({
   receipts: z.array(Signed).default([]),
   /** The record that lists the sender. Version 0.3.0 ignores it. */
   proof: Signed.optional(),
+  /** The certificate of the recovery key, for a peer that gets no records: it may be a restored hub (A14 recovery-file-suffices). */
+  certificate: Certificate.optional(),
+  /** The open lost changes of the sender, for a member (A8 report-losses). A kind of a later release is skipped. */
+  lost: z.array(LostChange.optional().catch(undefined)).max(LOST_CHANGES_MAX.reported).optional(),
 })
 type Message = z.infer<typeof Message>
 type RosterDelta = Pick<Message, 'records' | 'receipts' | 'proof'>
@@ -43,6 +49,10 @@ export interface Exchanged {
   wasRemoved: boolean
   /** The peer was offered everything up to this revision, if it is a member or a leaf. */
   revision: number
+  /** The lost changes that the peer has reported last. */
+  lost: LostChange[]
+  /** The certificate that the peer has shown. Its signature is not checked. */
+  certificate: Signed | undefined
 }
 
 /** Throws PROTOCOL_VIOLATION. */
@@ -54,6 +64,7 @@ export function decodeMessage(bytes: Uint8Array): Message {
  * @param since the peer has the receipts up to this revision. `no receipts` is for a handshake: they do not decide who is
  *   admitted, and on a slow link they could outlast it.
  * @param proof the record that lists this daemon
+ * @param report the open lost changes of this daemon, by the records that `roster` has at the call
  */
 export async function exchangeRoster(
   roster: Roster,
@@ -61,6 +72,7 @@ export async function exchangeRoster(
   channel: Channel,
   since: number | 'no receipts' = 0,
   proof?: Signed,
+  report: () => LostChange[] = () => [],
 ): Promise<Exchanged> {
   /** Signatures of what the peer has got or sent. */
   const signaturesPeerHas = new Set<string>()
@@ -68,6 +80,9 @@ export async function exchangeRoster(
   let last: Message | undefined
   let isProven = false
   let deltasFromLeaf = 0
+  let reported = '[]'
+  let lost: LostChange[] = []
+  let certificate: Signed | undefined
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const you = roster.membershipOf(peer)
     let delta: RosterDelta = { records: [], receipts: [] }
@@ -86,14 +101,20 @@ export async function exchangeRoster(
       have: roster.headsAndSampledAncestors(),
       buckets: withReceipts ? buckets : [],
     }
+    const changes = you === 'member' ? report().slice(0, LOST_CHANGES_MAX.reported) : []
+    const isReportNew = reported !== (reported = JSON.stringify(changes))
     channel.send({
       admin,
       origin: roster.lineage.origin,
       you,
       ...summary,
       ...delta,
+      ...(isReportNew && { lost: changes }),
+      ...(round === 0 && you === 'unlisted' && { certificate: roster.certificate }),
     } satisfies Message)
     const theirs = decodeMessage(await channel.receive())
+    lost = theirs.lost?.filter((one) => one !== undefined) ?? lost
+    certificate ??= theirs.certificate
     const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
     const isWhole = withReceipts || (sameRecords && sameReceipts)
     const result = {
@@ -102,6 +123,8 @@ export async function exchangeRoster(
       standing: theirs.you,
       wasRemoved: theirs.you === 'removed' && (await isMember(roster, peer, theirs)),
       revision: isWhole ? revision : 0,
+      lost,
+      certificate,
     }
     // While a fleet moves to a new admin key, each side admits by its own roster.
     if (theirs.admin !== admin) return result

@@ -30,11 +30,12 @@ import { StateFile } from '../store/state-file.ts'
 import { withNewFacts } from './first-seen.ts'
 import type { FirstSeen } from './first-seen.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
-import { Endorsements, Lineage } from './lineage.ts'
-import { formatPrivateKey, parsePrivateKey } from './private-key-file.ts'
-import { Losses, TicketId } from './records.ts'
+import type { Lineage } from './lineage.ts'
+import { unsettledChanges } from './lost-changes.ts'
+import { formatAdminKey, hasKeyOf, parseAdminLineage, parsePrivateKey } from './private-key-file.ts'
+import { Losses, LostChange, TicketId } from './records.ts'
 import { Roster } from './roster.ts'
-import { hashOf, keyFromText, keyToText, parseJson, Signed } from './signed.ts'
+import { hashOf, keyFromText, keyToText, Signed } from './signed.ts'
 
 const KEY_FILE_MODE = 0o600
 
@@ -54,6 +55,9 @@ const Content = z.object({
   firstSeen: z.record(z.string(), z.number()).optional(),
   losses: Losses.optional(),
   keptOut: z.array(z.string()).optional(),
+  /** Releases up to 0.7.0 drop these two. */
+  lostChanges: z.array(LostChange).optional(),
+  lacksLineage: z.literal(true).optional(),
   secrets: z.record(TicketId, z.hex()),
   records: z.array(Signed),
   receipts: z.array(Signed),
@@ -69,10 +73,15 @@ export interface RosterState {
   pendingTicket?: string | undefined
   /** A member has said that this daemon was removed. Only a join ends that. */
   wasRemoved?: true | undefined
-  /** Only a member has it. */
+  /** When each fact was first saved. A leaf has none. */
   firstSeen?: FirstSeen | undefined
-  /** What the latest adoption has lost, and the listed peers that this daemon refuses because of that (A8). */
+  /** What this daemon or a reporting peer knew, and the roster lacks (A8 report-losses). Some may be settled by now. */
+  lostChanges?: LostChange[] | undefined
+  /** The roster was begun with a key file that did not say whether the key has a lineage (A15 tolerant-key-files). */
+  lacksLineage?: true | undefined
+  /** What the receipt says of the latest adoption. */
   losses?: Losses | undefined
+  /** The listed peers that this daemon has known as removed. Read them with `keptOutPeers`. */
   keptOut?: PeerId[] | undefined
   /** The secrets of the tickets that this daemon has made or taken over, by ticket id, the oldest first. */
   secrets: Map<string, string>
@@ -162,32 +171,26 @@ export class RosterFiles {
     return roster.lineage.length > 0 && existsSync(this.adminKey) && !this.hasAdminKey(roster)
   }
 
-  /** The file has the lineage too, so that the key alone can begin its roster again (A1). */
-  writeAdminKey(key: PrivateKey, { lineage }: Roster, file = this.adminKey): Promise<void> {
-    const comment = 'The admin key of a hearsay fleet. Whoever has it can add and remove members.'
-    const encoded = Buffer.from(JSON.stringify(lineage.endorsements)).toString('base64url')
-    const more = lineage.length === 0 ? '' : `# lineage ${encoded}\n`
-    return writeSecretKeyFile(file, formatPrivateKey(key, comment) + more)
+  /** The file has the lineage too, so that the key alone can begin its roster again (A1 lineage-first). */
+  writeAdminKey(
+    key: PrivateKey,
+    lineage: Lineage | undefined,
+    file = this.adminKey,
+  ): Promise<void> {
+    return writeSecretKeyFile(file, formatAdminKey(key, lineage))
   }
 
-  /** Those in `admin.key`. Throws NO_ADMIN_KEY. */
-  async readEndorsements({ publicKey }: PrivateKey): Promise<readonly Signed[]> {
-    try {
-      const encoded = /^# lineage (.*)$/m.exec(await readFile(this.adminKey, 'utf8'))?.[1]
-      if (encoded === undefined) return []
-      const endorsements = parseJson(Endorsements, Buffer.from(encoded, 'base64url'), 'lineage')
-      const lineage = new Lineage('', endorsements)
-      await lineage.verify()
-      if (lineage.admin === keyToText(publicKey)) return endorsements
-    } catch {
-      // The error below names the file.
-    }
-    throw new HearsayError('NO_ADMIN_KEY', `the lineage in ${this.adminKey} is damaged`)
+  /** The lineage in `admin.key`. Undefined if the file does not say whether the key has one. Throws NO_ADMIN_KEY. */
+  async readLineage(key: PrivateKey): Promise<Lineage | undefined> {
+    const lineage = await parseAdminLineage(await readFile(this.adminKey, 'utf8'), key)
+    if (lineage !== 'damaged') return lineage === 'missing' ? undefined : lineage
+    const message = `the lineage in ${this.adminKey} is damaged: use an unchanged copy, or keep only the line with the key`
+    throw new HearsayError('NO_ADMIN_KEY', message)
   }
 
   /** Saves a successor. After a crash the directory has one roster with its key, once `settleAdminKey` has run. Throws STORE_FAILED. */
   async writeSuccessor(state: RosterState, key: PrivateKey): Promise<void> {
-    await this.writeAdminKey(key, state.roster, this.#nextAdminKey)
+    await this.writeAdminKey(key, state.roster.lineage, this.#nextAdminKey)
     await this.write(state)
   }
 
@@ -245,17 +248,26 @@ export class RosterFiles {
 
 function holdsKeyOf(file: string, { admin }: Roster): boolean {
   try {
-    // A private key ends with its public key.
-    return readFileSync(file, 'utf8').includes(keyToText(admin))
+    return hasKeyOf(readFileSync(file, 'utf8'), admin)
   } catch {
     return false
   }
 }
 
 /** The text of a roster file for a backup: without secrets, and without what concerns only this daemon. */
-export function formatRosterCopy({ roster, firstSeen }: RosterState): string {
-  return encode({ roster, firstSeen, adopts: false, joinedWith: [], secrets: new Map() })
+export function formatRosterCopy({ roster, firstSeen, lostChanges }: RosterState): string {
+  return encode({
+    roster,
+    firstSeen,
+    lostChanges,
+    adopts: false,
+    joinedWith: [],
+    secrets: new Map(),
+  })
 }
+
+/** The inverse of `formatRosterCopy`. */
+export const parseRosterCopy = (text: string): RosterState => decode(JSON.parse(text))
 
 function decode(json: unknown): RosterState {
   const { checksum, ...content } = json as { checksum: unknown }
@@ -279,6 +291,8 @@ function encode(state: RosterState): string {
     firstSeen: state.firstSeen,
     losses: state.losses,
     keptOut: state.keptOut,
+    lostChanges: state.lostChanges && unsettledChanges(state),
+    lacksLineage: state.lacksLineage,
     secrets: Object.fromEntries(secrets),
     records: roster.recordsMissingFrom([]).map(({ signed }) => signed),
     receipts: roster.removalReceiptsSince(0),

@@ -9,9 +9,13 @@ import { HearsayError, NO_ROSTER_ADVICE } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import { describeJoinStep, describeNotJoined } from '../text/roster.ts'
 import type { RosterFiles, RosterState } from './files.ts'
+import { Lineage } from './lineage.ts'
+import type { RosterRecord } from './records.ts'
+import { keyToText } from './signed.ts'
+import type { Signed } from './signed.ts'
 import type { RosterNetwork } from './network.ts'
 import { Roster } from './roster.ts'
-import { withPeerIdSuffix } from './tickets.ts'
+import { redeemableTickets, takeOverJoinTickets, withPeerIdSuffix } from './tickets.ts'
 
 /** Throws ROSTER_EXISTS: no removal would pass between two rosters. */
 export async function assertNoPeerHasRoster(
@@ -60,7 +64,8 @@ export async function createRoster(
 ): Promise<RosterState> {
   const key = adminKey ?? (await generateKeyPair('Ed25519'))
   const roster = new Roster(key.publicKey)
-  for (const endorsement of adminKey ? await files.readEndorsements(adminKey) : [])
+  const lineage = adminKey && (await files.readLineage(adminKey))
+  for (const endorsement of lineage?.endorsements ?? [])
     await roster.append(key, { type: 'endorsement', endorsement })
   await roster.append(key, { type: 'member', ...self })
   for (const member of before?.roster.members() ?? toNamedPeers(knownMembers)) {
@@ -69,21 +74,64 @@ export async function createRoster(
   for (const statement of before?.roster.maps.statements() ?? [])
     await roster.append(key, statement)
   await addRestoredMaps(roster, key, restoredMaps)
-  const state = {
+  const state: RosterState = {
     joinedWith: [],
     ...before,
     roster,
     adopts: networkKey !== undefined,
     pendingTicket: undefined,
     wasRemoved: undefined,
+    lacksLineage: adminKey !== undefined && lineage === undefined ? true : undefined,
     losses: undefined,
     keptOut: undefined,
     secrets: new Map<string, string>(),
   }
   if (networkKey !== undefined) await files.createNetworkKey(networkKey)
-  if (adminKey === undefined) await files.writeAdminKey(key, roster)
+  if (adminKey === undefined) await files.writeAdminKey(key, roster.lineage)
   await files.write(state)
   return state
+}
+
+/**
+ * For a roster that was begun from a bare key (A15 tolerant-key-files): the same records with the lineage first, once a peer has brought it. Undefined
+ * while the roster has no valid one.
+ */
+export async function withLineageFirst(roster: Roster): Promise<Roster | undefined> {
+  const all = roster.recordsMissingFrom([])
+  const first: RosterRecord[] = []
+  const endorsements: Signed[] = []
+  for (const record of all) {
+    const { statement, parents } = record
+    if (statement?.type !== 'endorsement' || parents.join() !== (first.at(-1)?.hash ?? '')) continue
+    first.push(record)
+    endorsements.push(statement.endorsement)
+  }
+  try {
+    const lineage = new Lineage(keyToText(roster.admin), endorsements)
+    if (lineage.length === 0 || lineage.admin !== keyToText(roster.admin)) return undefined
+    await lineage.verify()
+  } catch {
+    return undefined
+  }
+  // Records may have arrived during the check, so they are read again. A repeated one is skipped.
+  const records = [...first, ...roster.recordsMissingFrom([])].map(({ signed }) => signed)
+  return new Roster(roster.admin, { records, receipts: roster.removalReceiptsSince(0) })
+}
+
+/** Lists `self` in a roster that was copied from another machine, as the redeemer of that one's tickets. Returns their number. */
+export async function addSelf(
+  state: RosterState,
+  self: NamedPeer,
+  key: PrivateKey,
+  restoredMaps: readonly RosterMap[] | undefined,
+): Promise<number> {
+  const { roster, secrets } = state
+  await roster.append(key, { type: 'member', ...self })
+  await addRestoredMaps(roster, key, restoredMaps)
+  const inherited = redeemableTickets(roster, Date.now()).filter(({ ticket }) =>
+    secrets.has(ticket),
+  )
+  return takeOverJoinTickets(state, { peer: self.peer, key }, inherited)
 }
 
 /**

@@ -1,11 +1,11 @@
-/** When this member first saved each member, leaf and grant. No signer can backdate that (A10). */
+/** When this member first saved each member, leaf and grant. No signer can backdate that (A10 first-seen). */
 import type { Grant, NamedPeer } from '../api/roster.ts'
 import type { Roster } from './roster.ts'
 
 /** Wall clock, by fact. */
 export type FirstSeen = Readonly<Record<string, number>>
 
-/** With its role and name: another one gives other rights. */
+/** The fact of a peer has its role and name, because another role or name gives other rights. */
 export const factOfPeer = (roster: Roster, { peer, name }: NamedPeer): string =>
   `${roster.membershipOf(peer)} ${peer} ${name}`
 

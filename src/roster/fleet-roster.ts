@@ -28,6 +28,7 @@ import type {
   MapRequest,
   RecoveryKeyRequest,
   RemoveRequest,
+  ReviewRequest,
 } from '../api/requests.ts'
 import { upgradeFormatForRoster } from '../store/data-dir.ts'
 import {
@@ -39,7 +40,7 @@ import {
 import { formatRosterCopy } from './files.ts'
 import type { RosterState } from './files.ts'
 import {
-  addRestoredMaps,
+  addSelf,
   assertNoPeerHasRoster,
   createRoster,
   noRosterError,
@@ -49,25 +50,21 @@ import {
 import type { RosterFleet, RosterHost } from './host.ts'
 import { createInviter } from './inviter.ts'
 import { changeAdminKey, setRecoveryKey } from './key-changes.ts'
-import { keysViewOf, withKeyStanding } from './key-views.ts'
+import { keysViewOf, lossesViewOf, withKeyStanding } from './key-views.ts'
 import { RosterMaintainer } from './roster-maintainer.ts'
-import {
-  mapsMatching,
-  summariseMapAccess,
-  planMapCreation,
-  planMapDrop,
-  statementsToGrantAccess,
-  statementsToResizeMaps,
-  planMapResync,
-} from './map-changes.ts'
+import { MapAdmin } from './map-admin.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
 import { RosterNetwork } from './network.ts'
 import type { OpenedRoster } from './opening.ts'
 import type { MapStatement } from './records.ts'
 import { signRemoval, resolveRemovalTarget } from './removal.ts'
+import { Refusals } from './refusals.ts'
+import { decideLostChanges } from './review.ts'
+import { keptOutPeers } from './standing.ts'
+import type { Admin } from './tickets.ts'
 import type { Roster } from './roster.ts'
 import { formatTicket } from './ticket.ts'
-import { issueTicket, redeemableTickets, takeOverJoinTickets } from './tickets.ts'
+import { issueTicket, redeemableTickets } from './tickets.ts'
 import {
   peerRemovalConfirmations,
   invitationOf,
@@ -91,6 +88,12 @@ export class FleetRoster implements RosterAdmin {
   readonly #config: DaemonConfig
   readonly #host: RosterHost
   readonly #maintainer: RosterMaintainer
+  readonly #refusals: Refusals
+  readonly #mapAdmin = new MapAdmin({
+    roster: () => this.#requireRosterState().roster,
+    signAndCommit: (plan, prepare) => this.#signAndCommit(plan, prepare),
+    createStore: (map) => this.#createStore(map),
+  })
   #fleet!: RosterFleet
   #isStopped = false
   #cached: { roster: Roster; revision: number; confirmations: RemovalConfirmations } | undefined
@@ -100,6 +103,7 @@ export class FleetRoster implements RosterAdmin {
     this.isLeaf = leafKey !== undefined
     this.#config = config
     this.#host = host
+    this.#refusals = new Refusals(host.log)
     this.#maintainer = new RosterMaintainer(files, host.data.identity, state, host.log)
     this.network = new RosterNetwork({
       self: this.#maintainer.self,
@@ -108,7 +112,11 @@ export class FleetRoster implements RosterAdmin {
       wasRemoved: () => this.wasRemoved,
       onRemoved: (member) => this.#noteOwnRemoval(member),
       adopt: (successor) => this.#maintainer.adopt(successor),
+      lostChanges: () => this.#maintainer.state?.lostChanges,
+      onReport: (changes, reporter) => this.#maintainer.noteReport(changes, reporter),
+      onStranger: (id) => this.#refusals.note(this.#activeRoster()!, { kind: 'peer', id }),
       inviter: createInviter(this.#maintainer, {
+        onTicket: (id) => this.#refusals.note(this.#activeRoster()!, { kind: 'ticket', id }),
         networkKeyFile: config.networkKey,
         runExclusiveChange: (task) => this.#runExclusiveChange(task),
         fleet: () => this.#fleet,
@@ -156,9 +164,10 @@ export class FleetRoster implements RosterAdmin {
       .catch((err: unknown) => log.warn({ err }, 'the removal was not noted on the disk'))
   }
 
-  /** Whether the roster lists a peer that this daemon has known as removed (A8). */
+  /** Whether the roster lists a peer that this daemon has known as removed (A8 report-losses). */
   keepsOut(peer: PeerId): boolean {
-    return this.#maintainer.state?.keptOut?.includes(peer) === true
+    const { state } = this.#maintainer
+    return state?.keptOut?.includes(peer) === true && keptOutPeers(state).includes(peer)
   }
 
   /** @param admin the label of the key that the leaf obeyed when a member last saw it */
@@ -178,8 +187,8 @@ export class FleetRoster implements RosterAdmin {
 
   #membersView(roster: Roster): MembersView {
     const { members, removed } = this.#cachedPeerRemovalConfirmations(roster)
-    const { leftOutBy } = this.network
-    const laterKeyOn = leftOutBy && roster.maps.leaf(leftOutBy)?.name
+    const state = this.#maintainer.state!
+    const refused = this.#refusals.list(roster)
     return {
       admin: roster.label,
       isAdmin: !this.isLeaf && this.#maintainer.files.hasAdminKey(roster),
@@ -187,7 +196,8 @@ export class FleetRoster implements RosterAdmin {
       ...(this.wasRemoved && { wasRemoved: true }),
       ...(this.isLeaf && { isLeaf: true }),
       ...(this.#maintainer.files.hasOldAdminKey(roster) && { hasOldAdminKey: true }),
-      ...(laterKeyOn && { laterKeyOn }),
+      ...(refused.length > 0 && { refused }),
+      ...lossesViewOf(state, this.network.exchanger.laterKey),
       ...keysViewOf(roster),
       members: withKeyStanding(roster, members, () => this.#fleet?.releases?.()),
       invited: redeemableTickets(roster, Date.now()).map(invitationOf),
@@ -204,7 +214,7 @@ export class FleetRoster implements RosterAdmin {
     return this.#activeRoster()?.maps.isUsed === true
   }
 
-  /** The same array until a record arrives. A leaf has `default` only by a grant. */
+  /** The maps to hold, as the same array until a record arrives. A leaf has `default` only by a grant. */
   maps(): readonly WantedMap[] {
     const roster = this.#activeRoster()
     if (
@@ -327,11 +337,43 @@ export class FleetRoster implements RosterAdmin {
     return this.#runExclusiveChange(async () => {
       const before = this.#requireRosterState().roster.label
       const self = this.#selfAsNamedPeer()
-      const changed = await changeAdminKey(this.#maintainer, this.#fleet, self, request)
+      const changed = await changeAdminKey(
+        this.#maintainer,
+        this.#fleet,
+        self,
+        request,
+        this.network.exchanger.shownRecoveryKeys,
+      )
       const { admin } = changed
       if (admin !== undefined) this.#host.log.info({ admin, before }, 'admin key changed')
       return changed
     })
+  }
+
+  review(request: ReviewRequest): Promise<RosterView> {
+    return this.#runExclusiveChange(async () => {
+      const state = this.#requireRosterState()
+      const reviewer = {
+        ...(await this.#admin()),
+        createMap: (name: string) => this.#createStore(name),
+      }
+      try {
+        await decideLostChanges(state, reviewer, request, Date.now())
+      } finally {
+        await this.#maintainer.applyAndSave()
+      }
+      await this.#fleet.applied?.()
+      this.#host.log.info(request, 'roster changed')
+      return this.requireView()
+    })
+  }
+
+  async #admin(): Promise<Admin> {
+    return { peer: this.#maintainer.self, key: await this.#maintainer.adminKey() }
+  }
+
+  async #createStore(map: string): Promise<void> {
+    await this.#fleet.createMap?.(map)
   }
 
   copy(): RosterCopy {
@@ -346,16 +388,17 @@ export class FleetRoster implements RosterAdmin {
     return this.#runExclusiveChange(async () => {
       const state = this.#requireRosterState()
       const { roster } = state
-      const key = await this.#maintainer.files.readAdminKey(roster)
+      const admin = await this.#admin()
       const addresses = chooseTicketAddresses(request.addresses ?? [], this.#addresses())
       const cluster = toHex(readKeyFile(this.#config.networkKey!).clusterId)
       if (request.leaf === true) this.#assertFleetSupportsNamedMaps(roster)
-      const issued = await issueTicket(
-        state,
-        { peer: this.#maintainer.self, key },
-        request,
-        Date.now(),
-      )
+      const issued = await (request.refused === undefined
+        ? issueTicket(state, admin, request, Date.now())
+        : this.#refusals.admit(
+            state,
+            { ...admin, createMap: (name) => this.#createStore(name) },
+            request,
+          ))
       await this.#maintainer.applyAndSave()
       const invitation = invitationOf(issued)
       const { name, usesLeft, ...more } = invitation
@@ -373,63 +416,29 @@ export class FleetRoster implements RosterAdmin {
     })
   }
 
-  async grant(mapAccess: GrantRequest): Promise<Granted> {
-    const changed = await this.#signAndCommit((roster) =>
-      statementsToGrantAccess(roster, mapAccess),
-    )
-    return { changed, ...summariseMapAccess(this.#requireRosterState().roster, mapAccess) }
+  grant(request: GrantRequest): Promise<Granted> {
+    return this.#mapAdmin.grant(request)
   }
 
-  async createMap(request: MapRequest): Promise<MapChanged> {
-    const { name } = request
-    if (name.endsWith('*')) return this.#resizeMaps(request)
-    // Also for a map that exists: its creator may have died before anybody had its copy
-    // (N1 map-creation).
-    const create = async (): Promise<void> => this.#fleet.createMap?.(name)
-    const changed = await this.#signAndCommit((roster) => planMapCreation(roster, request), create)
-    return this.#buildMapChangeResult(name, changed)
+  createMap(request: MapRequest): Promise<MapChanged> {
+    return this.#mapAdmin.createMap(request)
   }
 
-  /** One commit for all maps, so that each leaf gets one update of the roster. */
-  async #resizeMaps(request: MapRequest): Promise<MapChanged> {
-    let resized = 0
-    const changed = await this.#signAndCommit((roster) => {
-      const statements = statementsToResizeMaps(roster, request)
-      resized = statements.length
-      return statements
-    })
-    const { name } = request
-    return {
-      name,
-      changed,
-      matched: mapsMatching(this.#requireRosterState().roster, name).length,
-      resized,
-    }
+  dropMap(name: string): Promise<MapChanged> {
+    return this.#mapAdmin.dropMap(name)
   }
 
-  async dropMap(name: string): Promise<MapChanged> {
-    const changed = await this.#signAndCommit((roster) => planMapDrop(roster, name))
-    return this.#buildMapChangeResult(name, changed)
+  resyncMap(name: string): Promise<MapChanged> {
+    return this.#mapAdmin.resyncMap(name)
   }
 
-  async resyncMap(name: string): Promise<MapChanged> {
-    const changed = await this.#signAndCommit((roster) => planMapResync(roster, name))
-    return this.#buildMapChangeResult(name, changed)
-  }
-
-  #buildMapChangeResult(name: string, changed: boolean): MapChanged {
-    const bytesMax = this.#requireRosterState().roster.maps.sizeLimitsByMap.get(name)
-    return { name, changed, ...(bytesMax !== undefined && { bytesMax }) }
-  }
-
-  /** Signs and saves the records of `plan`, and returns whether there were any. `prepare` runs after all checks. */
   #signAndCommit(
     plan: (roster: Roster) => MapStatement[],
     prepare?: () => Promise<void>,
   ): Promise<boolean> {
     return this.#runExclusiveChange(async () => {
       const { roster } = this.#requireRosterState()
-      const key = await this.#maintainer.files.readAdminKey(roster)
+      const key = await this.#maintainer.adminKey()
       const statements = plan(roster)
       if (statements.length > 0) this.#assertFleetSupportsNamedMaps(roster)
       await prepare?.()
@@ -461,14 +470,13 @@ export class FleetRoster implements RosterAdmin {
   async #signAndSaveRemoval(request: RemoveRequest): Promise<Omit<Removed, 'unconfirmed'>> {
     const state = this.#requireRosterState()
     const { roster } = state
-    const key = await this.#maintainer.files.readAdminKey(roster)
+    const admin = await this.#admin()
     const target = resolveRemovalTarget(
       roster,
       this.#cachedPeerRemovalConfirmations(roster).removed,
       request,
       Date.now(),
     )
-    const admin = { peer: this.#maintainer.self, key }
     const result = await signRemoval(state, admin, target, request, Date.now())
     await this.#maintainer.applyAndSave()
     this.#host.log.info({ ...result, removed: target.member }, 'roster changed')
@@ -497,17 +505,13 @@ export class FleetRoster implements RosterAdmin {
 
   /** The roster is a copy from another machine, and this daemon takes the place of that one, also as the redeemer of its tickets. */
   async #addSelfToRoster(state: RosterState): Promise<void> {
-    const { roster, secrets } = state
-    const key = await this.#maintainer.files.readAdminKey(roster)
-    await roster.append(key, { type: 'member', ...this.#selfAsNamedPeer() })
-    await addRestoredMaps(roster, key, await this.#fleet.restoredMaps?.())
-    const inherited = redeemableTickets(roster, Date.now()).filter(({ ticket }) =>
-      secrets.has(ticket),
-    )
-    const tickets = await takeOverJoinTickets(
+    const { roster } = state
+    const maps = await this.#fleet.restoredMaps?.()
+    const tickets = await addSelf(
       state,
-      { peer: this.#maintainer.self, key },
-      inherited,
+      this.#selfAsNamedPeer(),
+      await this.#maintainer.adminKey(),
+      maps,
     )
     await this.#maintainer.applyAndSave()
     this.#host.log.info({ admin: roster.label, tickets }, 'this daemon was added to its roster')

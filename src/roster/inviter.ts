@@ -5,6 +5,7 @@ import type { Log } from '../log.ts'
 import type { RosterFleet } from './host.ts'
 import type { Inviter, Welcome } from './join-protocol.ts'
 import type { RosterMaintainer } from './roster-maintainer.ts'
+import { assertNotSuspended } from './standing.ts'
 import { admitPeerWithTicket } from './tickets.ts'
 import type { JoinRequest } from './tickets.ts'
 
@@ -14,6 +15,8 @@ interface InviterParts {
   runExclusiveChange<T>(task: () => Promise<T>): Promise<T>
   /** Undefined at first: the transport listens a moment before the roster starts. */
   fleet(): RosterFleet | undefined
+  /** A device asks with this ticket. Nothing is proved yet. */
+  onTicket(ticket: string): void
   log: Log
 }
 
@@ -22,9 +25,10 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
 
   async function enroll(request: JoinRequest): Promise<Welcome> {
     const { roster } = maintainer.state!
+    assertNotSuspended(maintainer.state!, request.ticket)
     const key = readKeyFile(parts.networkKeyFile!)
     const host = {
-      adminKey: () => maintainer.files.readAdminKey(roster),
+      adminKey: () => maintainer.adminKey(),
       createMap: async (name: string) => {
         const fleet = parts.fleet()
         if (fleet === undefined)
@@ -41,6 +45,7 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
     /** A removed daemon gets no records, so its own roster still names it as the redeemer. */
     secretOf(ticket) {
       const { state, self } = maintainer
+      parts.onTicket(ticket)
       const isRedeemer = state?.roster.mayRedeem(self, ticket) === true && state.wasRemoved !== true
       return isRedeemer ? state.secrets.get(ticket) : undefined
     },

@@ -1,5 +1,5 @@
 /** What `fleet recovery-key` and `fleet rotate-key` do in the daemon. Call each inside `runExclusively`. */
-import type { PrivateKey } from '@libp2p/interface'
+import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { KeyChangeRequest } from '../api/requests.ts'
 import type { KeyChanged, NamedPeer } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
@@ -7,11 +7,11 @@ import { assertRemovalFitsRoster } from './capacity.ts'
 import type { RosterFleet } from './host.ts'
 import { describePlan } from './key-views.ts'
 import { certify } from './lineage.ts'
-import { parsePrivateKey } from './private-key-file.ts'
+import type { Certified } from './lineage.ts'
+import { prepareRecovery } from './recovery.ts'
 import type { RosterMaintainer } from './roster-maintainer.ts'
-import type { Roster } from './roster.ts'
-import { keyFromText, KeyText, keyToText, labelOf } from './signed.ts'
-import { planSuccessor, signSuccessor } from './successor.ts'
+import { KeyText, keyToText, labelOf } from './signed.ts'
+import { planSuccessor, signSuccessor, stateAfterSigning } from './successor.ts'
 
 /** Receipts arrive at any time, and change nothing that the operator was shown. */
 const ATTEMPTS_MAX = 5
@@ -33,7 +33,7 @@ export async function setRecoveryKey(
       'a recovery key has 64 hexadecimal digits, and is not the admin key',
     )
   if (recoveryKey === undefined) {
-    const key = await maintainer.files.readAdminKey(roster)
+    const key = await maintainer.adminKey()
     assertRemovalFitsRoster(roster)
     await roster.append(key, { type: 'recovery', certificate: await certify(key, publicKey) })
   }
@@ -46,9 +46,10 @@ export async function changeAdminKey(
   fleet: RosterFleet,
   self: NamedPeer,
   request: KeyChangeRequest,
+  shown: ReadonlyMap<string, Certified>,
 ): Promise<KeyChanged> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const changed = await tryToChangeAdminKey(maintainer, fleet, self, request)
+    const changed = await tryToChangeAdminKey(maintainer, fleet, self, request, shown)
     if (changed !== undefined) return changed
   }
   throw changedMeanwhileError()
@@ -60,23 +61,25 @@ async function tryToChangeAdminKey(
   fleet: RosterFleet,
   self: NamedPeer,
   request: KeyChangeRequest,
+  shown: ReadonlyMap<string, Certified>,
 ): Promise<KeyChanged | undefined> {
   const { files } = maintainer
   const state = maintainer.state!
   const before = state.roster
-  const signer = await (request.recoveryKey === undefined
-    ? files.readAdminKey(before)
-    : parseRecoveryKey(before, request.recoveryKey))
+  const endorser =
+    request.recoveryKey === undefined
+      ? { key: await maintainer.adminKey(), base: before }
+      : await prepareRecovery(before, request.recoveryKey, shown)
   const { size } = before
   const now = Date.now()
   const plan = planSuccessor(state, self, request, now)
   const known = { members: fleet.members.all(), releases: fleet.releases?.() ?? new Map() }
-  const described = { adminKeyFile: files.adminKey, ...describePlan(before, plan, known) }
+  const described = { adminKeyFile: files.adminKey, ...describePlan(state, plan, known) }
   if (request.dryRun === true) return described
   if ((request.digest ?? described.digest) !== described.digest) throw changedMeanwhileError()
-  const { roster, key } = await signSuccessor(before, plan, signer, now)
-  const next = { ...state, roster, wasRemoved: undefined, losses: undefined, keptOut: undefined }
-  await files.writeSuccessor(next, key)
+  const key = await generateKeyPair('Ed25519')
+  const roster = await signSuccessor(before, plan, endorser, key, now)
+  await files.writeSuccessor(stateAfterSigning(state, roster), key)
   // Peers go on sending records and successors. A thief must not delay a recovery with them.
   const hasChanged = maintainer.state !== state || before.size !== size
   const isOutranked = !roster.lineage.outranks(maintainer.state!.roster.lineage)
@@ -84,7 +87,9 @@ async function tryToChangeAdminKey(
     await files.write(maintainer.state!)
     return undefined
   }
-  await Promise.all([maintainer.replaceRoster(next), files.settleAdminKey(roster)])
+  // A recovery may have overtaken records and reports. What they say is not dropped in silence.
+  const latest = stateAfterSigning(maintainer.state!, roster)
+  await Promise.all([maintainer.replaceRoster(latest), files.settleAdminKey(roster)])
   return { admin: roster.label, ...described }
 }
 
@@ -93,16 +98,4 @@ function changedMeanwhileError(): HearsayError {
     'BUSY',
     'the roster has changed meanwhile, so the admin key stays: run the command again',
   )
-}
-
-async function parseRecoveryKey({ recoveryKey }: Roster, text: string): Promise<PrivateKey> {
-  if (recoveryKey === undefined) {
-    const message =
-      'this member knows no recovery key. If the fleet has none, and its admin key is lost: "hearsay fleet init --new-key"'
-    throw new HearsayError('BAD_ARGUMENT', message)
-  }
-  const key = await parsePrivateKey(text, keyFromText(recoveryKey))
-  if (key !== undefined) return key
-  const message = `the file is damaged, or is not the recovery key of this fleet, ${labelOf(recoveryKey)}`
-  throw new HearsayError('BAD_ARGUMENT', message)
 }

@@ -4,6 +4,11 @@ import type { KeyChanged, KeyConflict, NamedPeer, RosterMember, RosterView } fro
 import { cannotAdopt } from '../api/limits.ts'
 import type { PeerId } from '../net/transport.ts'
 import { ROSTER_BYTES_MAX } from './limits.ts'
+import type { LaterKey } from './adoption.ts'
+import { lostChangeViews } from './review.ts'
+import type { RosterState } from './files.ts'
+import { idOf } from './lost-changes.ts'
+import type { Loss } from './records.ts'
 import type { Roster } from './roster.ts'
 import { hashOf, labelOf } from './signed.ts'
 import type { SuccessorPlan } from './successor.ts'
@@ -28,13 +33,39 @@ export function keysViewOf(roster: Roster): KeysView {
   }
 }
 
-/** A removal or a drop that was signed again is settled. */
+/** What this daemon has heard beside its roster. */
+export function lossesViewOf(
+  state: RosterState,
+  laterKey: LaterKey | undefined,
+): Pick<RosterView, 'lostChanges' | 'laterKeyOn' | 'laterKeySigner' | 'lacksLineage'> {
+  const { roster } = state
+  const lostChanges = lostChangeViews(state)
+  const nameOf = (peer: PeerId): string => roster.nameOf(peer) ?? peer
+  const signer = laterKey?.removedSigner
+  // A second first record is from the roster that the key has had, and that began without a lineage.
+  const isFirstKey = (): boolean =>
+    roster.recordsMissingFrom([]).filter(({ parents }) => parents.length === 0).length > 1
+  return {
+    ...(lostChanges.length > 0 && { lostChanges }),
+    ...(laterKey && { laterKeyOn: nameOf(laterKey.shownBy) }),
+    ...(signer !== undefined && { laterKeySigner: nameOf(signer) }),
+    ...(state.lacksLineage === true && !isFirstKey() && { lacksLineage: true }),
+  }
+}
+
+/** A removal or a drop that was signed again, or dismissed, is settled. */
 function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
   const losses = roster.removalReceiptOf(member.peer)?.losses
   if (losses === undefined) return []
   const { rival } = losses
-  const removed = roster.memberAndLeafNodes().filter(({ peer }) => losses.removed.includes(peer))
-  const dropped = losses.dropped.filter((map) => roster.maps.has(map))
+  const isOpen = (loss: Loss): boolean =>
+    !roster.dismissed.has(idOf({ ...loss, from: roster.label }))
+  const removed = roster
+    .memberAndLeafNodes()
+    .filter((one) => losses.removed.includes(one.peer) && isOpen({ kind: 'removal', ...one }))
+  const dropped = losses.dropped.filter(
+    (map) => roster.maps.has(map) && isOpen({ kind: 'drop', map }),
+  )
   if (rival === undefined && removed.length + dropped.length === 0) return []
   return [{ member: member.name, ...(rival !== undefined && { rival }), removed, dropped }]
 }
@@ -55,7 +86,7 @@ export function withKeyStanding(
 }
 
 export function describePlan(
-  roster: Roster,
+  { roster, wasRemoved }: RosterState,
   { members, leaves, grants, tickets, leftOut }: SuccessorPlan,
   known: { members: readonly Member[]; releases: ReadonlyMap<PeerId, string> },
 ): Omit<KeyChanged, 'admin' | 'adminKeyFile'> {
@@ -66,7 +97,10 @@ export function describePlan(
       ['self', 'linked', 'known'].includes(state) ? [peer] : [],
     ),
   )
+  const signer = members[0]!
+  const isRemoved = wasRemoved === true || roster.membershipOf(signer.peer) === 'removed'
   return {
+    ...(isRemoved && { voidedRemovals: [signer] }),
     kept,
     leftOut: {
       members: leftOut.peers.filter(({ peer }) => !roster.isOrWasLeaf(peer)),

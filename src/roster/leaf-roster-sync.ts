@@ -4,7 +4,7 @@
  */
 import type { MessageStream } from '@libp2p/interface'
 import { setPauseAwareTimeout } from '../net/deadlines.ts'
-import type { LeafRosterPort, RosterLink, RosterSession } from '../net/roster-port.ts'
+import type { LeafRosterPort, RosterLink, RosterReceiver } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { RosterExchanger } from './adoption.ts'
 import { StreamChannel } from './channel.ts'
@@ -44,9 +44,9 @@ interface Sent {
 export class LeafRosterSync implements LeafRosterPort {
   readonly #host: LeafRosterSyncHost
   /** The leaves of this member. The one that was updated last comes last. */
-  readonly #leaves = new Set<RosterSyncSession>()
-  /** Every open session, on a leaf too. */
-  readonly #sessions = new Map<PeerId, RosterSyncSession>()
+  readonly #leaves = new Set<LinkExchanges>()
+  /** The exchanges of every open link, on a leaf too. */
+  readonly #links = new Map<PeerId, LinkExchanges>()
   readonly #sentInHandshake = new WeakMap<MessageStream, Sent>()
   #isScheduled = false
 
@@ -72,13 +72,13 @@ export class LeafRosterSync implements LeafRosterPort {
 
   /** The label of the admin key that a connected leaf obeys. */
   adminOf(leaf: PeerId): string | undefined {
-    return this.#sessions.get(leaf)?.admin
+    return this.#links.get(leaf)?.admin
   }
 
   /** On a leaf: its member, and the label of that one's admin key. */
   adminOfUpstream(): [PeerId, string][] {
     if (this.#leaves.size > 0) return []
-    return [...this.#sessions].flatMap(([peer, { admin }]) => (admin ? [[peer, admin]] : []))
+    return [...this.#links].flatMap(([peer, { admin }]) => (admin ? [[peer, admin]] : []))
   }
 
   async exchangeInHandshake(
@@ -106,49 +106,49 @@ export class LeafRosterSync implements LeafRosterPort {
     return true
   }
 
-  openSessionWithLeafNode(leaf: PeerId, link: RosterLink): RosterSession {
-    const session = this.#openSession(leaf, link)
-    this.#leaves.add(session)
+  serveLeafLink(leaf: PeerId, link: RosterLink): RosterReceiver {
+    const exchanges = this.#openLink(leaf, link)
+    this.#leaves.add(exchanges)
     this.broadcastUpdates()
     return {
       receive: (bytes) => {
-        if (!session.isExchanging)
+        if (!exchanges.isExchanging)
           throw protocolViolationError('a roster message that was not asked for')
-        session.enqueueReceived(bytes)
+        exchanges.enqueueReceived(bytes)
       },
       close: () => {
-        this.#leaves.delete(session)
-        this.#closeSession(leaf, session)
+        this.#leaves.delete(exchanges)
+        this.#closeLink(leaf, exchanges)
       },
     }
   }
 
-  openSessionWithUpstream(member: PeerId, link: RosterLink): RosterSession {
-    const session = this.#openSession(member, link)
+  answerUpstreamLink(member: PeerId, link: RosterLink): RosterReceiver {
+    const exchanges = this.#openLink(member, link)
     const answer = async (): Promise<void> => {
-      while (session.hasUnreadMessages && !session.isExchanging) {
-        await session.syncRoster(this.#host.roster()!)
+      while (exchanges.hasUnreadMessages && !exchanges.isExchanging) {
+        await exchanges.syncRoster(this.#host.roster()!)
       }
     }
     return {
       receive: (bytes) => {
-        session.enqueueReceived(bytes)
+        exchanges.enqueueReceived(bytes)
         void answer()
       },
-      close: () => this.#closeSession(member, session),
+      close: () => this.#closeLink(member, exchanges),
     }
   }
 
-  #openSession(peer: PeerId, link: RosterLink): RosterSyncSession {
+  #openLink(peer: PeerId, link: RosterLink): LinkExchanges {
     const sent = this.#sentInHandshake.get(link.stream)
-    const session = new RosterSyncSession(this.#host.exchanger, peer, link, sent)
-    this.#sessions.set(peer, session)
-    return session
+    const exchanges = new LinkExchanges(this.#host.exchanger, peer, link, sent)
+    this.#links.set(peer, exchanges)
+    return exchanges
   }
 
-  #closeSession(peer: PeerId, session: RosterSyncSession): void {
-    if (this.#sessions.get(peer) === session) this.#sessions.delete(peer)
-    session.close()
+  #closeLink(peer: PeerId, exchanges: LinkExchanges): void {
+    if (this.#links.get(peer) === exchanges) this.#links.delete(peer)
+    exchanges.close()
   }
 
   /** Sends each connected leaf what it has not been sent yet. */
@@ -163,19 +163,19 @@ export class LeafRosterSync implements LeafRosterPort {
     const roster = this.#host.roster()
     if (roster === undefined) return
     const due = [...this.#leaves].filter(
-      (session) => !session.isExchanging && session.hasUnsentUpdates(roster),
+      (exchanges) => !exchanges.isExchanging && exchanges.hasUnsentUpdates(roster),
     )
-    for (const session of due.slice(0, LEAVES_PER_STEP)) {
-      this.#leaves.delete(session)
-      this.#leaves.add(session)
-      void session.syncRoster(roster).then(() => this.broadcastUpdates())
+    for (const exchanges of due.slice(0, LEAVES_PER_STEP)) {
+      this.#leaves.delete(exchanges)
+      this.#leaves.add(exchanges)
+      void exchanges.syncRoster(roster).then(() => this.broadcastUpdates())
     }
     if (due.length > LEAVES_PER_STEP) this.broadcastUpdates()
   }
 }
 
 /** The exchanges on one link, one at a time. One that fails ends the link. */
-class RosterSyncSession implements Channel {
+class LinkExchanges implements Channel {
   isExchanging = false
   readonly #exchanger: RosterExchanger
   readonly #peer: PeerId

@@ -17,7 +17,7 @@ import {
   verify,
 } from './signed.ts'
 
-/** It has no room for padding, so a recovery, which repeats it, always fits. */
+/** The body of a certificate has no room for padding, so a recovery, which repeats it, always fits. */
 const CERTIFICATE = /^\{"key":"([0-9a-f]{64})"\}$/
 export const Certificate = Signed.refine(({ body }) => CERTIFICATE.test(body))
 export const Endorsement = Signed.refine(({ body }) => body.length <= ENDORSEMENT_LENGTH_MAX)
@@ -29,20 +29,42 @@ const Body = z.object({
   admin: KeyText,
   /** How many records the new roster begins with. */
   records: Count,
-  /** Signed by `from`. */
+  /** The peer id of the daemon that signed (A16 removed-cannot-administer). Absent in 0.7.0. */
+  by: z.string().optional(),
+  /** The certificate of the recovery key, signed by `from`. */
   certificate: Certificate.optional(),
   /** Present if the recovery key has signed. `serial` counts the recoveries that its signer knew, and only tells a rival. */
   recovery: z.object({ at: Count, serial: Count }).optional(),
 })
 type Step = z.infer<typeof Body> & { signed: Signed }
 
+/** The certificate of a recovery key, with the lineage that has it, or whose last key has signed it. */
+export interface Certified {
+  lineage: Lineage
+  certificate: Signed
+}
+
 export const certify = (admin: PrivateKey, key: string): Promise<Signed> =>
   sign(admin, 'certificate', { key })
 export const certifiedKeyOf = ({ body }: Signed): string => CERTIFICATE.exec(body)![1]!
 
+/** Whether the signatures of the lineage and of the certificate are right. */
+export async function isCertified({ lineage, certificate }: Certified): Promise<boolean> {
+  try {
+    await lineage.verify()
+    if (lineage.certificate !== undefined) return lineage.certificate.body === certificate.body
+    await verify(keyFromText(lineage.admin), 'certificate', certificate)
+    return true
+  } catch {
+    return false
+  }
+}
+
 export class Lineage {
   /** The label of the first admin key. */
   readonly origin: string
+  /** The first admin key. */
+  readonly originKey: string
   /** The last admin key. */
   readonly admin: string
   readonly endorsements: readonly Signed[]
@@ -55,7 +77,8 @@ export class Lineage {
       ...parseJson(Body, signed.body, 'endorsement'),
       signed,
     }))
-    this.origin = labelOf(this.#steps[0]?.from ?? admin)
+    this.originKey = this.#steps[0]?.from ?? admin
+    this.origin = labelOf(this.originKey)
     this.admin = this.#steps.at(-1)?.admin ?? admin
   }
 
@@ -80,11 +103,23 @@ export class Lineage {
     return this.#certified?.recovery?.serial ?? 0
   }
 
+  /** The daemons that signed the endorsements which `other` lacks. One of 0.7.0 is undefined. */
+  signersSince(other: Lineage): (string | undefined)[] {
+    const isNew = ({ signed }: Step, at: number): boolean =>
+      signed.body !== other.endorsements[at]?.body
+    return this.#steps.filter(isNew).map(({ by }) => by)
+  }
+
+  /** If so, no successor since `other` has dropped the ids of grants (A9 successor-content). */
+  namesSignersSince(other: Lineage): boolean {
+    return !this.signersSince(other).includes(undefined)
+  }
+
   get #certified(): Step | undefined {
     return this.#steps.find(({ certificate }) => certificate !== undefined)
   }
 
-  /** Empty without a recovery. */
+  /** The body of the recovery. Empty without one. */
   get #recoveryText(): string {
     return this.#certified?.recovery === undefined ? '' : this.#certified.signed.body
   }
@@ -118,7 +153,7 @@ export class Lineage {
     return this.#recoveryText === other.#recoveryText
   }
 
-  /** A4. */
+  /** Whether this lineage is above `other` in the total order of one origin (A4 only-upward). */
   outranks(other: Lineage): boolean {
     const [own, theirs] = [this.#rank(), other.#rank()]
     const at = own.findIndex((part, place) => part !== theirs[place])
@@ -142,17 +177,18 @@ export class Lineage {
    */
   async endorse(
     signer: PrivateKey,
-    next: { admin: PrivateKey; statements: number },
+    next: { admin: PrivateKey; statements: number; by?: string },
     certificate: Signed | undefined,
     recoveredAt: number | undefined,
   ): Promise<Lineage> {
     const certified = this.#certified
-    // A3: a recovery takes the place of the endorsement with the certificate.
+    // A recovery takes the place of the endorsement with the certificate (A3 recovery-truncates).
     const replaced = recoveredAt === undefined ? undefined : certified
     const kept = this.endorsements.slice(0, replaced && this.#steps.indexOf(replaced))
     const body: z.infer<typeof Body> = {
       from: replaced?.from ?? this.admin,
       admin: keyToText(next.admin.publicKey),
+      by: next.by,
       records: kept.length + 1 + next.statements,
       certificate: certified === undefined ? certificate : replaced?.certificate,
     }

@@ -19,7 +19,7 @@ interface Leaf {
 export class MapAccessTable {
   /** Whether there is any record of these types, in force or not. */
   isUsed = false
-  /** Without the removed ones. */
+  /** The leaves that are not removed. */
   readonly #leaves = new Map<PeerId, Leaf>()
   /** The named maps, without the dropped ones. */
   readonly #sizes = new Map<string, number>()
@@ -28,8 +28,12 @@ export class MapAccessTable {
   /** The grants in force, by the hash of their records. */
   readonly #grants = new Map<string, Grant>()
   readonly #undone = new Set<string>()
+  /** The id of each grant record, which outlasts a change of the admin key. */
+  readonly #grantIds = new Map<string, string>()
+  readonly #undoneById = new Map<string, Grant | undefined>()
   /** Caches. Each record empties them. */
   readonly #access = new Map<PeerId, Map<string, MapAccess>>()
+  #grantsById: Map<string, Grant> | undefined
   #writers: Map<string, NamedPeer[]> | undefined
 
   /** The size of each named map, bytes. */
@@ -44,6 +48,23 @@ export class MapAccessTable {
   /** By the hash of their records. Two admin machines may have signed the same grant. */
   get grantRecords(): ReadonlyMap<string, Grant> {
     return this.#grants
+  }
+
+  /** The undone grants by their ids. The terms of those from an earlier roster are unknown. */
+  get undoneGrants(): ReadonlyMap<string, Grant | undefined> {
+    return this.#undoneById
+  }
+
+  /** The grants in force, by their ids. */
+  grantsById(): ReadonlyMap<string, Grant> {
+    return (this.#grantsById ??= new Map(
+      Array.from(this.#grants, ([hash, grant]) => [this.#grantIds.get(hash)!, grant]),
+    ))
+  }
+
+  /** The hashes of the records in force that have this id. */
+  recordsOfGrant(id: string): string[] {
+    return [...this.#grants.keys()].filter((hash) => this.#grantIds.get(hash) === id)
   }
 
   get leafCount(): number {
@@ -141,17 +162,22 @@ export class MapAccessTable {
         return
       case 'grant': {
         const { pattern, map, access } = statement
+        this.#grantIds.set(hash, statement.id ?? hash)
         if (!this.#undone.has(hash) && !this.#dropped.has(map))
           this.#grants.set(hash, { pattern, map, access })
         return
       }
-      case 'ungrant':
-        this.#undone.add(statement.grant)
-        this.#grants.delete(statement.grant)
+      case 'ungrant': {
+        const { grant } = statement
+        const id = this.#grantIds.get(grant) ?? grant
+        this.#undoneById.set(id, this.#grants.get(grant) ?? this.#undoneById.get(id))
+        this.#undone.add(grant)
+        this.#grants.delete(grant)
+      }
     }
   }
 
-  /** Its own map stays, for the device that replaces it. */
+  /** The own map of the leaf stays, for the device that replaces it. */
   removeLeafNode(peer: PeerId): void {
     if (this.#leaves.delete(peer)) this.#clearCaches()
   }
@@ -179,5 +205,6 @@ export class MapAccessTable {
   #clearCaches(): void {
     this.#access.clear()
     this.#writers = undefined
+    this.#grantsById = undefined
   }
 }

@@ -36,7 +36,7 @@ export interface NetworkHost extends AdoptionHost {
 export class RosterNetwork implements RosterPort {
   readonly leaves: LeafRosterSync
   readonly #host: NetworkHost
-  readonly #exchanger: RosterExchanger
+  readonly exchanger: RosterExchanger
   /** Up to which revision each connected member was updated. */
   readonly #sentRevision = new Map<PeerId, number>()
   /** The label of the admin key of each connected member that has a roster. */
@@ -52,9 +52,9 @@ export class RosterNetwork implements RosterPort {
 
   constructor(host: NetworkHost) {
     this.#host = host
-    this.#exchanger = new RosterExchanger(host)
+    this.exchanger = new RosterExchanger(host)
     this.leaves = new LeafRosterSync({
-      exchanger: this.#exchanger,
+      exchanger: this.exchanger,
       roster: () => host.roster(),
       addressesFromJoinTickets: () => this.addressesFromJoinTickets(),
       memberAddresses: () => this.memberAddresses(),
@@ -97,7 +97,7 @@ export class RosterNetwork implements RosterPort {
     const roster = this.#host.roster()
     if (roster === undefined || peer === this.#host.self) return
     const channel = new StreamChannel(stream, signal)
-    const exchanged = await this.#exchanger.exchange(roster, peer, channel, 'no receipts')
+    const exchanged = await this.exchanger.exchange(roster, peer, channel, 'no receipts')
     const { standing, wasRemoved } = exchanged
     if (wasRemoved) this.#host.onRemoved(peer)
     if (!this.admits(peer)) await channel.waitForPeerClose()
@@ -111,10 +111,6 @@ export class RosterNetwork implements RosterPort {
     const own = this.#host.roster()?.label
     const all = [...this.#adminOf, ...this.leaves.adminOfUpstream()]
     return new Set(all.filter(([, admin]) => admin !== own).map(([peer]) => peer))
-  }
-
-  get leftOutBy(): PeerId | undefined {
-    return this.#exchanger.leftOutBy
   }
 
   /** A connected peer that has a roster, as far as identify has told. It sends nothing, so a status may ask. */
@@ -206,7 +202,7 @@ export class RosterNetwork implements RosterPort {
     try {
       const channel = new StreamChannel(stream)
       const since = this.#lastSentRevision(roster, peer)
-      this.#recordExchange(peer, await this.#exchanger.exchange(roster, peer, channel, since))
+      this.#recordExchange(peer, await this.exchanger.exchange(roster, peer, channel, since))
       await stream.close({ signal: AbortSignal.timeout(MESSAGE_MS) })
     } catch (error) {
       stream.abort(error as Error)

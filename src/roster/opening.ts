@@ -12,7 +12,7 @@ import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
 import { hasEverStoredRoster, upgradeFormatForRoster } from '../store/data-dir.ts'
 import type { DataDirectory, OpenDataDirectory } from '../store/data-dir.ts'
-import { RECOVERY_KEY_ADVICE } from '../text/roster.ts'
+import { LACKS_LINEAGE, RECOVERY_KEY_ADVICE } from '../text/roster.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
 import { createRoster, toNamedPeer } from './first-records.ts'
@@ -20,6 +20,7 @@ import { requestJoin } from './join-protocol.ts'
 import type { Joined } from './join-protocol.ts'
 import { retryJoin } from './join-wait.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
+import { changesLostTo } from './lost-changes.ts'
 import { parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
 import { otherRoleError, REMOVED_PEER_ID } from './tickets.ts'
@@ -130,6 +131,7 @@ async function beginFleet(
   await assertStoreFits(key.clusterId, false)
   const self = toNamedPeer(peerIdOf(data), name)
   const state = await createRoster(files, { self, adminKey, networkKey: key })
+  if (state.lacksLineage === true) log.warn({ file: files.adminKey }, LACKS_LINEAGE)
   log.info(
     { admin: state.roster.label },
     `began a fleet. Keep a copy of ${files.adminKey} in a safe place. To add a machine: "hearsay fleet invite NAME". ${RECOVERY_KEY_ADVICE}`,
@@ -278,6 +280,7 @@ async function joinFleetWithTicket(
     roster,
     adopts: false,
     firstSeen: before?.firstSeen,
+    lostChanges: before?.lostChanges,
     secrets: new Map<string, string>(),
   }
   if (before?.roster.label === roster.label) {
@@ -289,7 +292,9 @@ async function joinFleetWithTicket(
     // A removed redeemer leaves its own removal out.
     if (!roster.mayRedeem(redeemer, ticket.id))
       throw new HearsayError('TICKET_REFUSED', `${redeemer} may no longer redeem the ticket`)
-  }
+  } else if (before?.roster.lineage.origin === roster.lineage.origin)
+    state.lostChanges = changesLostTo(before, roster, peerIdOf(options.data))
+  else state.lostChanges = undefined
   if (ticket.role === 'leaf') await files.writeLeafKey(keyFile)
   else if (networkKey === undefined) await files.writeNetworkKey(keyFile)
   else await updateConfiguredKeyFile(options, networkKey, keyFile)

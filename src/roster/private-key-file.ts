@@ -1,11 +1,54 @@
-/** The file of an admin key or a recovery key: a comment, and the private key in hexadecimal. */
+/**
+ * The file of an admin key or a recovery key: a comment, the private key, and the lineage of the key. All data is hexadecimal and
+ * outside comments, so it survives a password manager (A15 tolerant-key-files).
+ * Rules: docs/internals/admin-key.md#the-promises
+ */
 import { privateKeyFromRaw } from '@libp2p/crypto/keys'
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
-import { sign, verify } from './signed.ts'
+import * as z from 'zod'
+import { Certificate, certifiedKeyOf, Endorsements, isCertified, Lineage } from './lineage.ts'
+import type { Certified } from './lineage.ts'
+import { KeyText, keyToText, parseJson, sign, verify } from './signed.ts'
 
-export function formatPrivateKey(key: PrivateKey, comment: string): string {
-  return `# ${comment}\n${Buffer.from(key.raw).toString('hex')}\n`
+const ADMIN_COMMENT = 'The admin key of a hearsay fleet. Whoever has it can add and remove members.'
+const RECOVERY_COMMENT =
+  'The recovery key of a hearsay fleet. Whoever has it can replace the admin key. Keep it offline.'
+
+const PRIVATE_KEY = /(?<![0-9a-f])[0-9a-f]{128}(?![0-9a-f])/i
+/** The digits may have been wrapped. */
+const LINEAGE = /lineage:([0-9a-f\s]*)/i
+/** Where 0.7.0 writes and reads the endorsements, in base64url. */
+const LINEAGE_COMMENT = /#\s*lineage\s+(\S+)/i
+
+const Content = z.object({
+  admin: KeyText,
+  endorsements: Endorsements,
+  certificate: Certificate.optional(),
+})
+
+const formatKey = (key: PrivateKey, comment: string): string =>
+  `# ${comment}\n${Buffer.from(key.raw).toString('hex')}\n`
+
+/** The line that follows the key. Only the file of a recovery key has a certificate. */
+export function formatLineage({
+  lineage: { admin, endorsements },
+  certificate,
+}: Pick<Certified, 'lineage'> & Partial<Certified>): string {
+  const content: z.infer<typeof Content> = { admin, endorsements: [...endorsements], certificate }
+  return `lineage: ${Buffer.from(JSON.stringify(content)).toString('hex')}\n`
 }
+
+/** Without `lineage`, the file does not say whether the key has one. */
+export function formatAdminKey(key: PrivateKey, lineage: Lineage | undefined): string {
+  if (lineage === undefined)
+    return formatKey(key, 'An admin key of a hearsay fleet, whose history is unknown.')
+  const encoded = Buffer.from(JSON.stringify(lineage.endorsements)).toString('base64url')
+  const comment = lineage.length === 0 ? '' : `# lineage ${encoded}\n`
+  return formatKey(key, ADMIN_COMMENT) + formatLineage({ lineage }) + comment
+}
+
+/** The file of a recovery key without its lineage, which is appended when the fleet has certified the key. */
+export const formatRecoveryKey = (key: PrivateKey): string => formatKey(key, RECOVERY_COMMENT)
 
 /** Undefined if the text is damaged, or has another key than `expected`. */
 export async function parsePrivateKey(
@@ -13,11 +56,60 @@ export async function parsePrivateKey(
   expected?: PublicKey,
 ): Promise<PrivateKey | undefined> {
   try {
-    const key = privateKeyFromRaw(Buffer.from(/^[0-9a-f]{128}$/m.exec(text)?.[0] ?? '', 'hex'))
+    const key = privateKeyFromRaw(Buffer.from(PRIVATE_KEY.exec(text)?.[0] ?? '', 'hex'))
     // A key with a damaged private half can be decoded, and would sign records that no member takes.
     await verify(expected ?? key.publicKey, 'record', await sign(key, 'record', {}))
     return key
   } catch {
     return undefined
   }
+}
+
+/** Whether the text has the private key of `admin`, which ends with the public one. It does not check the private half. */
+export const hasKeyOf = (text: string, admin: PublicKey): boolean =>
+  PRIVATE_KEY.exec(text)?.[0].toLowerCase().endsWith(keyToText(admin)) === true
+
+/** The lineage in the file of an admin key. `missing`: the file does not say whether the key has one. */
+export async function parseAdminLineage(
+  text: string,
+  { publicKey }: PrivateKey,
+): Promise<Lineage | 'missing' | 'damaged'> {
+  const admin = keyToText(publicKey)
+  try {
+    const comment = LINEAGE_COMMENT.exec(text)?.[1]
+    const endorsements =
+      parseContent(text)?.endorsements ??
+      (comment && parseJson(Endorsements, Buffer.from(comment, 'base64url'), 'lineage'))
+    // An unchanged file of 0.7.0 or earlier has no lineage only if it is the first key.
+    if (!endorsements) return text.includes(ADMIN_COMMENT) ? new Lineage(admin, []) : 'missing'
+    const lineage = new Lineage(admin, endorsements)
+    await lineage.verify()
+    return lineage.admin === admin ? lineage : 'damaged'
+  } catch {
+    return 'damaged'
+  }
+}
+
+/** The certificate in the file of a recovery key. Undefined if it is missing or damaged. */
+export async function parseCertified(
+  text: string,
+  { publicKey }: PrivateKey,
+): Promise<Certified | undefined> {
+  try {
+    const { admin, endorsements, certificate } = parseContent(text) ?? {}
+    if (!admin || !endorsements || !certificate) return undefined
+    const certified = { lineage: new Lineage(admin, endorsements), certificate }
+    const isOfKey = certifiedKeyOf(certificate) === keyToText(publicKey)
+    return isOfKey && (await isCertified(certified)) ? certified : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** Throws PROTOCOL_VIOLATION. */
+function parseContent(text: string): z.infer<typeof Content> | undefined {
+  const digits = LINEAGE.exec(text)?.[1]?.replaceAll(/\s/g, '')
+  return digits === undefined
+    ? undefined
+    : parseJson(Content, Buffer.from(digits, 'hex'), 'lineage')
 }

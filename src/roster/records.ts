@@ -13,6 +13,8 @@ export const TicketId = z.string().regex(/^[0-9a-f]{16}$/)
 
 const Addresses = z.array(z.string().max(ADDRESS_LENGTH_MAX)).max(ADDRESSES_MAX)
 
+const Label = z.hex().length(16)
+
 const NamedMap = z.string().refine(isMapName)
 const AnyMap = z.union([NamedMap, z.literal(DEFAULT_MAP)])
 
@@ -26,11 +28,19 @@ const Invite = z.object({
   forListed: z.boolean(),
   /** The first redeemer. Absent up to 0.4.0, whose secrets are not derived from the admin key. */
   inviter: Peer.optional(),
-  /** For a ticket of an earlier admin key: its secret, XOR the one that this key derives (A11). */
+  /** For a ticket of an earlier admin key: its secret, XOR the one that this key derives (A11 masked-tickets). */
   mask: z.hex().length(64).optional(),
 })
 /** A peer without a ticket was listed by `fleet init`. */
 const Listing = z.object({ peer: Peer, name: Name, ticket: TicketId.optional() })
+
+const Grant = z.object({
+  pattern: z.string().refine(isMapPattern),
+  map: AnyMap,
+  access: z.enum(['read', 'write']),
+})
+const isGrantable = ({ map, access }: z.infer<typeof Grant>): boolean =>
+  access === 'read' || map !== DEFAULT_MAP
 
 /**
  * These are types of their own, and no fields of the older ones: 0.3.0 would ignore a field, and
@@ -42,15 +52,9 @@ const MapStatement = z.discriminatedUnion('type', [
   Listing.extend({ type: z.literal('leaf'), ownMapBytes: Count.optional() }).refine(
     ({ name, ownMapBytes }) => ownMapBytes === undefined || isMapName(name),
   ),
-  z
-    .object({
-      type: z.literal('grant'),
-      pattern: z.string().refine(isMapPattern),
-      map: AnyMap,
-      access: z.enum(['read', 'write']),
-    })
-    .refine(({ map, access }) => access === 'read' || map !== DEFAULT_MAP),
-  /** Undoes one record, so a grant that its signer has not seen stays. */
+  /** `id`: the hash of its first record, if that belongs to an earlier roster (A9 successor-content). */
+  Grant.extend({ type: z.literal('grant'), id: Hash.optional() }).refine(isGrantable),
+  /** Undoes one record, so a grant that its signer has not seen stays. A successor has one with the id of each undone grant. */
   z.object({ type: z.literal('ungrant'), grant: Hash }),
   z.object({ type: z.literal('map'), map: NamedMap, bytesMax: Count }),
   z.object({ type: z.literal('drop'), map: NamedMap }),
@@ -73,7 +77,9 @@ const Statement = z.discriminatedUnion('type', [
   z.object({ type: z.literal('revoke'), ticket: TicketId }),
   /** Makes `peer` the redeemer of a ticket. The highest epoch counts; the inviter has 0 (F6). */
   z.object({ type: z.literal('handover'), ticket: TicketId, peer: Peer, epoch: Count }),
-  /** Counts only among the first records (A1). */
+  /** The operator has decided against a lost change (A8 report-losses). */
+  z.object({ type: z.literal('dismiss'), change: Label }),
+  /** An endorsement counts only among the first records (A1 lineage-first). */
   z.object({ type: z.literal('endorsement'), endorsement: Endorsement }),
   z.object({ type: z.literal('recovery'), certificate: Certificate }),
   ...MapStatement.options,
@@ -98,10 +104,30 @@ export function parseRecord(signed: Signed): RosterRecord {
   return { signed, hash: hashOf(signed.body), parents: body.parents, statement }
 }
 
-/** What a member's roster had, and the successor that it has adopted lacks (A8). */
+const Loss = z.discriminatedUnion('kind', [
+  /** `lateJoin`: the machine has joined with a ticket that was revoked elsewhere. */
+  z.object({ kind: z.enum(['removal', 'lateJoin']), peer: Peer, name: Name }),
+  z.object({ kind: z.literal('revocation'), ticket: TicketId }),
+  z.object({ kind: z.literal('ungrant'), id: Hash }),
+  z.object({ kind: z.literal('drop'), map: NamedMap }),
+  Listing.extend({
+    kind: z.literal('machine'),
+    isLeaf: z.boolean(),
+    ownMapBytes: Count.optional(),
+  }),
+  z.object({ kind: z.literal('map'), map: NamedMap, bytesMax: Count }),
+  Grant.extend({ kind: z.literal('grant'), id: Hash }).refine(isGrantable),
+])
+export type Loss = z.infer<typeof Loss>
+
+/** A change that the roster with the label `from` had (A8 report-losses). It is a claim of the daemon `knownBy`, and has no signature. */
+export const LostChange = z.intersection(Loss, z.object({ from: Label, knownBy: Name.optional() }))
+export type LostChange = z.infer<typeof LostChange>
+
+/** The part of a member's lost changes that its receipt has, where 0.7.0 reads it (A8 report-losses). */
 export const Losses = z.object({
   /** The label of its admin key, if that was a rival. */
-  rival: z.hex().length(16).optional(),
+  rival: Label.optional(),
   removed: z.array(Peer).max(LOSSES_MAX),
   dropped: z.array(NamedMap).max(LOSSES_MAX),
 })

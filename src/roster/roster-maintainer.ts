@@ -6,9 +6,12 @@ import type { PeerId } from '../net/transport.ts'
 import { formatTruncatedList } from '../text/some-of.ts'
 import { stateAfterAdoption } from './adoption.ts'
 import type { RosterFiles, RosterState } from './files.ts'
-import type { ReceiptBody } from './records.ts'
+import { withLineageFirst } from './first-records.ts'
+import { openChanges, subjectOf, withReport } from './lost-changes.ts'
+import type { LostChange, ReceiptBody } from './records.ts'
 import type { Roster } from './roster.ts'
 import { sign } from './signed.ts'
+import { assertNotRemoved } from './standing.ts'
 
 /** Receipts alone are saved only periodically: members send them again. */
 const SAVE_INTERVAL_MS = 5_000
@@ -79,25 +82,45 @@ export class RosterMaintainer {
   /** Puts a successor in force at once, like a record that has arrived. */
   adopt(successor: Roster): void {
     const before = this.#state!.roster
-    const state = stateAfterAdoption(this.#state!, successor)
+    const state = stateAfterAdoption(this.#state!, successor, this.self)
     this.#setState(state)
     this.#saved = { size: -1, revision: -1 }
     this.#recheckPeersIfChanged()
     this.#scheduleApplyAndBroadcast()
-    const unlisted = before
-      .memberAndLeafNodes()
-      .flatMap(({ peer, name }) => (successor.membershipOf(peer) === 'unlisted' ? [name] : []))
+    const lost = openChanges(state).map(subjectOf)
     const facts = { admin: successor.label, before: before.label }
-    if (state.losses === undefined && unlisted.length === 0)
+    if (state.losses === undefined && lost.length === 0)
       return this.#log.info(facts, 'a new admin key was adopted')
     this.#log.warn(
-      { ...facts, ...state.losses, unlisted: formatTruncatedList(unlisted) },
+      { ...facts, rival: state.losses?.rival, lost: formatTruncatedList(lost) },
       'a new admin key was adopted, whose roster lacks changes that this daemon knew',
     )
   }
 
+  /** The admin key, for a change of the roster in force. Throws NOT_A_MEMBER, NO_ADMIN_KEY. */
+  async adminKey(): Promise<PrivateKey> {
+    assertNotRemoved(this.#state!, this.self)
+    return this.files.readAdminKey(this.#state!.roster)
+  }
+
+  /** Saves the lost changes that are new in a report, and passes them on to the other members. */
+  noteReport(report: readonly LostChange[], reporter: PeerId): void {
+    const state = this.#state!
+    const lostChanges = withReport(state, report, reporter)
+    if (lostChanges === undefined) return
+    state.lostChanges = lostChanges
+    state.roster.revision++
+    this.#log.warn(
+      { peer: reporter, changes: formatTruncatedList(report.map(subjectOf)) },
+      'a peer knows of changes that the roster lacks: see "hearsay fleet review"',
+    )
+    this.#host?.broadcastUpdates()
+    void this.#tryApplyAndSave()
+  }
+
   /** Enforces and saves the state, and signs a receipt for it. Call it inside `runExclusively`. Throws STORE_FAILED. */
   async applyAndSave(): Promise<void> {
+    if (this.#state?.lacksLineage === true) await this.#restoreLineage(this.#state)
     const state = this.#state
     if (state === undefined) return
     this.#recheckPeersIfChanged()
@@ -113,6 +136,18 @@ export class RosterMaintainer {
     this.#saved = { size, revision }
     if (hasNewRecords) this.#host?.onRecordsSaved()
     await this.#signRemovalReceipt(state, saved)
+  }
+
+  async #restoreLineage(state: RosterState): Promise<void> {
+    if (state.roster.size === this.#saved.size) return
+    const roster = await withLineageFirst(state.roster)
+    if (roster === undefined || state !== this.#state) return
+    this.#setState({ ...state, roster, lacksLineage: undefined })
+    this.#saved = { size: -1, revision: -1 }
+    this.#log.info(
+      { origin: roster.lineage.origin },
+      'a peer has brought the lineage of the admin key',
+    )
   }
 
   #setState(state: RosterState): void {

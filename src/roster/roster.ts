@@ -27,6 +27,8 @@ export interface TicketState {
   invite: StatementOf<'invite' | 'inviteLeaf'> | undefined
   isRevoked: boolean
   usedBy: Set<PeerId>
+  /** Those of `usedBy` that have joined since this admin key was made. */
+  usedSinceChangeBy: Set<PeerId>
   /** The one member that may redeem it. Undefined for a ticket of 0.4.0 without a handover. */
   redeemer: { peer: PeerId; epoch: number } | undefined
 }
@@ -54,7 +56,7 @@ export class Roster {
   readonly maps = new MapAccessTable()
   /** Counts the changes of records and receipts. */
   revision = 0
-  /** Counts only those that a leaf needs soon. Otherwise each of a thousand joins would be sent to a thousand leaves. */
+  /** Counts only the changes that a leaf needs soon. Otherwise each of a thousand joins would be sent to a thousand leaves. */
   revisionForLeaves = 0
   bytes = 0
   /** Called after each new record or receipt. */
@@ -73,11 +75,15 @@ export class Roster {
   readonly #distrusted = new Set<PeerId>()
   readonly #removals = new Map<string, StatementOf<'remove'>>()
   readonly #tickets = new Map<string, TicketState>()
+  /** The tickets with which each peer is listed, each with the hashes of those records. A restored hub may repeat one. */
+  readonly #uses = new Map<PeerId, Map<string, string[]>>()
+  readonly #lateJoins = new Set<PeerId>()
+  readonly #dismissed = new Set<string>()
   readonly #receipts = new Map<PeerId, RemovalReceipt & { revision: number }>()
   /** The addresses that members had in the roster before. */
   readonly #formerAddresses = new Map<PeerId, string[]>()
   readonly #endorsements: Signed[] = []
-  /** Those of `recovery` records, in the order of their arrival. */
+  /** The certificates of `recovery` records, in the order of their arrival. */
   readonly #certificates: Signed[] = []
   #lineage: Lineage | undefined
   #digests: (Digests & { revision: number }) | undefined
@@ -94,7 +100,7 @@ export class Roster {
     return (this.#lineage ??= new Lineage(keyToText(this.admin), [...this.#endorsements]))
   }
 
-  /** The first one that this daemon has learnt (A2). Only this depends on the order of arrival. */
+  /** The first certificate that this daemon has learnt (A2 first-certificate). Only this depends on the order of arrival. */
   get certificate(): Signed | undefined {
     return this.lineage.certificate ?? this.#certificates[0]
   }
@@ -143,6 +149,26 @@ export class Roster {
     return this.#tickets
   }
 
+  /** A ticket with which the peer has joined. */
+  ticketOf(peer: PeerId): string | undefined {
+    return [...(this.#uses.get(peer)?.keys() ?? [])].at(-1)
+  }
+
+  /** The peers that have used a ticket which another admin machine has revoked without knowing of that use (A12 withdrawals-survive). */
+  get lateJoins(): ReadonlySet<PeerId> {
+    return this.#lateJoins
+  }
+
+  /** The ids of the lost changes that the operator has decided against. */
+  get dismissed(): ReadonlySet<string> {
+    return this.#dismissed
+  }
+
+  /** The member that the first listing names. In a successor that is its signer, which an endorsement of 0.7.0 does not name. */
+  get firstMember(): PeerId | undefined {
+    return this.#proofs.keys().next().value
+  }
+
   /** A removed machine may still have the ticket with which it joined, so by default its removal revokes that. */
   isRevoked({ isRevoked, usedBy }: Readonly<TicketState>): boolean {
     return isRevoked || [...usedBy].some((peer) => this.#distrusted.has(peer))
@@ -156,6 +182,11 @@ export class Roster {
 
   get size(): number {
     return this.#records.size
+  }
+
+  /** The receipts in which a member names lost changes. */
+  receiptsWithLosses(): RemovalReceipt[] {
+    return [...this.#receipts.values()].filter(({ losses }) => losses !== undefined)
   }
 
   removalReceiptOf(peer: PeerId): RemovalReceipt | undefined {
@@ -283,6 +314,9 @@ export class Roster {
     for (const parent of parents) this.#heads.delete(parent)
     this.#heads.add(hash)
     if (statement !== undefined) this.#apply(hash, statement)
+    if (statement?.type === 'revoke') this.#noteLateJoins(hash, [statement.ticket])
+    if (statement?.type === 'remove' && statement.keepsTicket !== true)
+      this.#noteLateJoins(hash, [...(this.#uses.get(statement.peer)?.keys() ?? [])])
     if (isMembershipStatement(statement)) this.#proofs.set(statement.peer, signed)
     if (this.#affectsLeafNodes(statement)) this.revisionForLeaves++
     this.revision++
@@ -294,7 +328,7 @@ export class Roster {
       case 'member': {
         const { peer, name, ticket, addresses } = statement
         if (addresses !== undefined) this.#formerAddresses.set(peer, addresses)
-        if (ticket !== undefined) this.#getOrCreateTicket(ticket).usedBy.add(peer)
+        if (ticket !== undefined) this.#noteUse(hash, peer, ticket)
         if (this.#leaves.has(peer)) return
         // Two admin machines may have named the peer at the same time.
         if (name <= (this.#names.get(peer) ?? name)) this.#names.set(peer, name)
@@ -302,7 +336,7 @@ export class Roster {
       }
       case 'leaf': {
         const { peer, ticket } = statement
-        if (ticket !== undefined) this.#getOrCreateTicket(ticket).usedBy.add(peer)
+        if (ticket !== undefined) this.#noteUse(hash, peer, ticket)
         // If another admin machine has listed it as a member, the lesser right counts.
         this.#leaves.add(peer)
         this.#names.delete(peer)
@@ -321,7 +355,9 @@ export class Roster {
       case 'invite':
       case 'inviteLeaf': {
         const { ticket, inviter } = statement
-        this.#getOrCreateTicket(ticket).invite = statement
+        const state = this.#getOrCreateTicket(ticket)
+        // A restored hub may have renewed a ticket whose first record arrives later.
+        if (statement.expiresAt >= (state.invite?.expiresAt ?? 0)) state.invite = statement
         if (inviter !== undefined)
           this.#reassignJoinTicketToMember({ ticket, peer: inviter, epoch: 0 })
         if (statement.type === 'inviteLeaf') this.maps.apply(hash, statement)
@@ -331,6 +367,9 @@ export class Roster {
         return this.#reassignJoinTicketToMember(statement)
       case 'revoke':
         this.#getOrCreateTicket(statement.ticket).isRevoked = true
+        return
+      case 'dismiss':
+        this.#dismissed.add(statement.change)
         return
       case 'endorsement':
         if (this.#endorsements.length + 1 !== this.size) return
@@ -349,6 +388,33 @@ export class Roster {
     }
   }
 
+  #noteUse(hash: string, peer: PeerId, ticket: string): void {
+    const state = this.#getOrCreateTicket(ticket)
+    const uses = this.#uses.get(peer) ?? new Map<string, string[]>()
+    this.#uses.set(peer, uses.set(ticket, [...(uses.get(ticket) ?? []), hash]))
+    if (state.usedBy.has(peer)) return
+    // A record arrives after its predecessors, so no known revocation follows this one.
+    if (this.isRevoked(state)) this.#lateJoins.add(peer)
+    state.usedBy.add(peer)
+    if (this.size > this.lineage.records) state.usedSinceChangeBy.add(peer)
+  }
+
+  /** Notes the uses of the tickets that the record `hash`, which revokes them, does not follow. */
+  #noteLateJoins(hash: string, tickets: readonly string[]): void {
+    // The only head follows every record, and that is the usual case.
+    if (this.#heads.size === 1 || tickets.length === 0) return
+    const known = this.hashesWithAncestors([hash])
+    for (const ticket of tickets)
+      for (const peer of this.#tickets.get(ticket)!.usedBy)
+        if (
+          !this.#uses
+            .get(peer)!
+            .get(ticket)!
+            .some((use) => known.has(use))
+        )
+          this.#lateJoins.add(peer)
+  }
+
   /** The peer id breaks the tie of two concurrent handovers. */
   #reassignJoinTicketToMember({
     ticket,
@@ -361,16 +427,25 @@ export class Roster {
       state.redeemer = { peer, epoch }
   }
 
-  /** Tickets mean nothing to a leaf, nor do other leaves, unless they may write the same map. */
+  /**
+   * Open tickets mean nothing to a leaf, nor do other leaves, unless they may write the same map. It gets a revocation at once,
+   * because it may have to bring that to a restored hub (A12 withdrawals-survive).
+   */
   #affectsLeafNodes(statement: Statement | undefined): boolean {
     if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)
-    return !['invite', 'inviteLeaf', 'revoke', 'handover'].includes(statement?.type ?? '')
+    return !['invite', 'inviteLeaf', 'handover'].includes(statement?.type ?? '')
   }
 
   #getOrCreateTicket(id: string): TicketState {
     let state = this.#tickets.get(id)
     if (state === undefined) {
-      state = { invite: undefined, isRevoked: false, usedBy: new Set(), redeemer: undefined }
+      state = {
+        invite: undefined,
+        isRevoked: false,
+        usedBy: new Set(),
+        usedSinceChangeBy: new Set(),
+        redeemer: undefined,
+      }
       this.#tickets.set(id, state)
     }
     return state

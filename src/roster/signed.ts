@@ -2,7 +2,7 @@
  * Signed JSON, with the Ed25519 keys of libp2p. A text travels exactly as it was signed, so nothing needs a canonical
  * encoding, and fields of later releases pass through.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { publicKeyFromRaw } from '@libp2p/crypto/keys'
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import * as z from 'zod'
@@ -31,7 +31,7 @@ export const keyToText = ({ raw }: PublicKey): string => Buffer.from(raw).toStri
 export const keyFromText = (text: string): PublicKey => publicKeyFromRaw(Buffer.from(text, 'hex'))
 
 export function hashOf(text: string | Uint8Array): string {
-  return createHash('sha256').update(text).digest('base64url')
+  return hash('sha256', text, 'base64url')
 }
 
 export function sizeOf({ body, signature }: Signed): number {
@@ -76,7 +76,7 @@ export function protocolViolationError(what: string): HearsayError {
 
 /** The public name of a key: 16 hexadecimal digits. */
 export function keyFingerprint(key: PublicKey): string {
-  return createHash('sha256').update(key.raw).digest('hex').slice(0, 16)
+  return hash('sha256', key.raw).slice(0, 16)
 }
 
 export const labelOf = (key: string): string => keyFingerprint(keyFromText(key))

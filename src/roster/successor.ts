@@ -2,16 +2,20 @@
  * What the roster of a new admin key keeps, and its signing.
  * Rules: docs/internals/admin-key.md#the-successor
  */
-import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import type { KeyChangeRequest } from '../api/requests.ts'
 import type { Grant, NamedPeer } from '../api/roster.ts'
+import { invariant } from '../core/base/invariant.ts'
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
+import { describeGrant } from '../text/roster.ts'
 import { assertRemovalFitsRoster } from './capacity.ts'
 import type { RosterState } from './files.ts'
+import { assertNotRemoved, keptOutPeers } from './standing.ts'
 import { factOfGrant, factOfPeer, withNewFacts } from './first-seen.ts'
-import { ENDORSEMENTS_MAX, REMOVALS_KEPT_MAX } from './limits.ts'
+import { ENDORSEMENTS_MAX, TOMBSTONES_MAX } from './limits.ts'
+import type { Certified } from './lineage.ts'
+import { changesLostTo, idOf } from './lost-changes.ts'
 import type { Statement } from './records.ts'
 import { Roster } from './roster.ts'
 import { maskForKey, redeemableTickets } from './tickets.ts'
@@ -27,14 +31,16 @@ export interface SuccessorPlan {
   leftOut: { peers: NamedPeer[]; grants: Grant[]; tickets: OpenTicket[] }
 }
 
-/** The signer is always listed: a thief may have removed it. Throws BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL. */
+/** A recovery lists its signer in any case, because a thief may have removed it. Throws BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL, NOT_A_MEMBER. */
 export function planSuccessor(
-  { roster, firstSeen, keptOut = [] }: RosterState,
+  state: RosterState,
   self: NamedPeer,
   { recoveryKey, withoutSince, without = [] }: KeyChangeRequest,
   now: number,
 ): SuccessorPlan {
+  const { roster, firstSeen } = state
   const isPlanned = recoveryKey === undefined
+  if (isPlanned) assertNotRemoved(state, self.peer)
   // One place stays free for a recovery.
   if (isPlanned && roster.lineage.length + 1 >= ENDORSEMENTS_MAX) {
     const message = `the admin key has had ${roster.lineage.length} planned changes, and can have no more. A change with the recovery key drops those since that key was made`
@@ -48,7 +54,10 @@ export function planSuccessor(
     throw new HearsayError('BAD_ARGUMENT', message)
   }
   const others = roster.memberAndLeafNodes().filter(({ peer }) => peer !== self.peer)
-  const named = new Set([...keptOut, ...without.map((text) => findOtherPeer(others, text))])
+  const named = new Set([
+    ...keptOutPeers(state),
+    ...without.map((text) => findOtherPeer(others, text)),
+  ])
   const [peers, keptPeers] = split(
     others,
     (one) => named.has(one.peer) || isNew(factOfPeer(roster, one)),
@@ -77,31 +86,52 @@ function findOtherPeer(others: readonly NamedPeer[], text: string): PeerId {
   throw new HearsayError('UNKNOWN_PEER', message)
 }
 
-/** `signer`: the admin key of `before`, or its recovery key. Throws ROSTER_FULL. */
+/** The key that endorses a successor, and the lineage that it continues. For a planned change that is the one of the roster. */
+export interface Endorser {
+  key: PrivateKey
+  base: Certified | Pick<Roster, 'lineage' | 'certificate'>
+}
+
+/** `key`: the new admin key. Throws ROSTER_FULL. */
 export async function signSuccessor(
   before: Roster,
   plan: SuccessorPlan,
-  signer: PrivateKey,
+  { key: signer, base }: Endorser,
+  key: PrivateKey,
   now: number,
-): Promise<{ roster: Roster; key: PrivateKey }> {
-  const key = await generateKeyPair('Ed25519')
+): Promise<Roster> {
   const statements = [
     ...listingsAndMaps(before, plan),
     ...removals(before, plan, now),
+    ...otherTombstones(before, plan),
     ...plan.tickets.flatMap((one) => ticketStatements(before, one, maskForKey(one, signer, key))),
   ]
-  const lineage = await before.lineage.endorse(
+  const lineage = await base.lineage.endorse(
     signer,
-    { admin: key, statements: statements.length },
-    before.certificate,
+    { admin: key, statements: statements.length, by: plan.members[0]!.peer },
+    base.certificate,
     signer.publicKey.equals(before.admin) ? undefined : now,
   )
+  invariant(lineage.outranks(base.lineage), 'A4 only-upward', 'a successor ranks below its lineage')
   const roster = new Roster(key.publicKey)
   for (const endorsement of lineage.endorsements)
     await roster.append(key, { type: 'endorsement', endorsement })
   for (const statement of statements) await roster.append(key, statement)
   assertRemovalFitsRoster(roster)
-  return { roster, key }
+  return roster
+}
+
+/** The state of the daemon that has signed `successor`. A change of the key decides no lost change. */
+export function stateAfterSigning(state: RosterState, successor: Roster): RosterState {
+  return {
+    ...state,
+    roster: successor,
+    lostChanges: changesLostTo(state, successor, successor.firstMember!),
+    wasRemoved: undefined,
+    lacksLineage: undefined,
+    losses: undefined,
+    keptOut: undefined,
+  }
 }
 
 function* listingsAndMaps(before: Roster, plan: SuccessorPlan): Generator<Statement> {
@@ -119,24 +149,45 @@ function* listingsAndMaps(before: Roster, plan: SuccessorPlan): Generator<Statem
       yield { type: 'map', map: one.name, bytesMax: one.ownMapBytes }
     else if (one.type !== 'leaf' && one.type !== 'grant') yield one
   }
-  for (const grant of plan.grants) yield { type: 'grant', ...grant }
+  const kept = new Set(plan.grants.map(describeGrant))
+  for (const [id, grant] of before.maps.grantsById())
+    if (kept.has(describeGrant(grant))) yield { type: 'grant', ...grant, id }
 }
 
 /** A peer is listed with each open ticket that it has used, which its removal revokes (F6). Any other one shows that it has joined. */
 function ticketsByUser(before: Roster, open: readonly OpenTicket[]) {
-  const anyOne = new Map<PeerId, string>()
-  for (const [ticket, { usedBy }] of before.tickets)
-    for (const peer of usedBy) anyOne.set(peer, ticket)
   return (peer: PeerId): (string | undefined)[] => {
     const used = open.filter(({ ticket }) => before.tickets.get(ticket)!.usedBy.has(peer))
-    return used.length > 0 ? used.map(({ ticket }) => ticket) : [anyOne.get(peer)]
+    return used.length > 0 ? used.map(({ ticket }) => ticket) : [before.ticketOf(peer)]
   }
 }
 
 function removals(before: Roster, { members, leftOut }: SuccessorPlan, at: number): Statement[] {
   const earlier = [...before.removals.values()].filter(({ peer }) => peer !== members[0]!.peer)
   const added = leftOut.peers.map((one): Statement => ({ type: 'remove', ...one, at }))
-  return [...earlier, ...added].slice(-REMOVALS_KEPT_MAX)
+  return [...earlier, ...added].slice(-TOMBSTONES_MAX)
+}
+
+/** The revoked tickets, undone grants and dismissals. With them a daemon that adopts can tell what the signer has withdrawn from what it has never heard of (A8 report-losses). */
+function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): Statement[] {
+  const revoked = [...before.tickets].flatMap(([id, one]) => (before.isRevoked(one) ? [id] : []))
+  const tickets = [...revoked, ...leftOut.tickets.map(({ ticket }) => ticket)]
+  const ended = new Set(leftOut.grants.map(describeGrant))
+  const grants = [
+    ...before.maps.undoneGrants.keys(),
+    ...[...before.maps.grantsById()].flatMap(([id, one]) =>
+      ended.has(describeGrant(one)) ? [id] : [],
+    ),
+  ]
+  const dismissed = [...before.dismissed]
+  // A recovery voids the removal of its signer, and has shown that to the operator.
+  if (before.membershipOf(members[0]!.peer) === 'removed')
+    dismissed.push(idOf({ kind: 'removal', ...members[0]!, from: before.label }))
+  return [
+    tickets.map((ticket): Statement => ({ type: 'revoke', ticket })),
+    grants.map((grant): Statement => ({ type: 'ungrant', grant })),
+    dismissed.map((change): Statement => ({ type: 'dismiss', change })),
+  ].flatMap((all) => all.slice(-TOMBSTONES_MAX))
 }
 
 /** The uses of removed machines are no longer listed, so the ticket has that many fewer. */

@@ -71,7 +71,7 @@ function deriveSecret({ raw }: PrivateKey, ticket: string, mask = ''): string {
   )
 }
 
-/** The mask with which the key `to` derives the secret that `from` does (A11). A ticket of 0.4.0 has no derived secret. */
+/** The mask with which the key `to` derives the secret that `from` does (A11 masked-tickets). A ticket of 0.4.0 has no derived secret. */
 export function maskForKey(
   { ticket, inviter, mask }: Invite,
   from: PrivateKey,
@@ -106,6 +106,7 @@ export async function issueTicket(
   { peer: inviter, key }: Admin,
   request: InviteRequest,
   now: number,
+  ticket = randomBytes(TICKET_ID_BYTES).toString('hex'),
 ): Promise<OpenTicket & { secret: string }> {
   const { roster, secrets } = state
   const { name, uses = 1, ttlMs = TICKET_TTL_MS.usual, leaf = false } = request
@@ -134,15 +135,37 @@ export async function issueTicket(
     uses === 1 && !forListed ? rosterAdditionsForInvite(roster, leaf, name, ownMapBytes) : {},
   )
   makeRoomForTicketSecret(secrets, redeemableTickets(roster, now))
-  const ticket = randomBytes(TICKET_ID_BYTES).toString('hex')
-  const secret = deriveSecret(key, ticket)
-  const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed, inviter }
+  // A ticket that is renewed keeps its secret, which may come from an earlier admin key.
+  const derived = deriveSecret(key, ticket)
+  const secret =
+    secrets.get(ticket) ?? deriveSecret(key, ticket, roster.tickets.get(ticket)?.invite?.mask)
+  const mask = secret === derived ? undefined : deriveSecret(key, ticket, secret)
+  const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed, inviter, mask }
   const invite: Invite = leaf
     ? { type: 'inviteLeaf', ...terms, ownMapBytes }
     : { type: 'invite', ...terms }
   await roster.append(key, invite)
   secrets.set(ticket, secret)
   return { ...invite, usesLeft: uses, secret }
+}
+
+/**
+ * Makes `admin` the redeemer of a ticket that was made on a lost machine (A13 no-silent-lockout). `request` has its terms, if the roster lacks them.
+ * The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL.
+ */
+export async function renewTicket(
+  state: RosterState,
+  admin: Admin,
+  request: InviteRequest,
+  now: number,
+  ticket: string,
+): Promise<OpenTicket & { secret: string }> {
+  const known = validTickets(state.roster, now).find((one) => one.ticket === ticket)
+  const open = known ?? (await issueTicket(state, admin, request, now, ticket))
+  // The handover outranks the first redeemer, also if its record arrives later.
+  if ((await takeOverJoinTickets(state, admin, [open])) === 0)
+    throw badArgumentError('the secret of this ticket was lost with its inviter: make a new one')
+  return { ...open, secret: state.secrets.get(ticket)! }
 }
 
 function resolveLeafMapSizeLimit(roster: Roster, request: InviteRequest): number | undefined {

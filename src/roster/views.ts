@@ -108,6 +108,7 @@ export function summariseRoster(
       pending: pending.length,
       ...(maps.isUsed && { leaves: maps.leafCount, maps: maps.sizeLimitsByMap.size }),
     },
+    ...(rest.lostChanges && { lostChanges: rest.lostChanges.slice(0, LISTED_MAX) }),
     invited: invited.slice(0, LISTED_MAX),
     removed: unconfirmedFirst.slice(0, LISTED_MAX),
     pending: pending.slice(0, LISTED_MAX),

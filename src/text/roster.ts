@@ -6,7 +6,9 @@ import type {
   Invitation,
   KeyConflict,
   KeyStanding,
+  LostChangeView,
   NamedPeer,
+  Refusal,
   RosterMember,
   RosterSummary,
 } from '../api/roster.ts'
@@ -16,6 +18,9 @@ const NAMED_MAX = 10
 
 export const RECOVERY_KEY_ADVICE =
   '"hearsay fleet recovery-key FILE" makes a key that can replace a lost or stolen admin key'
+
+export const LACKS_LINEAGE =
+  'admin.key has lost its line "lineage:". If that key has replaced another, do not change it or invite a machine until one of the fleet has connected, which brings the lineage'
 
 /** `total`: how many there are, if the list is truncated. */
 export function formatPeerNames(
@@ -52,18 +57,42 @@ export function describeOldKey({ tooOld }: KeyStanding): string {
   return `obeys an old admin key${tooOld === true ? ', and is too old to adopt the new one' : ''}`
 }
 
-export function describeKeyConflict({ member, rival, removed, dropped }: KeyConflict): string {
-  const sentences = [
-    rival !== undefined &&
-      `There were two rival changes of the admin key, and ${rival}, which ${member} obeyed, has lost with all that it signed. Check "hearsay fleet status --all". The next "hearsay fleet rotate-key" ends this alarm: use the recovery key unless both changes were yours.`,
-    removed.length > 0 &&
-      `${member} knew ${formatPeerNames(removed)} as removed, which the new roster lists. If that is right: "hearsay remove --revoke ${removed[0]!.peer}".`,
-    dropped.length > 0 &&
-      `${member} knew ${dropped.join(', ')} as dropped, which the new roster has. If that is right: "hearsay map drop ${dropped[0]}".`,
-    rival === undefined &&
-      'If a thief has signed that, "hearsay fleet rotate-key" ends this alarm.',
-  ]
-  return sentences.filter(Boolean).join(' ')
+/** Undefined unless the member has left a rival key. Its removals and drops are among the lost changes. */
+function describeRivalKey({ member, rival }: KeyConflict): string | undefined {
+  return (
+    rival &&
+    `There were two rival changes of the admin key, and ${rival}, which ${member} obeyed, has lost with all that it signed. Check "hearsay fleet status --all". The next "hearsay fleet rotate-key" ends this alarm: use the recovery key unless both changes were yours.`
+  )
+}
+
+/** The alarms of a roster about lost changes and rival keys. */
+export function describeLosses({
+  lostChanges = [],
+  keyConflicts = [],
+}: Pick<RosterSummary, 'lostChanges' | 'keyConflicts'>): string[] {
+  const rival = keyConflicts.map(describeRivalKey).find(Boolean)
+  // A daemon of 0.7.0 has only the conflicts.
+  const texts =
+    lostChanges.length > 0
+      ? lostChanges.map(describeLostChange)
+      : keyConflicts.flatMap(({ removed, dropped }) => [
+          ...removed.map(({ name }) => `the removal of ${name}`),
+          ...dropped.map((map) => `the drop of the map ${map}`),
+        ])
+  const lost =
+    texts.length > 0 &&
+    `The roster lacks ${formatPeerNames(texts.map((name) => ({ name })))}. Accept or dismiss each with "hearsay fleet review".`
+  return [lost, rival].filter((one) => typeof one === 'string')
+}
+
+const describeLostChange = ({ text, knownBy }: LostChangeView): string =>
+  knownBy === undefined ? text : `${text} (says ${knownBy})`
+
+export function describeRefusal({ kind, id, name }: Refusal): string {
+  if (name !== undefined)
+    return `A device was refused whose ticket ${name} was made on a removed machine. If it is yours: "hearsay fleet invite ${name} --refused ${id}".`
+  const what = kind === 'peer' ? 'that obeys an earlier admin key' : 'whose ticket is unknown here'
+  return `A device was refused ${what}. If it is yours: "hearsay fleet invite NAME --refused ${id}", with the flags of its first invitation.`
 }
 
 export function describeMemberState(member: RosterMember): string {

@@ -16,6 +16,9 @@ import { confirm } from '../input.ts'
 import { printJson, printLine, printToStderr } from '../output/output.ts'
 import { withKeyChanges } from './with-roster.ts'
 
+/** Enough for the longest lineage. */
+const KEY_FILE_LENGTH_MAX = 128 * 1024
+
 export function recoveryKeyCommand(): Command {
   const command = new Command('recovery-key')
     .description('make the key that can replace a lost or stolen admin key')
@@ -27,7 +30,8 @@ export function recoveryKeyCommand(): Command {
       'after',
       `
 Run it where the admin key is. The daemon gets only the public half. A fleet has
-one recovery key for good: it outranks every admin key, and none can replace it.`,
+one recovery key for good: it outranks every admin key, and none can replace it.
+Keep all of the file: with its line "lineage:" it works on any backup.`,
     )
   return withExamples(command, ['hearsay fleet recovery-key /media/stick/recovery.key'])
 }
@@ -77,15 +81,14 @@ Open tickets survive, unless you give --recovery-key, --without-since or
 async function makeRecoveryKey(file: string, options: GlobalOptions): Promise<void> {
   // Loaded only here: no other command needs the cryptography.
   const { generateKeyPair } = await import('@libp2p/crypto/keys')
-  const { formatPrivateKey } = await import('../../roster/private-key-file.ts')
+  const { formatLineage, formatRecoveryKey } = await import('../../roster/private-key-file.ts')
+  const { parseRosterCopy } = await import('../../roster/files.ts')
   const key = await generateKeyPair('Ed25519')
-  const comment =
-    'The recovery key of a hearsay fleet. Whoever has it can replace the admin key. Keep it offline.'
   const view = await withKeyChanges(options, async (client) => {
     // The file comes first: a recovery key that nobody has could never be replaced.
-    await writeNewFile(file, formatPrivateKey(key, comment))
+    await writeNewFile(file, formatRecoveryKey(key))
     const publicKey = Buffer.from(key.publicKey.raw).toString('hex')
-    return client.setRecoveryKey({ publicKey }).catch(async (error: unknown) => {
+    const changed = await client.setRecoveryKey({ publicKey }).catch(async (error: unknown) => {
       if (error instanceof HearsayError && REFUSALS.includes(error.code)) await rm(file)
       else
         printToStderr(
@@ -93,6 +96,10 @@ async function makeRecoveryKey(file: string, options: GlobalOptions): Promise<vo
         )
       throw error
     })
+    // With its certificate, the file works on a backup from before today (A14 recovery-file-suffices).
+    const { lineage, certificate } = parseRosterCopy((await client.rosterCopy())!.roster).roster
+    await writeAndSync(file, 'a', formatLineage({ lineage, certificate: certificate! }))
+    return changed
   })
   if (options.json === true) return printJson({ recoveryKey: view.recoveryKey, file })
   await printLine(
@@ -112,15 +119,19 @@ const REFUSALS: readonly string[] = [
   'ROSTER_FULL',
 ]
 
+async function writeAndSync(file: string, flags: 'wx' | 'a', text: string): Promise<void> {
+  const handle = await open(file, flags, 0o600)
+  try {
+    await handle.writeFile(text)
+    await handle.sync()
+  } finally {
+    await handle.close()
+  }
+}
+
 async function writeNewFile(file: string, text: string): Promise<void> {
   try {
-    const handle = await open(file, 'wx', 0o600)
-    try {
-      await handle.writeFile(text)
-      await handle.sync()
-    } finally {
-      await handle.close()
-    }
+    await writeAndSync(file, 'wx', text)
     await syncDirectory(path.dirname(path.resolve(file)))
   } catch (cause) {
     const message = `the recovery key needs a new file, and ${file} cannot be created: ${(cause as Error).message}`
@@ -140,7 +151,7 @@ async function rotateKey(options: RotateOptions): Promise<void> {
   const change = (more: KeyChangeRequest): Promise<KeyChanged> =>
     withKeyChanges(options, (client) => client.changeAdminKey({ ...request, ...more }))
   const plan = await change({ dryRun: true })
-  if (!json) for (const line of formatPlan(plan, Date.now())) await printLine(line)
+  if (!json) for (const line of formatKeyChangePlan(plan, Date.now())) await printLine(line)
   if (options.dryRun === true) return json ? printJson(plan) : undefined
   const mayAsk = process.stdin.isTTY && !json
   if (!yes && !(mayAsk && (await confirm('Replace the admin key?')))) {
@@ -156,9 +167,10 @@ async function rotateKey(options: RotateOptions): Promise<void> {
   await printLine('"hearsay fleet status" shows who still obeys the old key.')
 }
 
-function readRecoveryKey(file: string): Promise<string> {
+/** Throws BAD_ARGUMENT. */
+export function readRecoveryKey(file: string): Promise<string> {
   return readFile(file, 'utf8').then(
-    (text) => text.slice(0, 4096),
+    (text) => text.slice(0, KEY_FILE_LENGTH_MAX),
     (cause: unknown) => {
       throw new HearsayError('BAD_ARGUMENT', `--recovery-key: ${(cause as Error).message}`, {
         cause,
@@ -181,7 +193,10 @@ function parsePastTime(text: string): number {
 }
 
 /** Nothing is cut short: the reader looks for what a thief has added. */
-function formatPlan({ kept, leftOut, tooOld, unheard }: KeyChanged, now: number): string[] {
+export function formatKeyChangePlan(
+  { kept, leftOut, voidedRemovals, tooOld, unheard }: Omit<KeyChanged, 'adminKeyFile'>,
+  now: number,
+): string[] {
   const row = (texts: string[], one: string, many?: string): string[] =>
     texts.length === 0 ? [] : [`  ${formatCount(texts.length, one, many)}: ${texts.join(', ')}`]
   const rows = ({ members, leaves, grants, tickets }: KeyChanged['leftOut']): string[] => [
@@ -206,10 +221,11 @@ function formatPlan({ kept, leftOut, tooOld, unheard }: KeyChanged, now: number)
     ...rows(kept),
     ...row(kept.maps, 'named map'),
     ...(gone.length > 0 ? ['It leaves out', ...gone] : []),
+    voidedRemovals !== undefined && `It voids the removal of ${formatPeerNames(voidedRemovals)}.`,
     kept.tickets.length > 0 && 'A machine needs 0.7.0 or later to join with a ticket that is kept.',
     tooOld.length > 0 &&
       `Too old to adopt it: ${formatPeerNames(tooOld)}. They keep working, and obey the old key until an upgrade to 0.7.0.`,
     unheard.length > 0 &&
-      `Away: ${formatPeerNames(unheard)}. What was changed there, and is not known here, will be void.`,
+      `Away: ${formatPeerNames(unheard)}. What was changed there, and is not known here, is void until you accept it with "hearsay fleet review".`,
   ].filter((line) => line !== false)
 }

@@ -13,7 +13,7 @@ import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, printToStderr, printIfTerminal } from '../output/output.ts'
 import { formatRosterView } from '../output/roster-lines.ts'
 import { appendSystemdHints, RESTART, settingsFileOf } from '../output/systemd-advice.ts'
-import { formatPeerNames, RECOVERY_KEY_ADVICE } from '../../text/roster.ts'
+import { formatPeerNames, LACKS_LINEAGE, RECOVERY_KEY_ADVICE } from '../../text/roster.ts'
 import { shellQuote, shellCommandFor } from '../output/shell-words.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
@@ -21,7 +21,8 @@ import { describeMapCapacity } from '../output/map-capacity.ts'
 import { warnIfSkippingValues } from '../output/skipped-values.ts'
 import { recoveryKeyCommand, rotateKeyCommand } from './admin-key.ts'
 import { grantCommand } from './grant.ts'
-import { withKeptTickets, withMaps, withRoster } from './with-roster.ts'
+import { reviewCommand } from './review.ts'
+import { withKeptTickets, withMaps, withReview, withRoster } from './with-roster.ts'
 
 export function fleetCommand(): Command {
   const command = new Command('fleet')
@@ -32,6 +33,7 @@ export function fleetCommand(): Command {
     .addCommand(grantCommand())
     .addCommand(recoveryKeyCommand())
     .addCommand(rotateKeyCommand())
+    .addCommand(reviewCommand())
     .addCommand(legacyRemoveCommand(), { hidden: true })
     .addCommand(
       new Command('status')
@@ -91,6 +93,7 @@ function inviteCommand(): Command {
       'where the new machine reaches this one, if NAT hides that; repeatable',
       (value: string, before: string[] | undefined) => [...(before ?? []), value],
     )
+    .option('--refused <id>', 'make no new ticket: let in this peer or ticket of "fleet review"')
     .action(async (name: string, _options: unknown, self: Command) =>
       runInvite(name, self.optsWithGlobals()),
     )
@@ -114,6 +117,7 @@ async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void
     options,
     async (client) => [await client.initRoster({ newKey }), await client.status()] as const,
   )
+  if (made.lacksLineage === true) printToStderr(`warning: ${LACKS_LINEAGE}`)
   if (options.json === true) return printJson(made)
   const hearsay = shellCommandFor('hearsay') + formatSocketOrDataFlag(options)
   for (const line of formatInitResult(made, hearsay, launch)) await printLine(line)
@@ -178,10 +182,11 @@ interface InviteOptions extends GlobalOptions {
   leaf?: boolean
   ownMap?: boolean
   size?: string
+  refused?: string
 }
 
 async function runInvite(name: string, options: InviteOptions): Promise<void> {
-  const { leaf = false, ownMap = false, size } = options
+  const { leaf = false, ownMap = false, size, refused } = options
   if (ownMap && !leaf) throw new HearsayError('BAD_ARGUMENT', '--own-map: works only with --leaf')
   if (size !== undefined && !ownMap)
     throw new HearsayError('BAD_ARGUMENT', '--size: works only with --own-map')
@@ -192,12 +197,15 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
     addresses: options.address ?? [],
     ...(leaf && { leaf, ownMap }),
     ...(size !== undefined && { bytesMax: parseSizeFlag(size, '--size') }),
+    ...(refused !== undefined && { refused }),
   }
-  const [{ members, leaves = [], maps = [] }, made] = await (leaf ? withMaps : withRoster)(
+  const withDaemon = refused === undefined ? (leaf ? withMaps : withRoster) : withReview
+  const [{ members, leaves = [], maps = [] }, made] = await withDaemon(
     options,
     async (client) => [await client.roster(), await client.invite(request)] as const,
   )
   if (options.json === true) return printJson(made)
+  if (refused !== undefined) return printLine(`${made.name} is let in when it next connects`)
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
   printIfTerminal(
     `run this on the new machine, with --service at its end if that has the systemd unit; it works ${times}, within ${formatTimeSpan(request.ttlMs)}. Keep it secret`,

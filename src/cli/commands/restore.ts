@@ -27,6 +27,10 @@ import type { Revived } from '../restore/revive.ts'
 interface Options extends GlobalOptions, EncodingOptions, WholeMapOptions {
   withIdentity?: boolean
   takeOver?: boolean
+  networkKey?: string
+  adminKey?: string
+  recoveryKey?: string
+  without?: string[]
   dryRun?: boolean
   revive?: string | true
   overwrite?: boolean
@@ -45,6 +49,14 @@ export function restoreCommand(): Command {
         '--take-over',
         'also restore the roster and the keys, and replace the member that made the backup',
       ).conflicts(['dryRun', 'revive']),
+    )
+    .option('--network-key <file>', 'with --take-over: the key file, if the backup lacks it')
+    .option('--admin-key <file>', 'with --take-over: the current admin.key')
+    .option('--recovery-key <file>', 'with --take-over: sign a new admin key with this key')
+    .option(
+      '--without <name>',
+      'with --recovery-key: leave out this member or leaf; repeatable',
+      (value: string, before: string[] | undefined) => [...(before ?? []), value],
     )
     .addOption(
       new Option('--dry-run', 'change nothing; show what the fleet has deleted since the backup'),
@@ -85,6 +97,8 @@ TAKE OVER: after the only hub was lost. The data directory also gets the roster,
 the network key and admin.key of a backup that was made --with-secrets. The new
 daemon is listed under the name of the old one, and redeems its tickets. The old
 one is removed for good. Start the daemon at the address of the old one.
+With any other backup, or if the admin key was changed since, give --network-key
+and --admin-key. If the admin key is lost or stolen, give --recovery-key.
 
 REVIVE: after values were deleted by mistake. They are written again as new
 values, for the whole fleet, with their expiry and concurrent values. Keys that
@@ -121,6 +135,13 @@ async function restore(dir: string, options: Options): Promise<void> {
   if (flag !== undefined && options.revive === undefined) {
     throw new HearsayError('BAD_ARGUMENT', `--${flag} goes with --revive`)
   }
+  const key = (['network', 'admin', 'recovery'] as const).find((name) => `${name}Key` in options)
+  if (key !== undefined && options.takeOver !== true)
+    throw new HearsayError('BAD_ARGUMENT', `--${key}-key goes with --take-over`)
+  if (options.adminKey !== undefined && options.recoveryKey !== undefined)
+    throw new HearsayError('BAD_ARGUMENT', '--admin-key and --recovery-key exclude each other')
+  if (options.without !== undefined && options.recoveryKey === undefined)
+    throw new HearsayError('BAD_ARGUMENT', '--without goes with --recovery-key')
   if (options.revive !== undefined) return rewriteKeysFromBackup(dir, options.revive, options)
   return options.dryRun === true ? runRestoreDryRun(dir, options) : runOfflineRestore(dir, options)
 }
@@ -216,9 +237,15 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
     options.takeOver === true
       ? await (
           await import('../restore/take-over.ts')
-        ).prepareTakeOver(dir, chosen[0]!.manifest, data)
+        ).prepareTakeOver(
+          dir,
+          chosen.map(({ manifest }) => manifest),
+          data,
+          options,
+        )
       : undefined
   const maps = await restoreDataDirectory(chosen, data, options.withIdentity === true, takeOver)
+  if (options.json === true) for (const note of takeOver?.notes ?? []) printToStderr(note)
   if (options.json === true) return printJson({ data, manifest: toManifestJson(maps) })
   const { deriveClusterIdentity } = await import('../../daemon/engine/cluster.ts')
   const { cluster, role } = maps[0]!
@@ -231,11 +258,8 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
   const { items, asOf, inMaps } = summarizeManifests(maps)
   const restored = `${data} now has the backup of ${asOf}, ${formatCount(items, 'value')}${inMaps}`
   if (takeOver !== undefined) {
-    const { name, hasAdminKey } = takeOver
-    const then = hasAdminKey
-      ? 'The other machines connect by themselves, and bring what was written since'
-      : `It has no admin key, so then run "hearsay fleet rotate-key --recovery-key FILE${options.withIdentity === true ? '' : ` --without ${name}`}"`
-    return printToStderr(`${restored}, and the roster. ${start} at the address of ${name}. ${then}`)
+    const then = `${start} at the address of ${takeOver.name}. The other machines connect by themselves, and bring what was written since`
+    return printToStderr([`${restored}, and the roster. ${then}`, ...takeOver.notes].join('\n'))
   }
   printToStderr(
     `${restored}. ${start}${key}: its peers ` +

@@ -1,41 +1,53 @@
 /** The check of the admin key: do all obey the current one, and has a change of it lost anything? Only in a fleet that has a roster. */
-import { describeKeyConflict, formatPeerNames, RECOVERY_KEY_ADVICE } from '../../text/roster.ts'
+import {
+  describeLosses,
+  describeRefusal,
+  formatPeerNames,
+  LACKS_LINEAGE,
+  RECOVERY_KEY_ADVICE,
+} from '../../text/roster.ts'
 import type { Check } from './check.ts'
+
+/** `fleet review` lists all refusals. */
+const REFUSALS_SHOWN = 3
 
 export const adminKeyCheck: Check = {
   name: 'admin key',
   problem({ roster }) {
-    const { isLeaf, withOtherRoster, hasRivalRecoveryKey, keyConflicts = [], pending } = roster!
+    const { isLeaf, withOtherRoster, hasRivalRecoveryKey, pending } = roster!
     if (isLeaf === true) {
       return (
         withOtherRoster &&
         `This leaf obeys another admin key than its member ${formatPeerNames(withOtherRoster)}, so no change of the roster passes between them. "hearsay doctor" on a member says what to do.`
       )
     }
-    const { laterKeyOn, recoveryKey } = roster!
+    const { laterKeyOn, laterKeySigner, recoveryKey } = roster!
     const recovery =
-      recoveryKey === undefined
-        ? '"hearsay fleet init --new-key", after which every machine must join again'
-        : '"hearsay fleet rotate-key --recovery-key FILE"'
+      '"hearsay fleet rotate-key --recovery-key FILE", also if you have run it before' +
+      (recoveryKey === undefined
+        ? '. Without a recovery key: "hearsay fleet init --new-key", after which every machine must join again'
+        : '')
     const tooOld = pending.filter((one) => one.tooOld)
     const texts = [
+      ...describeLosses(roster!),
       roster!.hasOldAdminKey === true &&
         'The admin key was changed on another machine, so admin.key here is void. If you did that, copy the new one here, or delete this one. If not, the key is stolen: "hearsay fleet rotate-key --recovery-key FILE".',
       laterKeyOn !== undefined &&
-        `The leaf ${formatPeerNames([{ name: laterKeyOn }])} refuses this member: it obeys a later admin key, whose roster does not list it. If this hub was restored, use a later backup, or restore without --take-over and run "hearsay fleet init" with the current admin.key. If neither exists, or the key is stolen: ${recovery}.`,
+        `${laterKeyOn} obeys a later admin key, which this member cannot adopt: ${laterKeySigner === undefined ? 'its roster does not list this member' : `the removed ${laterKeySigner} has signed it`}. If this hub was restored, restore it again with the current --admin-key. Otherwise, or if that key is lost or stolen: ${recovery}.`,
       hasRivalRecoveryKey === true &&
         `The admin key has named a second recovery key, and each daemon trusts the first that it has heard of: this one ${roster!.recoveryKey}. If the admin key is stolen: "hearsay fleet rotate-key --recovery-key FILE".`,
-      keyConflicts[0] && describeKeyConflict(keyConflicts[0]),
       tooOld.length > 0 &&
         `Too old to adopt the new admin key: ${formatPeerNames(tooOld)}. Until an upgrade to 0.7.0, such a member obeys the old key, and hears of no removal, new machine or new map.`,
     ]
     return texts.filter(Boolean).join(' ') || undefined
   },
   note({ roster }) {
-    const { isLeaf, pending, nearlyFull } = roster!
+    const { isLeaf, pending, nearlyFull, lacksLineage, refused = [] } = roster!
     if (isLeaf === true) return undefined
     const old = pending.filter(({ oldKey }) => oldKey)
     const texts = [
+      ...refused.slice(-REFUSALS_SHOWN).map(describeRefusal),
+      lacksLineage === true && `${LACKS_LINEAGE}.`,
       old.length > 0 &&
         `An old admin key is still obeyed by ${formatPeerNames(old)}. A member adopts the new one when it next connects.`,
       nearlyFull === true &&

@@ -4,7 +4,7 @@ import { formatSize } from '../../config/units.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import {
   describeGrant,
-  describeKeyConflict,
+  describeLosses,
   describeMemberState,
   describeOldKey,
   formatPeerNames,
@@ -66,7 +66,7 @@ export function formatRosterView(view: RosterView, showsAll: boolean, now: numbe
     ...sections,
     ...(dropped === '' ? [] : [`dropped maps: ${dropped}`]),
     ...(leftOut.length === 0 ? [] : [`not shown without --all: ${leftOut.join(', ')}`]),
-    ...(view.keyConflicts ?? []).map((one) => `ALARM: ${describeKeyConflict(one)}`),
+    ...describeLosses(view).map((one) => `ALARM: ${one}`),
     formatTotals(view),
   ]
 }

@@ -56,7 +56,7 @@ export async function restoreDataDirectory(
     const ofDefault = maps.find(({ manifest }) => manifest.mapName === undefined)
     if (ofDefault !== undefined) {
       // A roster says who else there is.
-      if (takeOver === undefined) await writeMarker(opened.path, 'awaits-fleet')
+      if (takeOver?.knowsMembers !== true) await writeMarker(opened.path, 'awaits-fleet')
       await replaceStoreFromBackup(opened, ofDefault)
     }
     await takeOver?.finish(opened)

@@ -2,100 +2,249 @@
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
+import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { BackupManifest } from '../../api/daemon.ts'
 import { formatNetworkKey, readKeyFileForEditing, toHex } from '../../config/key-file.ts'
+import type { NetworkKey } from '../../config/key-file.ts'
 import { ROSTER_FILE } from '../../config/roster-settings.ts'
 import { HearsayError } from '../../errors.ts'
 import { RosterFiles } from '../../roster/files.ts'
-import { parsePrivateKey } from '../../roster/private-key-file.ts'
-import { signRemoval } from '../../roster/removal.ts'
-import type { Roster } from '../../roster/roster.ts'
+import type { RosterState } from '../../roster/files.ts'
+import { toNamedPeer } from '../../roster/first-records.ts'
+import { Lineage } from '../../roster/lineage.ts'
+import { keyToText } from '../../roster/signed.ts'
+import { describePlan } from '../../roster/key-views.ts'
+import {
+  parseAdminLineage,
+  parseCertified,
+  parsePrivateKey,
+} from '../../roster/private-key-file.ts'
+import { prepareRecovery } from '../../roster/recovery.ts'
+import {
+  planRecoveryOf,
+  stateOfBareBackup,
+  takeOverByRecovery,
+  takeOverWithKey,
+  takeOverWithLaterKey,
+} from '../../roster/take-over.ts'
+import type { Handover } from '../../roster/take-over.ts'
+import { redeemableTickets } from '../../roster/tickets.ts'
 import { upgradeFormatForRoster } from '../../store/data-dir.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'
+import { formatPeerNames, LACKS_LINEAGE } from '../../text/roster.ts'
+import { formatKeyChangePlan, readRecoveryKey } from '../commands/admin-key.ts'
+
+export interface TakeOverOptions {
+  networkKey?: string
+  adminKey?: string
+  recoveryKey?: string
+  without?: string[]
+  withIdentity?: boolean
+}
 
 export interface TakeOver {
   /** The name of the member that made the backup. */
   name: string
-  /** Without it, only the recovery key can list the new daemon. */
-  hasAdminKey: boolean
+  /** False if the backup has no roster, so that the other members are unknown. */
+  knowsMembers: boolean
+  /** What the operator must know or do, besides starting the daemon. Complete after `finish`. */
+  notes: string[]
   /** Call it with the lock, when the stores are restored. The roster is written last, so an interrupted run can be repeated. */
   finish(data: DataDirectory): Promise<void>
 }
 
+/** Signs the roster of the new daemon. */
+type Signing = (
+  handover: Handover,
+) => Promise<{ state: RosterState; key?: PrivateKey; notes: string[] }>
+
 const refusal = (what: string): HearsayError =>
   new HearsayError('BAD_ARGUMENT', `--take-over: ${what}`)
 
-/** Checks everything, and changes nothing. A key that the data directory has counts before that of the backup. */
+/** Checks everything, and changes nothing. A key of a flag counts first, then one in the data directory, then one in the backup. */
 export async function prepareTakeOver(
   backup: string,
-  { peerId, cluster }: BackupManifest,
+  manifests: readonly BackupManifest[],
   data: string,
+  options: TakeOverOptions,
 ): Promise<TakeOver> {
+  const { peerId, cluster, role } = manifests[0]!
   const [from, to] = [new RosterFiles(backup), new RosterFiles(data)]
-  const state = await from.read().catch((cause: unknown) => {
+  const restored = await from.read().catch((cause: unknown) => {
     throw new HearsayError(
       'STORE_DAMAGED',
       `the roster in the backup ${backup} cannot be read. Use another one`,
       { cause },
     )
   })
-  const name = state?.roster.members().find(({ peer }) => peer === peerId)?.name
-  if (state === undefined || name === undefined)
-    throw refusal(
-      `${backup} has no roster that lists its daemon: only a member of 0.7.0 or later adds one`,
-    )
+  const old =
+    restored === undefined
+      ? toNamedPeer(peerId, manifests[0]!.name)
+      : restored.roster.members().find(({ peer }) => peer === peerId)
+  if (old === undefined || (role ?? 'member') !== 'member')
+    throw refusal(`${backup} is not the backup of a member that its roster lists`)
   if (existsSync(path.join(data, ROSTER_FILE)))
     throw refusal(
       `${data} has a roster, which may be newer than the backup: leave the flag out, or use an empty directory`,
     )
-  const keyFile = [to.networkKey, from.networkKey].find((file) => existsSync(file))
-  if (keyFile === undefined)
-    throw refusal(
-      `the backup was made without --with-secrets: copy the key file of the fleet to ${to.networkKey}, and admin.key beside it`,
-    )
-  const networkKey = readKeyFileForEditing(keyFile)
-  if (toHex(networkKey.clusterId) !== cluster)
-    throw refusal(`${keyFile} is the key of another fleet`)
-  const adminFile = [to.adminKey, from.adminKey].find((file) => existsSync(file))
-  const key = adminFile === undefined ? undefined : await readAdminKey(adminFile, state.roster)
-  if (key === undefined && state.roster.recoveryKey === undefined)
-    throw refusal(
-      `the backup has no admin key, and the fleet no recovery key: copy admin.key to ${to.adminKey}`,
-    )
+  const fileOf = (key: 'networkKey' | 'adminKey'): string | undefined =>
+    options[key] ?? [to[key], from[key]].find((file) => existsSync(file))
+  const networkKey = readNetworkKey(fileOf('networkKey'), cluster)
+  const before = restored && { ...restored, adopts: false, wasRemoved: undefined }
+  const sign = await (before === undefined
+    ? signingWithoutRoster(manifests, fileOf('adminKey'), options)
+    : options.recoveryKey === undefined
+      ? signingWithAdminKey(before, fileOf('adminKey'), options)
+      : signingWithRecoveryKey(before, old, options.recoveryKey, options.without ?? []))
+  const notes: string[] = []
   const finish = async ({ identity }: DataDirectory): Promise<void> => {
     const self = peerIdFromPrivateKey(identity).toString()
-    if (self !== peerId && state.roster.membershipOf(self) !== 'unlisted')
+    if (self !== peerId && (before?.roster.membershipOf(self) ?? 'unlisted') !== 'unlisted')
       throw refusal(
         `${data} has the identity of another machine of the fleet: use an empty directory`,
       )
+    const { state, key, ...signed } = await sign({ old, self, now: Date.now() })
+    notes.push(...signed.notes)
     await to.writeNetworkKey(formatNetworkKey(networkKey))
-    if (key !== undefined) await to.writeAdminKey(key, state.roster)
-    if (key !== undefined && self !== peerId) {
-      await state.roster.append(key, { type: 'member', peer: self, name })
-      const target = { member: { peer: peerId, name }, tickets: [] }
-      await signRemoval(
-        state,
-        { peer: self, key },
-        target,
-        { member: peerId, keepTickets: true },
-        Date.now(),
-      )
-    }
-    await to.write({ ...state, adopts: false, wasRemoved: undefined })
+    if (key !== undefined)
+      await to.writeAdminKey(key, state.lacksLineage ? undefined : state.roster.lineage)
+    await to.write(state)
     await upgradeFormatForRoster(data, state.roster.maps.isUsed)
   }
-  return { name, hasAdminKey: key !== undefined, finish }
+  return { name: old.name, knowsMembers: before !== undefined, notes, finish }
 }
 
-async function readAdminKey(file: string, { admin }: Roster): Promise<PrivateKey> {
+function readNetworkKey(file: string | undefined, cluster: string): NetworkKey {
+  if (file === undefined)
+    throw refusal(
+      'the backup was made without --with-secrets: give --network-key FILE, and --admin-key FILE or --recovery-key FILE',
+    )
+  const key = readKeyFileForEditing(file)
+  if (toHex(key.clusterId) !== cluster) throw refusal(`${file} is the key of another fleet`)
+  return key
+}
+
+async function signingWithRecoveryKey(
+  before: RosterState,
+  old: Handover['old'],
+  file: string,
+  without: readonly string[],
+): Promise<Signing> {
+  const recovery = await prepareRecovery(before.roster, await readRecoveryKey(file))
+  // This checks the names before anything is restored.
+  planRecoveryOf(before, without, { old, self: '', now: Date.now() })
+  return async (handover) => {
+    const plan = planRecoveryOf(before, without, handover)
+    const described = describePlan(before, plan, { members: [], releases: new Map() })
+    const notes = [
+      ...formatKeyChangePlan({ ...described, unheard: [] }, handover.now),
+      'The data directory has a new admin.key. When the machines are back, "hearsay fleet review" lists what they knew and the backup lacks',
+    ]
+    const key = await generateKeyPair('Ed25519')
+    return {
+      state: await takeOverByRecovery(before, plan, recovery, key, handover.now),
+      key,
+      notes,
+    }
+  }
+}
+
+async function signingWithAdminKey(
+  before: RosterState,
+  file: string | undefined,
+  { withIdentity = false }: TakeOverOptions,
+): Promise<Signing> {
+  const { roster } = before
+  if (file === undefined) {
+    if (roster.recoveryKey === undefined)
+      throw refusal('the backup has no admin key: give --admin-key FILE or --recovery-key FILE')
+    return ({ old }) => {
+      const command = `hearsay fleet rotate-key --recovery-key FILE${withIdentity ? '' : ` --without ${old.name}`}`
+      return Promise.resolve({
+        state: before,
+        notes: [`It has no admin key, so then run "${command}"`],
+      })
+    }
+  }
+  const { key, lineage } = await readAdminKey(file)
+  if (key.publicKey.equals(roster.admin)) {
+    return async (handover) => {
+      const state = await takeOverWithKey(before, key, handover)
+      const open = redeemableTickets(state.roster, handover.now)
+      const note = `Open tickets in the backup: ${formatPeerNames(open)}. If you have revoked one since, repeat "hearsay remove --ticket NAME": until a machine connects that knows, it admits`
+      return { state, key, notes: open.length === 0 ? [] : [note] }
+    }
+  }
+  if (lineage === 'missing' || lineage === 'damaged')
+    throw refusal(
+      `${file} is not the admin key of the backup. If it is a later one, its line "lineage:" is ${lineage}: use the whole file, or give --recovery-key FILE`,
+    )
+  if (!lineage.outranks(roster.lineage))
+    throw refusal(`${file} is the key of another fleet, or was replaced before the backup`)
+  const note =
+    'The admin key was changed after the backup, so the grants and tickets return with the first machine that has adopted it'
+  return async (handover) => ({
+    state: await takeOverWithLaterKey(before, key, lineage, handover),
+    key,
+    notes: [note],
+  })
+}
+
+/** The peers bring the roster, as they do for a later key. */
+async function signingWithoutRoster(
+  manifests: readonly BackupManifest[],
+  file: string | undefined,
+  { recoveryKey }: TakeOverOptions,
+): Promise<Signing> {
+  const maps = manifests.flatMap(({ mapName: name, bytesMax }) =>
+    name && bytesMax ? [{ name, bytesMax }] : [],
+  )
+  if (recoveryKey !== undefined) {
+    const text = await readRecoveryKey(recoveryKey)
+    const key = await parsePrivateKey(text)
+    const base = key && (await parseCertified(text, key))
+    if (key === undefined || base === undefined)
+      throw refusal(
+        `the backup has no roster, so it needs the whole file of the recovery key, and ${recoveryKey} is damaged or lacks its line "lineage:"`,
+      )
+    return async (handover) => {
+      const admin = await generateKeyPair('Ed25519')
+      // The roster of this state is never saved, so any key may sign it.
+      const before = await stateOfBareBackup(admin, handover.old, maps)
+      const plan = planRecoveryOf(before, [], handover)
+      const state = await takeOverByRecovery(before, plan, { key, base }, admin, handover.now)
+      return {
+        state,
+        key: admin,
+        notes: [
+          'The backup has no roster, so no machine is listed. When they have dialled, let them in with "hearsay fleet review"',
+        ],
+      }
+    }
+  }
+  if (file === undefined)
+    throw refusal(
+      'the backup has no roster: give the current --admin-key FILE, or --recovery-key FILE',
+    )
+  const { key, lineage } = await readAdminKey(file)
+  if (lineage === 'damaged') throw refusal(`the lineage in ${file} is damaged`)
+  const isBare = lineage === 'missing'
+  return async (handover) => {
+    const before = await stateOfBareBackup(key, handover.old, maps)
+    const known = isBare ? new Lineage(keyToText(key.publicKey), []) : lineage
+    const state = await takeOverWithLaterKey(before, key, known, handover)
+    if (isBare) state.lacksLineage = true
+    return { state, key, notes: isBare ? [LACKS_LINEAGE] : [] }
+  }
+}
+
+async function readAdminKey(file: string) {
   const text = await readFile(file, 'utf8').catch((error: unknown) => {
     throw refusal((error as Error).message)
   })
-  const key = await parsePrivateKey(text, admin)
-  if (key !== undefined) return key
-  throw refusal(
-    `${file} is damaged, or is the key of another roster than that of the backup. If the key was changed after the backup, restore without --take-over, and run "hearsay fleet init" with that key`,
-  )
+  const key = await parsePrivateKey(text)
+  if (key === undefined) throw refusal(`${file} is damaged`)
+  return { key, lineage: await parseAdminLineage(text, key) }
 }

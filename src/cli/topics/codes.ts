@@ -115,7 +115,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   NO_ADMIN_KEY:
     'Only the admin key can change the roster. Use a machine that has the file admin.key in its data directory, or copy that file here.',
   NOT_A_MEMBER:
-    'This daemon is a leaf: it holds only the maps that it is granted, and cannot administer the fleet. Run the command on a member.',
+    'This daemon is a leaf, or was removed, so it cannot administer the fleet. Run the command on a member.',
   TICKET_REFUSED:
     'The ticket is used, expired, revoked, or of another fleet. The message says which. "hearsay fleet invite" makes a new one.',
   WRONG_CLUSTER: 'The peer belongs to another fleet.',

@@ -45,6 +45,7 @@ import type {
   MapRequest,
   RecoveryKeyRequest,
   RemoveRequest,
+  ReviewRequest,
 } from '../../api/requests.ts'
 import { CONFIRM_MS } from '../../api/limits.ts'
 import type { Call, RequestSender } from './requests.ts'
@@ -162,6 +163,13 @@ export class DaemonClient {
     const timeoutMs = this.#requests.timeoutMs + 120_000
     const body = JSON.stringify(request)
     return this.#requests.json({ method: 'POST', path: '/v1/roster/admin-key', body, timeoutMs })
+  }
+
+  /** Accepts or dismisses lost changes. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, ROSTER_FULL. */
+  async reviewRoster(request: ReviewRequest): Promise<RosterView> {
+    const body = JSON.stringify(request)
+    const timeoutMs = this.#requests.timeoutMs + CONFIRM_MS.usual
+    return this.#requests.json({ method: 'POST', path: '/v1/roster/review', body, timeoutMs })
   }
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT. */

@@ -82,6 +82,7 @@ const ROWS: Record<`${'GET' | 'PUT' | 'POST' | 'DELETE'} /v1/${string}`, Route> 
   'GET /v1/roster/copy': { access: 'inspect', scope: 'daemon' },
   'POST /v1/roster/recovery-key': { access: 'admin', scope: 'daemon' },
   'POST /v1/roster/admin-key': { access: 'admin', scope: 'daemon' },
+  'POST /v1/roster/review': { access: 'admin', scope: 'daemon' },
   'POST /v1/roster/tickets': { access: 'admin', scope: 'daemon' },
   'POST /v1/roster/removals': { access: 'admin', scope: 'daemon' },
   'POST /v1/roster/grants': { access: 'admin', scope: 'daemon' },

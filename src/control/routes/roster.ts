@@ -8,6 +8,7 @@ import {
   MapRequest,
   RecoveryKeyRequest,
   RemoveRequest,
+  ReviewRequest,
 } from '../../api/requests.ts'
 import type { RosterAdmin } from '../../api/roster.ts'
 import { HearsayError, NO_ROSTER_ADVICE } from '../../errors.ts'
@@ -19,8 +20,8 @@ import { OWN_MAP } from '../../api/maps.ts'
 
 const BODY_BYTES_MAX = 4096
 
-/** A change of the admin key may name some hundred machines. */
-const KEY_CHANGE_BYTES_MAX = 64 * 1024
+/** A change of the admin key has the file of a recovery key and some hundred names. A review may name every lost change. */
+const KEY_CHANGE_BYTES_MAX = 256 * 1024
 
 const MapName = MapRequest.pick({ name: true })
 
@@ -90,6 +91,19 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       },
     },
     (request) => admin().changeKey(request.body),
+  )
+
+  app.post(
+    '/v1/roster/review',
+    {
+      bodyLimit: KEY_CHANGE_BYTES_MAX,
+      schema: {
+        summary: 'Signs lost changes again, or dismisses them',
+        body: ReviewRequest,
+        response: jsonOrErrorResponse('the roster', componentRef('Roster')),
+      },
+    },
+    (request) => admin().review(request.body),
   )
 
   app.post(

@@ -23,6 +23,8 @@ type Rule =
   | 'V4 collected-logs'
   | 'L6 no-reader-dots'
   | 'L7 defer-early-removals'
+  | 'A4 only-upward'
+  | 'A6 atomic-adoption'
 
 export function invariant(holds: boolean, rule: Rule, what: string): asserts holds {
   if (!holds) throw new Error(`${rule} is broken: ${what}`)

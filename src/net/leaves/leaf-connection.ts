@@ -5,7 +5,7 @@ import type { Channels } from '../channels/channels.ts'
 import type { MemberImpairment } from '../channels/messages.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
 import { protocolViolationError } from '../link/frames.ts'
-import type { LeafRosterPort, RosterSession } from '../roster-port.ts'
+import type { LeafRosterPort, RosterReceiver } from '../roster-port.ts'
 import { createTransportCounters } from '../transport.ts'
 import type { Neighbour, PeerId } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
@@ -30,7 +30,7 @@ export class LeafConnection implements LeafLink {
   run: LeafLink['run']
   readonly #host: LeafConnectionHost
   readonly #stream: MessageStream
-  #roster: RosterSession | undefined
+  #roster: RosterReceiver | undefined
   #reports: ReportSession | undefined
   /** The report that has arrived before `startServingLeaf`. */
   #earlyReport: Uint8Array | undefined
@@ -82,7 +82,7 @@ export class LeafConnection implements LeafLink {
   startServingLeaf(impairment: MemberImpairment | undefined): void {
     const { channels, roster, observer } = this.#host
     const { link } = this
-    this.#roster = roster.openSessionWithLeafNode(link.peer, {
+    this.#roster = roster.serveLeafLink(link.peer, {
       stream: this.#stream,
       send: (bytes) => link.sendRoster(bytes),
       end: (reason) => link.end(reason),

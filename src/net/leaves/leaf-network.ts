@@ -310,7 +310,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
 
   #openUplink(peer: PeerId, address: string, stream: MessageStream): Promise<Uplink> {
     return new Promise((resolve, reject) => {
-      const roster = this.#options.roster.openSessionWithUpstream(peer, {
+      const roster = this.#options.roster.answerUpstreamLink(peer, {
         stream,
         send: (bytes) => link.sendRoster(bytes),
         end: (reason) => link.end(reason),

@@ -91,6 +91,7 @@ describeOneMap('control API: the API description', (served) => {
       'post /v1/roster/recovery-key',
       'post /v1/roster/removals',
       'post /v1/roster/resyncs',
+      'post /v1/roster/review',
       'post /v1/roster/tickets',
       'post /v1/write',
       'put /v1/keys/{key}',

@@ -56,6 +56,7 @@ const CASES: Case[] = [
   ['/v1/roster', 'POST', '/v1/roster', 400, '{"newKey":"perhaps"}'],
   ['/v1/roster/copy', 'GET', '/v1/roster/copy', 409],
   ['/v1/roster/recovery-key', 'POST', '/v1/roster/recovery-key', 400, '{"publicKey":"short"}'],
+  ['/v1/roster/review', 'POST', '/v1/roster/review', 409, '{}'],
   ['/v1/roster/admin-key', 'POST', '/v1/roster/admin-key', 409, '{"dryRun":true}'],
   ['/v1/roster/tickets', 'POST', '/v1/roster/tickets', 409, '{"name":"pump-7"}'],
   ['/v1/roster/removals', 'POST', '/v1/roster/removals', 409, '{"member":"pump-7"}'],

@@ -148,7 +148,7 @@ describe('the admin key:', () => {
     for (const _ of [1, 2]) await fleet.admin.changeKey()
     second = await fleet.restart('second', atSecond)
     await agree(hub, second)
-    await says('hub', 'doctor', /two rival changes[^]*second\s+knew\s+pump\s+as\s+removed/)
+    await says('hub', 'doctor', /removal\s+of\s+pump\s+\(says\s+second\)[^]*two\s+rival\s+changes/)
     await hub.stop()
     await fleet.restart('pump')
     await until('a refusal', async () =>
@@ -233,7 +233,6 @@ describe('the admin key:', () => {
     mkdirSync(fleet.path('new'), { mode: 0o700 })
     shareKey('new')
     copyFileSync(fleet.path('fleet.key'), fleet.path('new', 'network.key'))
-    assert.match((await restore()).err, /restore without --take-over/)
     assert.equal((await restore('--json')).code, 0)
     const next = await fleet.restart('new', { ...atHub, networkKey: fleet.path('fleet.key') })
     await rosterOf(next).init()
@@ -287,13 +286,13 @@ describe('the admin key:', () => {
     await agree(hub, pump)
     await hub.stop()
 
-    assert.match((await restore()).err, /without --with-secrets: copy the key file/)
+    assert.match((await restore()).err, /without --with-secrets: give --network-key/)
     assert.equal((await restore('--json')).code, 0)
     assert.equal(existsSync(fleet.path('new', 'roster.json')), false)
     copyFileSync(fleet.path('fleet.key'), fleet.path('new', 'network.key'))
     const [, command] = /run "hearsay (.*)"/.exec((await restore()).err)!
     const next = await fleet.restart('new', { ...atHub, name: 'hub' })
-    await says('new', 'doctor', /leaf pump refuses this member: it obeys a later admin key/)
+    await says('new', 'doctor', /pump obeys a later admin key/)
     await succeeds('new', `${command!.replace('FILE', fleet.path('recovery.key'))} --yes`)
     await pump.map('own').put(bytes('later'), bytes('2'))
     await sees(next, 'pump', 'later', '2')

@@ -2,15 +2,22 @@
 import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
+import { pino } from 'pino'
 import type { KeyChangeRequest } from '../../../src/api/requests.ts'
 import { exchangeRoster } from '../../../src/roster/exchange.ts'
 import { withNewFacts } from '../../../src/roster/first-seen.ts'
 import { keysViewOf } from '../../../src/roster/key-views.ts'
 import { certify, Lineage } from '../../../src/roster/lineage.ts'
+import { statementsToGrantAccess } from '../../../src/roster/map-changes.ts'
+import type { Statement } from '../../../src/roster/records.ts'
+import { decideLostChanges, lostChangeViews } from '../../../src/roster/review.ts'
+import { formatRosterCopy, parseRosterCopy } from '../../../src/roster/files.ts'
+import { Refusals } from '../../../src/roster/refusals.ts'
+import { takeOverWithLaterKey } from '../../../src/roster/take-over.ts'
 import { Roster } from '../../../src/roster/roster.ts'
 import { keyToText, sign } from '../../../src/roster/signed.ts'
 import type { Signed } from '../../../src/roster/signed.ts'
-import { planSuccessor, signSuccessor } from '../../../src/roster/successor.ts'
+import { planSuccessor, signSuccessor, stateAfterSigning } from '../../../src/roster/successor.ts'
 import { redeemableTickets, takeOverJoinTickets } from '../../../src/roster/tickets.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, MemoryChannel } from './machines.ts'
@@ -48,11 +55,31 @@ async function rotate(
     { ...request, ...(request.by && { recoveryKey: '' }) },
     now,
   )
-  const { roster, key } = await signSuccessor(on.roster, plan, request.by ?? on.admin, now)
-  on.state = { ...on.state, roster, losses: undefined, keptOut: undefined }
+  const key = await newKey()
+  const endorser = { key: request.by ?? on.admin, base: on.roster }
+  const roster = await signSuccessor(on.roster, plan, endorser, key, now)
+  on.state = stateAfterSigning(on.state, roster)
   on.admin = key
   return roster.label
 }
+
+/** A planned change as 0.7.0 signs it: without its signer, the ids of grants, and most tombstones. */
+async function rotateAsOlder(on: Machine): Promise<void> {
+  const { roster: before, admin } = on
+  const statements: Statement[] = [
+    ...before.members().map((one) => ({ type: 'member' as const, ...one })),
+    ...before.maps.statements(),
+  ]
+  on.admin = await newKey()
+  const next = { admin: on.admin, statements: statements.length }
+  const { endorsements } = await before.lineage.endorse(admin, next, before.certificate, undefined)
+  on.state.roster = new Roster(on.admin.publicKey)
+  for (const endorsement of endorsements)
+    await on.roster.append(on.admin, { type: 'endorsement', endorsement })
+  for (const statement of statements) await on.roster.append(on.admin, statement)
+}
+
+const textsOf = ({ state }: Machine): string[] => lostChangeViews(state).map(({ text }) => text)
 
 async function makeRecoveryKey({ roster, admin }: Machine): Promise<PrivateKey> {
   const key = await newKey()
@@ -115,13 +142,115 @@ describe('a change of the admin key', () => {
   it('voids the records and the successors of the old key (A5, A7)', async () => {
     const thief = await thiefOf(hub)
     const label = await rotate(hub)
-    await thief.remove(hub)
+    await thief.remove(pump)
     await connect(thief, second)
     const [ofHub] = await connect(hub, second)
     assert.deepEqual([ofHub.wasRemoved, second.names()], [false, ['first', 'second']])
     for (let times = 0; times < 3; times++) await rotate(thief)
     await connect(thief, second)
     assert.deepEqual([second.roster.label, second.admits(thief)], [label, false])
+  })
+
+  for (const isOlder of [false, true]) {
+    it(`is refused from a removed member${isOlder ? ' of 0.7.0' : ''}, unless it is a recovery (A16)`, async () => {
+      const by = await makeRecoveryKey(hub)
+      for (const one of [second, pump]) await connect(hub, one)
+      const { label } = hub.roster
+      await second.remove(hub)
+      const successor = await second.add('successor')
+      await connect(second, pump)
+      await (isOlder ? rotateAsOlder(hub) : rotate(hub))
+      for (const one of [second, pump]) await connect(hub, one)
+      assert.deepEqual([second.roster.label, pump.roster.label], [label, label])
+      assert.equal(second.exchanger.laterKey?.removedSigner, hub.peer)
+      const [ofSuccessor] = await connect(successor, hub)
+      assert.equal(ofSuccessor.wasRemoved, false)
+      hub.state.wasRemoved = true
+      await assert.rejects(rotate(hub), { code: 'NOT_A_MEMBER' })
+      const recovered = await rotate(hub, { by })
+      await connect(hub, second)
+      assert.equal(second.roster.label, recovered)
+      assert.deepEqual(textsOf(hub), ['the removal of first', 'the member successor'])
+    })
+  }
+
+  it('by 0.7.0 loses no undoing of a grant in silence, and no grant that it has undone looks lost (A12)', async () => {
+    const grant = (pattern: string) => ({ pattern, map: 'default', access: 'read' }) as const
+    const undo = (on: Machine, pattern: string) =>
+      on.roster.append(
+        on.admin,
+        statementsToGrantAccess(on.roster, { ...grant(pattern), undo: true })[0]!,
+      )
+    for (const pattern of ['a', 'b'])
+      await hub.roster.append(hub.admin, { type: 'grant', ...grant(pattern) })
+    await connect(hub, second)
+    await undo(second, 'a')
+    await undo(hub, 'b')
+    await rotateAsOlder(hub)
+    await connect(hub, second)
+    assert.deepEqual(textsOf(hub), ['the undoing of the grant "a may read default"'])
+  })
+
+  it('gets hundreds of lost removals from one leaf, a share at a time, and signs none by itself (A8)', async () => {
+    const peers = Array.from({ length: 300 }, (_, index) => ({
+      peer: `p${index}`,
+      name: `n${index}`,
+    }))
+    for (const one of peers) await hub.roster.append(hub.admin, { type: 'leaf', ...one })
+    await connect(hub, second)
+    for (const one of peers)
+      await second.roster.append(second.admin, { type: 'remove', ...one, at: 0 })
+    await connect(second, pump)
+    await rotate(hub)
+    const reviewer = { peer: hub.peer, key: hub.admin, createMap: () => Promise.resolve() }
+    const shares: number[] = []
+    while (shares.at(-1) !== 0) {
+      const before = hub.roster.maps.leafCount
+      for (const _ of [1, 2]) await connect(hub, pump)
+      assert.equal(hub.roster.maps.leafCount, before)
+      const accept = lostChangeViews(hub.state).map(({ id }) => id)
+      shares.push(accept.length)
+      await decideLostChanges(hub.state, reviewer, { accept }, 0)
+    }
+    assert.deepEqual([shares, hub.roster.maps.leafCount], [[64, 64, 64, 64, 44, 0], 1])
+  })
+
+  it('raises no false alarm on a hub that takes over with it, and an older backup (A13)', async () => {
+    const ticket = await hub.ticket('batch', { ...LEAF, uses: 5 })
+    await hub.redeem(ticket, await hub.outsider())
+    await hub.roster.append(hub.admin, {
+      type: 'grant',
+      pattern: '*',
+      map: 'default',
+      access: 'read',
+    })
+    const backup = parseRosterCopy(formatRosterCopy(hub.state))
+    await hub.roster.append(hub.admin, { type: 'revoke', ticket })
+    await rotate(hub)
+    await connect(hub, pump)
+    const next = await hub.outsider()
+    const handover = { old: { peer: hub.peer, name: 'first' }, self: next.peer, now: 0 }
+    next.state = await takeOverWithLaterKey(backup, hub.admin, hub.roster.lineage, handover)
+    assert.deepEqual(textsOf(next), ['the grant "* may read default"'])
+    await connect(next, pump)
+    assert.deepEqual([textsOf(next), textsOf(pump), next.roster.maps.grants().length], [[], [], 1])
+  })
+
+  it('lets in a refused peer that has shown no record, only by its id (A13)', async () => {
+    const late = await second.add('late', LEAF)
+    await rotate(hub)
+    const refusals = new Refusals(pino({ level: 'silent' }))
+    for (let count = 0; count < 100; count++)
+      refusals.note(hub.roster, { kind: 'peer', id: `p${count}` })
+    refusals.note(hub.roster, { kind: 'peer', id: late.peer })
+    assert.equal(refusals.list(hub.roster).length, 16)
+    const admin = { peer: hub.peer, key: hub.admin, createMap: () => Promise.resolve() }
+    const admit = (refused: string) =>
+      refusals.admit(hub.state, admin, { name: 'late', ...LEAF, refused })
+    await assert.rejects(admit('p0'), { code: 'BAD_ARGUMENT' })
+    await admit(late.peer)
+    await connect(hub, late)
+    assert.deepEqual([late.roster.label, textsOf(hub)], [hub.roster.label, []])
   })
 
   it('does not believe a member that keeps the old key, and says that this one is removed (A7)', async () => {

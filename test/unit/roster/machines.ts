@@ -7,6 +7,7 @@ import { RosterExchanger, stateAfterAdoption } from '../../../src/roster/adoptio
 import type { Channel } from '../../../src/roster/channel.ts'
 import { exchangeRoster } from '../../../src/roster/exchange.ts'
 import type { RosterState } from '../../../src/roster/files.ts'
+import { withReport } from '../../../src/roster/lost-changes.ts'
 import { Roster } from '../../../src/roster/roster.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import type { Signed } from '../../../src/roster/signed.ts'
@@ -29,7 +30,13 @@ export class Machine {
     this.exchanger = new RosterExchanger({
       self: this.peer,
       roster: () => this.roster,
-      adopt: (successor) => void (this.state = stateAfterAdoption(this.state, successor)),
+      adopt: (successor) =>
+        void (this.state = stateAfterAdoption(this.state, successor, this.peer)),
+      lostChanges: () => this.state.lostChanges,
+      onReport: (changes, reporter) =>
+        void (this.state.lostChanges =
+          withReport(this.state, changes, reporter) ?? this.state.lostChanges),
+      onStranger: () => undefined,
     })
     const roster = new Roster(admin.publicKey)
     this.state = { roster, adopts: false, joinedWith: [], secrets: new Map() }

@@ -46,7 +46,7 @@ describe('"hearsay help"', () => {
       order: /whole\sor\snot\sat\sall/,
       queries: /where-json/,
       monitoring: /\/readyz/,
-      backup: /LOST DISKS/,
+      backup: /WHAT DO YOU STILL HAVE/,
       append: /RECEIPTS/,
       forward: /at\sleast\sonce/,
       systemd: /--join TICKET --service/,

@@ -1,0 +1,93 @@
+/** `fleet review`. */
+import { Command } from 'commander'
+
+import { matchesMapPattern } from '../../api/maps.ts'
+import type { LostChangeView, RosterView } from '../../api/roster.ts'
+import { HearsayError } from '../../errors.ts'
+import { describeRefusal } from '../../text/roster.ts'
+import { withExamples } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+import { formatTable, printJson, printLine } from '../output/output.ts'
+import { withReview } from './with-roster.ts'
+
+interface Options extends GlobalOptions {
+  accept?: string[]
+  dismiss?: string[]
+}
+
+export function reviewCommand(): Command {
+  const command = new Command('review')
+    .description('list what a restore or a change of the admin key has lost, and decide about it')
+    .option('--accept <change...>', "sign it again: an id, a name, or machines such as 'pump-*'")
+    .option('--dismiss <change...>', 'leave it void: the same, or "all"')
+    .action(async (_options: unknown, self: Command) => review(self.optsWithGlobals()))
+    .addHelpText(
+      'after',
+      `
+A new roster has what its signer knew. Machines that knew more report it when
+they connect: removals, revoked tickets, undone grants and drops, and machines,
+maps and grants that were added. "doctor" fails until you have decided each.
+
+Accept what you have done yourself. A machine that you accept connects again by
+itself, with its writes. Dismiss what a thief has done. A report is only the
+word of its machine. Deciding needs the admin key.`,
+    )
+  return withExamples(command, [
+    'hearsay fleet review',
+    'hearsay fleet review --accept pump-9',
+    'hearsay fleet review --dismiss all',
+  ])
+}
+
+async function review(options: Options): Promise<void> {
+  const { accept = [], dismiss = [], json = false } = options
+  const { decided, view } = await withReview(options, async (client) => {
+    const before = await client.roster()
+    const all = before.lostChanges ?? []
+    if (accept.length + dismiss.length === 0) return { decided: [], view: before }
+    const accepted = new Set(accept.flatMap((text) => findChanges(all, text)))
+    const dismissed = new Set(
+      dismiss.flatMap((text) =>
+        text === 'all' ? all.filter((one) => !accepted.has(one)) : findChanges(all, text),
+      ),
+    )
+    const request = {
+      accept: Array.from(accepted, ({ id }) => id),
+      dismiss: Array.from(dismissed, ({ id }) => id),
+    }
+    const lines = [
+      ...Array.from(accepted, ({ text }) => `accepted ${text}`),
+      ...Array.from(dismissed, ({ text }) => `dismissed ${text}`),
+    ]
+    return { decided: lines, view: await client.reviewRoster(request) }
+  })
+  if (json) return printJson({ lostChanges: view.lostChanges ?? [], refused: view.refused ?? [] })
+  for (const line of [...decided, ...formatReview(view)]) await printLine(line)
+}
+
+/** A name must mean one change, and a pattern only machines, so that no drop or removal is signed by accident. Throws BAD_ARGUMENT. */
+function findChanges(all: readonly LostChangeView[], text: string): LostChangeView[] {
+  const isPattern = text.endsWith('*')
+  const found = all.filter(({ id, kind, name }) =>
+    isPattern ? kind === 'machine' && matchesMapPattern(text, name) : [id, name].includes(text),
+  )
+  if (found.length === 1 || (isPattern && found.length > 0)) return found
+  const message =
+    found.length === 0
+      ? `no lost change is called ${JSON.stringify(text)}: "hearsay fleet review" lists all`
+      : `${JSON.stringify(text)} is ambiguous, so nothing was changed. Give an id: ${found.map((one) => `${one.id} for ${one.text}`).join(', ')}`
+  throw new HearsayError('BAD_ARGUMENT', message)
+}
+
+function formatReview({ lostChanges = [], refused = [] }: RosterView): string[] {
+  const rows = lostChanges.map(({ id, text, knownBy }) => [id, text, knownBy ?? '-'])
+  const lost =
+    rows.length === 0
+      ? ['No lost change is left to decide.']
+      : [
+          ...formatTable([['ID', 'THE ROSTER LACKS', 'REPORTED BY'], ...rows]),
+          '',
+          'Give --accept ID for what you have done yourself, and --dismiss ID for the rest.',
+        ]
+  return [...lost, ...refused.map(describeRefusal)]
+}

@@ -1,0 +1,193 @@
+/**
+ * Lost changes: what some daemon knew, and the roster in force lacks (A8 report-losses). A change is *settled* when the roster has it,
+ * or has dismissed it. An unsettled one is *open* if it makes a difference now. Only open ones are reported and shown. The others are
+ * kept, because a later roster may bring back what they withdraw.
+ * Rules: docs/internals/admin-key.md#adoption
+ */
+import { hash } from 'node:crypto'
+import type { Grant } from '../api/roster.ts'
+import type { PeerId } from '../net/transport.ts'
+import { describeGrant } from '../text/roster.ts'
+import { LOST_CHANGES_MAX, TOMBSTONES_MAX } from './limits.ts'
+import type { Loss, LostChange } from './records.ts'
+import type { Roster } from './roster.ts'
+
+/** The part of a daemon's state that says what is lost. */
+interface Known {
+  roster: Roster
+  lostChanges?: LostChange[] | undefined
+}
+
+export const isWithdrawal = ({ kind }: Loss): boolean => !['machine', 'map', 'grant'].includes(kind)
+
+/** Equal for the reports of one change, whichever roster each reporter has left. */
+export function subjectOf(loss: Loss): string {
+  switch (loss.kind) {
+    case 'removal':
+    case 'lateJoin':
+      return `${loss.kind} ${loss.peer}`
+    case 'revocation':
+      return `${loss.kind} ${loss.ticket}`
+    case 'ungrant':
+      return `${loss.kind} ${loss.id}`
+    case 'drop':
+    case 'map':
+      return `${loss.kind} ${loss.map}`
+    case 'grant':
+      return `${loss.kind} ${loss.id} ${describeGrant(loss)}`
+    case 'machine':
+      break
+  }
+  return `${loss.kind} ${loss.peer} ${loss.name} ${loss.isLeaf} ${loss.ownMapBytes !== undefined}`
+}
+
+export const shortIdOf = (text: string): string => hash('sha256', text).slice(0, 16)
+
+/** What a `dismiss` record names. A machine can be removed again and a map dropped again, so those ids depend on the roster that knew. */
+export function idOf(change: Loss & Pick<LostChange, 'from'>): string {
+  const isRepeatable = ['removal', 'revocation', 'ungrant', 'drop'].includes(change.kind)
+  return shortIdOf(`${subjectOf(change)} ${isRepeatable ? change.from : ''}`)
+}
+
+const isListed = (roster: Roster, peer: PeerId): boolean =>
+  ['member', 'leaf'].includes(roster.membershipOf(peer))
+
+const isSameGrant = (a: Grant, b: Grant): boolean =>
+  a.pattern === b.pattern && a.map === b.map && a.access === b.access
+
+const hasGrant = ({ maps }: Roster, grant: Grant): boolean =>
+  [...maps.grantRecords.values()].some((one) => isSameGrant(one, grant))
+
+function isInRoster(roster: Roster, loss: Loss): boolean {
+  const { maps } = roster
+  switch (loss.kind) {
+    case 'removal':
+    case 'lateJoin':
+      return roster.membershipOf(loss.peer) === 'removed'
+    case 'revocation': {
+      const ticket = roster.tickets.get(loss.ticket)
+      return ticket !== undefined && roster.isRevoked(ticket)
+    }
+    case 'ungrant':
+      return maps.undoneGrants.has(loss.id) && !maps.grantsById().has(loss.id)
+    case 'drop':
+      return maps.droppedMaps.has(loss.map)
+    case 'machine':
+      return roster.membershipOf(loss.peer) !== 'unlisted'
+    case 'map':
+      return maps.has(loss.map) || maps.droppedMaps.has(loss.map)
+    case 'grant':
+      break
+  }
+  return maps.undoneGrants.has(loss.id) || maps.droppedMaps.has(loss.map) || hasGrant(roster, loss)
+}
+
+export const isSettled = (roster: Roster, change: LostChange): boolean =>
+  isInRoster(roster, change) || roster.dismissed.has(idOf(change))
+
+function makesDifference(roster: Roster, loss: Loss): boolean {
+  // A full list of removals has forgotten the oldest on purpose.
+  if (loss.kind === 'removal')
+    return isListed(roster, loss.peer) || roster.removals.size < TOMBSTONES_MAX
+  if (loss.kind === 'revocation') return roster.tickets.has(loss.ticket)
+  return loss.kind !== 'ungrant' || roster.maps.grantsById().has(loss.id)
+}
+
+/** The saved changes, and those that the roster itself shows. The open withdrawals come first, and are the last to be cut off. */
+export function unsettledChanges({ roster, lostChanges = [] }: Known): LostChange[] {
+  const byId = new Map<string, LostChange>()
+  for (const change of [...lostChanges, ...changesShownBy(roster, lostChanges)])
+    if (!isSettled(roster, change) && !byId.has(idOf(change))) byId.set(idOf(change), change)
+  const rank = (change: LostChange): number =>
+    makesDifference(roster, change) ? Number(!isWithdrawal(change)) : 2
+  return [...byId.values()].sort((a, b) => rank(a) - rank(b)).slice(0, LOST_CHANGES_MAX.kept)
+}
+
+export const openChanges = (known: Known): LostChange[] =>
+  unsettledChanges(known).filter((change) => makesDifference(known.roster, change))
+
+function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generator<LostChange> {
+  const from = roster.label
+  const named = (peer: PeerId) => ({ peer, name: roster.nameOf(peer)!, from })
+  const late = [...roster.lateJoins]
+  for (const change of saved)
+    if (change.kind === 'revocation' && !isSettled(roster, change))
+      late.push(...(roster.tickets.get(change.ticket)?.usedSinceChangeBy ?? []))
+  for (const peer of late) if (isListed(roster, peer)) yield { kind: 'lateJoin', ...named(peer) }
+  // A member of 0.7.0 reports only in its receipt.
+  for (const receipt of roster.receiptsWithLosses()) {
+    const { removed, dropped } = receipt.losses!
+    const knownBy = roster.nameOf(receipt.peer)
+    for (const peer of removed)
+      if (isListed(roster, peer)) yield { kind: 'removal', ...named(peer), knownBy }
+    for (const map of dropped) if (roster.maps.has(map)) yield { kind: 'drop', map, from, knownBy }
+  }
+}
+
+/** The unsettled changes of the daemon `self`, once `successor` has replaced its roster. */
+export function changesLostTo(known: Known, successor: Roster, self: PeerId): LostChange[] {
+  const { roster } = known
+  const source = { from: roster.label, knownBy: roster.nameOf(self) }
+  const lost = [...withdrawalsOf(roster, successor), ...additionsOf(roster, successor)]
+  const all = [...unsettledChanges(known), ...lost.map((loss) => ({ ...loss, ...source }))]
+  return unsettledChanges({ roster: successor, lostChanges: all })
+}
+
+function* withdrawalsOf(roster: Roster, successor: Roster): Generator<Loss> {
+  for (const { peer, name } of roster.removals.values()) yield { kind: 'removal', peer, name }
+  for (const map of roster.maps.droppedMaps) yield { kind: 'drop', map }
+  for (const [ticket, state] of roster.tickets) {
+    if (!roster.isRevoked(state)) continue
+    const there = successor.tickets.get(ticket)
+    // A daemon that knows of a revocation knows every use before it.
+    const strangers = [...(there?.usedBy ?? [])].filter(
+      (peer) => roster.membershipOf(peer) === 'unlisted' && isListed(successor, peer),
+    )
+    for (const peer of strangers) yield { kind: 'lateJoin', peer, name: successor.nameOf(peer)! }
+    // A ticket without its invitation admits nobody.
+    if (there === undefined || there.invite !== undefined) yield { kind: 'revocation', ticket }
+  }
+  const hasIds = successor.lineage.namesSignersSince(roster.lineage)
+  for (const [id, grant] of roster.maps.undoneGrants) {
+    if (roster.maps.grantsById().has(id)) continue
+    yield { kind: 'ungrant', id }
+    if (hasIds || grant === undefined || hasGrant(roster, grant)) continue
+    for (const [other, one] of successor.maps.grantsById())
+      if (isSameGrant(one, grant)) yield { kind: 'ungrant', id: other }
+  }
+}
+
+function* additionsOf(roster: Roster, successor: Roster): Generator<Loss> {
+  const maps = new Map(roster.maps.sizeLimitsByMap)
+  for (const { peer, name } of roster.memberAndLeafNodes()) {
+    if (successor.membershipOf(peer) !== 'unlisted') continue
+    const ownMapBytes = roster.maps.leaf(peer)?.ownMap === true ? maps.get(name) : undefined
+    if (ownMapBytes !== undefined) maps.delete(name)
+    const ticket = roster.ticketOf(peer)
+    yield { kind: 'machine', peer, name, isLeaf: roster.isOrWasLeaf(peer), ownMapBytes, ticket }
+  }
+  for (const [map, bytesMax] of maps) yield { kind: 'map', map, bytesMax }
+  // A successor of 0.7.0 does not say which grants were undone, so a missing one means nothing.
+  if (!successor.lineage.namesSignersSince(roster.lineage)) return
+  for (const [id, grant] of roster.maps.grantsById()) yield { kind: 'grant', id, ...grant }
+}
+
+/** The changes of a member after a report. Undefined if it has nothing new. A leaf has a share, so that it displaces no other report. */
+export function withReport(
+  known: Known,
+  report: readonly LostChange[],
+  reporter: PeerId,
+): LostChange[] | undefined {
+  const { roster } = known
+  const before = unsettledChanges(known)
+  const ids = new Set(before.map(idOf))
+  let added = report.filter((change) => !ids.has(idOf(change)) && !isSettled(roster, change))
+  const knownBy = roster.maps.leaf(reporter)?.name
+  if (knownBy !== undefined) {
+    const used = before.filter((one) => one.knownBy === knownBy && makesDifference(roster, one))
+    const room = Math.max(0, LOST_CHANGES_MAX.reported - used.length)
+    added = added.slice(0, room).map((change) => ({ ...change, knownBy }))
+  }
+  const after = unsettledChanges({ roster, lostChanges: [...before, ...added] })
+  return after.some((change) => !ids.has(idOf(change))) ? after : undefined
+}

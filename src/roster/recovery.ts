@@ -1,0 +1,44 @@
+/**
+ * The recovery key as a signer: which lineage a recovery continues (A14 recovery-file-suffices).
+ * Rules: docs/internals/admin-key.md#the-promises
+ */
+import { HearsayError } from '../errors.ts'
+import type { Certified } from './lineage.ts'
+import { parseCertified, parsePrivateKey } from './private-key-file.ts'
+import type { Roster } from './roster.ts'
+import { keyToText, labelOf } from './signed.ts'
+import type { Endorser } from './successor.ts'
+
+const refusal = (message: string): HearsayError => new HearsayError('BAD_ARGUMENT', message)
+
+/**
+ * Throws BAD_ARGUMENT.
+ * @param text that of the file of the recovery key
+ * @param shown what peers have shown of each recovery key
+ */
+export async function prepareRecovery(
+  roster: Roster,
+  text: string,
+  shown: ReadonlyMap<string, Certified> = new Map(),
+): Promise<Endorser> {
+  const { lineage, certificate, recoveryKey } = roster
+  const key = await parsePrivateKey(text)
+  if (key === undefined) throw refusal('the file of the recovery key is damaged')
+  const publicKey = keyToText(key.publicKey)
+  if (recoveryKey !== undefined && recoveryKey !== publicKey)
+    throw refusal(`the file is not the recovery key of this fleet, ${labelOf(recoveryKey)}`)
+  const inFile = await parseCertified(text, key)
+  if (certificate === undefined && inFile !== undefined && inFile.lineage.origin !== lineage.origin)
+    throw refusal('the file is the recovery key of another fleet')
+  const ofPeer = shown.get(publicKey)
+  const base = (certificate && { lineage, certificate }) ?? inFile ?? ofPeer
+  if (base === undefined) {
+    throw refusal(
+      'this roster has no recovery key, and the file lacks its line "lineage:". Use the whole file, or start this daemon, and run "hearsay fleet rotate-key --recovery-key FILE" when a machine of the fleet has dialled it. ' +
+        'If the fleet has no recovery key, and its admin key is lost: "hearsay fleet init --new-key"',
+    )
+  }
+  // An earlier recovery may have been signed by a clock that was ahead of this one.
+  const isLater = ofPeer?.lineage.recoveries && ofPeer.lineage.outranks(base.lineage)
+  return { key, base: isLater ? ofPeer : base }
+}

@@ -1,0 +1,34 @@
+/**
+ * What a daemon refuses beyond its roster, because of what it has heard.
+ * Rules: docs/internals/admin-key.md#the-promises
+ */
+import { HearsayError } from '../errors.ts'
+import type { PeerId } from '../net/transport.ts'
+import type { RosterState } from './files.ts'
+import { openChanges } from './lost-changes.ts'
+
+/** Call it before the admin key signs (A16 removed-cannot-administer). Throws NOT_A_MEMBER. */
+export function assertNotRemoved({ roster, wasRemoved }: RosterState, self: PeerId): void {
+  if (wasRemoved !== true && roster.membershipOf(self) !== 'removed') return
+  throw new HearsayError(
+    'NOT_A_MEMBER',
+    'this daemon was removed from the fleet, so it cannot change the roster: run this on a member. If a thief has removed it: "hearsay fleet rotate-key --recovery-key FILE"',
+  )
+}
+
+/** The listed peers that this daemon itself has known as removed, until the operator decides (A8 report-losses). */
+export function keptOutPeers(state: RosterState): PeerId[] {
+  const { keptOut = [] } = state
+  if (keptOut.length === 0) return []
+  const open = new Set(openChanges(state).map((one) => one.kind === 'removal' && one.peer))
+  return keptOut.filter((peer) => open.has(peer))
+}
+
+/** A ticket that some machine knows as revoked admits nobody, until the operator decides (A12 withdrawals-survive). Throws NOT_READY. */
+export function assertNotSuspended(state: RosterState, ticket: string): void {
+  if (!openChanges(state).some((one) => one.kind === 'revocation' && one.ticket === ticket)) return
+  throw new HearsayError(
+    'NOT_READY',
+    'the ticket is suspended, because a machine knows it as revoked: see "hearsay fleet review" on the inviter',
+  )
+}

@@ -1,0 +1,105 @@
+/**
+ * The roster with which a new daemon takes the place of the member that made a backup.
+ * Rules: docs/internals/admin-key.md#the-promises
+ */
+import type { PrivateKey } from '@libp2p/interface'
+import type { NamedPeer, RosterMap } from '../api/roster.ts'
+import type { PeerId } from '../net/transport.ts'
+import type { RosterState } from './files.ts'
+import { addRestoredMaps } from './first-records.ts'
+import type { Lineage } from './lineage.ts'
+import { changesLostTo } from './lost-changes.ts'
+import { signRemoval } from './removal.ts'
+import { Roster } from './roster.ts'
+import { planSuccessor, signSuccessor, stateAfterSigning } from './successor.ts'
+import type { Endorser, SuccessorPlan } from './successor.ts'
+
+export interface Handover {
+  /** The member that made the backup. The new daemon gets its name. */
+  old: NamedPeer
+  /** Equal to `old.peer` if the identity was restored too. */
+  self: PeerId
+  now: number
+}
+
+/** Takes over with the admin key of the backup. Peers bring the later records. */
+export async function takeOverWithKey(
+  state: RosterState,
+  key: PrivateKey,
+  { old, self, now }: Handover,
+): Promise<RosterState> {
+  if (self === old.peer) return state
+  await state.roster.append(key, { type: 'member', peer: self, name: old.name })
+  const request = { member: old.peer, keepTickets: true }
+  await signRemoval(state, { peer: self, key }, { member: old, tickets: [] }, request, now)
+  return state
+}
+
+/**
+ * Takes over with an admin key that was made after the backup. The records of that key are on the peers, and merge with these. A removal or a
+ * drop among them wins by its name. An undone grant would not, so the grants of the backup are lost changes until those records arrive.
+ */
+export async function takeOverWithLaterKey(
+  backup: RosterState,
+  key: PrivateKey,
+  lineage: Lineage,
+  handover: Handover,
+): Promise<RosterState> {
+  const { roster: before } = backup
+  const roster = new Roster(key.publicKey)
+  for (const endorsement of lineage.endorsements)
+    await roster.append(key, { type: 'endorsement', endorsement })
+  const own = { type: 'member', peer: handover.self, name: handover.old.name } as const
+  await roster.append(key, own)
+  for (const member of before.members())
+    await roster.append(key, {
+      type: 'member',
+      ...member,
+      addresses: before.addressesOf(member.peer),
+    })
+  for (const one of before.maps.statements()) {
+    if (one.type === 'leaf') await roster.append(key, { ...one, ticket: before.ticketOf(one.peer) })
+    else if (one.type === 'map') await roster.append(key, one)
+  }
+  // A peer adopts only this many records (A6 atomic-adoption), and it may be that no other peer has the originals.
+  while (roster.size < lineage.records) await roster.append(key, own)
+  const lostChanges = changesLostTo(backup, roster, handover.old.peer)
+  const state = { ...backup, roster, lostChanges, losses: undefined, keptOut: undefined }
+  return takeOverWithKey(state, key, handover)
+}
+
+/** What a backup without a roster says: who made it, and which maps it had. */
+export async function stateOfBareBackup(
+  key: PrivateKey,
+  old: NamedPeer,
+  maps: readonly RosterMap[],
+): Promise<RosterState> {
+  const roster = new Roster(key.publicKey)
+  await roster.append(key, { type: 'member', ...old })
+  await addRestoredMaps(roster, key, maps)
+  return { roster, adopts: false, joinedWith: [], secrets: new Map() }
+}
+
+/** What a recovery keeps of a backup. Throws UNKNOWN_PEER, BAD_ARGUMENT. */
+export function planRecoveryOf(
+  backup: RosterState,
+  without: readonly string[],
+  { old, self, now }: Handover,
+): SuccessorPlan {
+  const request = {
+    recoveryKey: '',
+    without: self === old.peer ? [...without] : [old.peer, ...without],
+  }
+  return planSuccessor(backup, { peer: self, name: old.name }, request, now)
+}
+
+/** Takes over with the recovery key, before any device can bring what a thief has signed (A17 offline-recovery). */
+export async function takeOverByRecovery(
+  backup: RosterState,
+  plan: SuccessorPlan,
+  recovery: Endorser,
+  key: PrivateKey,
+  now: number,
+): Promise<RosterState> {
+  return stateAfterSigning(backup, await signSuccessor(backup.roster, plan, recovery, key, now))
+}

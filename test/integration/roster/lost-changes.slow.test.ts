@@ -1,0 +1,241 @@
+/**
+ * The bad days of running daemons: restores, second admin machines, wrong clocks and key files that have lost something.
+ * Rules: docs/internals/admin-key.md#the-promises
+ */
+import assert from 'node:assert/strict'
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { run } from '../../../src/cli/run.ts'
+import type { Daemon } from '../../../src/index.ts'
+import { RosterFiles } from '../../../src/roster/files.ts'
+import { prepareRecovery } from '../../../src/roster/recovery.ts'
+import { planRecoveryOf, takeOverByRecovery } from '../../../src/roster/take-over.ts'
+import { generateKeyPair } from '@libp2p/crypto/keys'
+import { bytes, freePort, until } from '../../harness/daemons.ts'
+import { MapFleet, sees } from '../../harness/map-fleet.ts'
+import { shownBy, typingAt } from '../../harness/typing.ts'
+
+const leaf = (name: string) => ({ name, leaf: true, ownMap: true })
+const anyPort = async () => ({ listen: [`/ip4/127.0.0.1/tcp/${await freePort()}`] })
+const rosterOf = (daemon: Daemon) => daemon.membership.roster!
+const keyOf = (daemon: Daemon): string => rosterOf(daemon).view()!.admin
+const onlyTheKey = (text: string): string =>
+  `  ${/^[0-9a-f]{128}$/m.exec(text)![0].toUpperCase()}\r\n`
+
+describe('what was revoked stays revoked, and no device is stranded:', () => {
+  const fleet = new MapFleet()
+  let hub: Daemon
+  let pump: Daemon
+  let atHub: { listen: string[] }
+  beforeEach(async () => {
+    hub = await fleet.found((atHub = await anyPort()))
+    pump = await fleet.join(leaf('pump'))
+  })
+  afterEach(() => fleet.end())
+
+  const type = (name: string, line: string) => typingAt(fleet.path(name, 'hearsay.sock'))(line)
+  const ok = async (name: string, line: string): Promise<string> => {
+    const { code, out, err } = await type(name, line)
+    assert.equal(code, 0, err)
+    return out
+  }
+  const says = (name: string, line: string, text: RegExp) =>
+    until(`"${line}" to say ${String(text)}`, async () =>
+      text.test((await type(name, line)).out.replaceAll(/\s+/g, ' ')),
+    )
+  const agree = (...all: Daemon[]) => until('one key', () => new Set(all.map(keyOf)).size === 1)
+  const recoveryKey = (): string => fleet.path('recovery.key')
+  const backUp = () => ok('hub', `backup ${fleet.path('monday')} --with-secrets`)
+  const takeOver = (...flags: string[]) =>
+    shownBy(() =>
+      run(['restore', fleet.path('monday'), '--data', fleet.path('new'), '--take-over', ...flags]),
+    )
+  const rewrite = (from: string, to: string, change: (text: string) => string): void =>
+    writeFileSync(to, change(readFileSync(from, 'utf8')), { mode: 0o600 })
+
+  async function replaceHub(...flags: string[]): Promise<Daemon> {
+    await hub.stop()
+    const { code, err } = await takeOver(...flags)
+    assert.equal(code, 0, err)
+    return fleet.restart('new', { ...atHub, name: 'hub' })
+  }
+
+  it('a leaf that was revoked after the backup makes doctor fail after a recovery, until it is removed again', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await (await fleet.join(leaf('stolen'))).stop()
+    await backUp()
+    await fleet.admin.remove({ member: 'stolen' })
+    await until('the news', () => rosterOf(pump).view()!.removed.length > 0)
+    let next = await replaceHub('--recovery-key', recoveryKey())
+    await says('new', 'doctor', /!! admin key The roster lacks the removal of stolen \(says pump\)/)
+
+    // Neither a restart without the leaf, nor another change of the key decides it.
+    await Promise.all([pump.stop(), next.stop()])
+    next = await fleet.restart('new', atHub)
+    await rosterOf(next).changeKey()
+    assert.match(await ok('new', 'fleet status'), /ALARM: The roster lacks the removal of stolen/)
+    assert.match((await type('new', 'fleet review --accept stole')).err, /no lost change is called/)
+    assert.match(await ok('new', 'fleet review --accept stolen'), /No lost change is left/)
+    const stolen = await fleet.restart('stolen')
+    await until('the refusal', () => rosterOf(stolen).wasRemoved)
+  })
+
+  for (const isLeafFirst of [true, false]) {
+    it(`a ticket that was revoked after the backup ${isLeafFirst ? 'is refused once a leaf is back' : 'raises an alarm if it admits before'}`, async () => {
+      const { ticket } = await fleet.admin.invite({ name: 'spare' })
+      await backUp()
+      await fleet.admin.remove({ member: 'spare', ticketsOnly: true })
+      await until('the revocation on the leaf', () =>
+        readFileSync(fleet.path('pump', 'roster.json'), 'utf8').includes('revoke'),
+      )
+      if (!isLeafFirst) await pump.stop()
+      const next = await replaceHub()
+      const join = async () => fleet.restart('stranger', { ...(await anyPort()), join: ticket })
+      if (isLeafFirst) {
+        await until('the leaf', () => next.leaves().connected === 1)
+        return assert.rejects(join(), { code: 'TICKET_REFUSED', message: /revoked/ })
+      }
+      const stranger = await join()
+      await fleet.restart('pump')
+      await says('new', 'doctor', /the removal of spare, which has joined with a revoked ticket/)
+      await ok('new', 'fleet review --accept spare')
+      await until('the removal', () => rosterOf(stranger).wasRemoved)
+    })
+  }
+
+  it('a change on a second admin machine restores no grant and no ticket in silence', async () => {
+    const atSecond = await anyPort()
+    let second = await fleet.join({ name: 'second' }, atSecond)
+    copyFileSync(fleet.path('hub', 'admin.key'), fleet.path('second', 'admin.key'))
+    const grant = { pattern: 'shop-*', map: 'default', access: 'read' } as const
+    await fleet.admin.grant(grant)
+    const { ticket } = await fleet.admin.invite({ name: 'spare' })
+    await until('the ticket', () => rosterOf(second).view()!.invited.length === 1)
+    await Promise.all([second.stop(), pump.stop()])
+    await fleet.admin.grant({ ...grant, undo: true })
+    await fleet.admin.remove({ member: 'spare', ticketsOnly: true })
+    await hub.stop()
+    second = await fleet.restart('second', atSecond)
+    await rosterOf(second).changeKey()
+    hub = await fleet.restart('hub', { ...atHub, networkKey: fleet.path('fleet.key') })
+    await agree(hub, second)
+    copyFileSync(fleet.path('second', 'admin.key'), fleet.path('hub', 'admin.key'))
+    for (const name of ['hub', 'second'])
+      await says(
+        name,
+        'doctor',
+        /!! admin key .*revocation of the ticket spare.*undoing of the grant "shop-\* may read/,
+      )
+    await assert.rejects(fleet.restart('stranger', { join: ticket }), /suspended/)
+
+    await ok('second', 'fleet review --accept spare default')
+    await says('hub', 'fleet review', /^No lost change/)
+    const { grants, invited } = rosterOf(hub).view()!
+    assert.deepEqual([grants, invited], [[], []])
+  })
+
+  it('a member that joined after the backup is named, and one command lets it in with its writes', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await backUp()
+    const site = await fleet.join({ name: 'site' }, await anyPort())
+    await until('its first sync', () => site.completeness().state === 'complete')
+    await pump.stop()
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    await site.put(bytes('k'), bytes('1'))
+    await says('new', 'doctor', /The roster lacks the member site/)
+    await ok('new', 'fleet review --accept site')
+    await sees(next, 'default', 'k', '1')
+  })
+
+  it('a removed hub changes nothing', async () => {
+    const site = await fleet.join({ name: 'site' }, await anyPort())
+    await backUp()
+    assert.equal((await takeOver()).code, 0)
+    const next = await fleet.restart('new', {
+      ...(await anyPort()),
+      bootstrap: (await site.status()).addresses,
+    })
+    await until('the removal', () => fleet.admin.wasRemoved)
+    for (const line of [
+      'fleet rotate-key --yes',
+      'fleet invite x',
+      'remove --revoke site',
+      'map drop pump --force',
+      'fleet grant x --read pump',
+    ])
+      assert.match(
+        (await type('hub', line)).err,
+        /was removed from the fleet, so it cannot change/,
+        line,
+      )
+    await next.put(bytes('k'), bytes('1'))
+    await sees(site, 'default', 'k', '1')
+  })
+
+  for (const [how, change, isWarned] of [
+    ['without its comments', (text: string) => text.replaceAll(/^#.*\n/gm, ''), false],
+    [
+      'indented and in capitals',
+      (text: string) => text.replaceAll(/^/gm, '  ').toUpperCase(),
+      false,
+    ],
+    ['with nothing but the key', onlyTheKey, true],
+  ] as const) {
+    it(`an admin key ${how} begins a roster whose next key the leaves adopt`, async () => {
+      await fleet.admin.changeKey()
+      await agree(hub, pump)
+      await Promise.all([hub.stop(), pump.stop()])
+      mkdirSync(fleet.path('new'), { mode: 0o700 })
+      rewrite(fleet.path('hub', 'admin.key'), fleet.path('new', 'admin.key'), change)
+      const networkKey = fleet.path('new', 'network.key')
+      rewrite(fleet.path('fleet.key'), networkKey, isWarned ? (text) => text : change)
+      const next = await fleet.restart('new', { ...atHub, networkKey })
+      const { code, err } = await type('new', 'fleet init')
+      assert.deepEqual([code, err.includes('has lost its line "lineage:"')], [0, isWarned])
+      pump = await fleet.restart('pump')
+      await until(
+        'the leaf',
+        () => next.leaves().connected === 1 && !rosterOf(next).view()!.lacksLineage,
+      )
+      await rosterOf(next).changeKey()
+      await agree(next, pump)
+    })
+  }
+
+  it('a bare recovery key that is newer than the backup says what it lacks, and works once a leaf has dialled', async () => {
+    await backUp()
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    rewrite(recoveryKey(), recoveryKey(), onlyTheKey)
+    await fleet.admin.changeKey()
+    await agree(hub, pump)
+    assert.match((await takeOver('--recovery-key', recoveryKey())).err, /lacks its line "lineage:"/)
+    const next = await replaceHub()
+    await says('new', 'doctor', /pump obeys a later admin key/)
+    await ok('new', `fleet rotate-key --yes --recovery-key ${recoveryKey()}`)
+    await agree(next, pump)
+  })
+
+  it('a recovery outranks an earlier one whose clock was decades ahead', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await backUp()
+    await hub.stop()
+    const files = new RosterFiles(fleet.path('hub'))
+    const before = (await files.read())!
+    const now = Date.now() * 2
+    const plan = planRecoveryOf(before, [], {
+      old: { peer: hub.peerId, name: 'hub' },
+      self: hub.peerId,
+      now,
+    })
+    const recovery = await prepareRecovery(before.roster, readFileSync(recoveryKey(), 'utf8'))
+    await files.write(
+      await takeOverByRecovery(before, plan, recovery, await generateKeyPair('Ed25519'), now),
+    )
+    hub = await fleet.restart('hub', { ...atHub, networkKey: fleet.path('fleet.key') })
+    await agree(hub, pump)
+
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    await says('new', 'doctor', /pump obeys a later admin key.*also if you have run it before/)
+    await ok('new', `fleet rotate-key --yes --recovery-key ${recoveryKey()}`)
+    await agree(next, pump)
+  })
+})
