@@ -1,0 +1,112 @@
+/**
+ * After a history the fleet meets again, and the operator does what `doctor` says. Then the promises must hold.
+ * Rules: docs/internals/admin-key.md#the-promises
+ */
+import assert from 'node:assert/strict'
+import { Seeded } from '../../../harness/seeded.ts'
+import { useCheapKeys } from './cheap-keys.ts'
+import type { ModelDaemon } from './daemon.ts'
+import { isListed } from './facts.ts'
+import type { Fact } from './facts.ts'
+import { History } from './history.ts'
+
+/** The second recovery outranks one that a wrong clock has signed, which the first could not know. */
+const RECOVERIES_MAX = 2
+/** A machine that is let in may report more. */
+const REVIEWS_MAX = 8
+
+/** Throws with the seed and its history. */
+export async function checkSeed(seed: number): Promise<void> {
+  const random = new Seeded(seed, 'roster')
+  const history = new History(random)
+  const useRealKeys = useCheapKeys(new Seeded(seed, 'keys'))
+  try {
+    await history.run(random.int(10, 45), random.chance(0.1))
+    history.log.push('the fleet meets again')
+    await healAndCheck(history, random)
+  } catch (cause) {
+    const message = `seed ${seed}: ${(cause as Error).message}\n${history.log.join('\n')}`
+    throw new Error(message, { cause })
+  } finally {
+    useRealKeys()
+  }
+}
+
+async function healAndCheck(history: History, random: Seeded): Promise<void> {
+  const wanted = (): ModelDaemon[] => history.daemons.filter(({ peer }) => history.isWanted(peer))
+  const members = wanted().filter(({ isLeaf }) => !isLeaf)
+  const hub = members.length > 0 ? random.pick(members) : await history.restore()
+  history.log.push(`the operator is on ${hub.name} ${hub.peer.slice(-4)}`)
+  const obeysHub = (one: ModelDaemon): boolean =>
+    one.roster.label === hub.roster.label &&
+    isListed(hub.roster, one.peer) &&
+    one.roster.membershipOf(hub.peer) === 'member'
+  const isNamed = ({ peer }: ModelDaemon): boolean =>
+    hub.lostChanges().some((one) => one.peer === peer)
+  // A daemon that has never heard of the recovery key takes a rival only from a member (A5). A removal by the thief stays if the hub has it.
+  const isBeyondReach = ({ roster, peer }: ModelDaemon): boolean =>
+    (roster.recoveryKey === undefined && !hub.roster.lineage.continues(roster.lineage)) ||
+    (history.removed.byThief.has(peer) && hub.roster.membershipOf(peer) === 'removed')
+  const stranded = (): ModelDaemon[] =>
+    wanted().filter((one) => !obeysHub(one) && !isBeyondReach(one))
+  const mustRecover = (): boolean =>
+    !hub.hasKey ||
+    hub.state.wasRemoved === true ||
+    !isListed(hub.roster, hub.peer) ||
+    hub.exchanger.laterKey !== undefined
+
+  let recoveries = 0
+  let isKeyStolen = history.thieves.size > 0
+  for (let reviews = 0; ;) {
+    await meetAll(history, hub, random)
+    history.giveKey(hub)
+    const unnamed = stranded().filter((one) => !isNamed(one))
+    if (isKeyStolen || mustRecover() || unnamed.length > 0) {
+      const silent = unnamed.filter(({ peer }) => hub.roster.membershipOf(peer) === 'unlisted')
+      if (!isKeyStolen && !mustRecover())
+        assert.deepEqual(
+          silent.map(({ name }) => name),
+          [],
+          'A13: locked out in silence',
+        )
+      assert.ok(++recoveries <= RECOVERIES_MAX, `A14: recoveries do not reach ${unnamed[0]?.name}`)
+      await history.changeKey(hub, history.recoveryFile)
+      isKeyStolen = false
+      continue
+    }
+    const shown = hub.lostChanges()
+    for (const fact of history.facts) {
+      if (![...fact.knownBy].some((one) => wanted().includes(one) && obeysHub(one))) continue
+      if (!fact.holdsIn(hub.roster))
+        assert.ok(
+          isShown(fact, shown),
+          `${ruleOf(fact)}: the ${fact.kind} ${fact.subject} is lost in silence`,
+        )
+    }
+    if (shown.length === 0) break
+    assert.ok(++reviews <= REVIEWS_MAX, 'the alarm does not end')
+    await history.review(hub)
+  }
+  for (const one of wanted().filter(obeysHub)) {
+    assert.deepEqual(one.lostChanges(), [], `${one.name} keeps an alarm`)
+    assert.equal(one.state.wasRemoved, undefined, `${one.name} takes itself for removed`)
+  }
+}
+
+const ruleOf = ({ kind }: Fact): string => (kind === 'map' || kind === 'grant' ? 'A13' : 'A12')
+
+function isShown({ kind, subject }: Fact, shown: ReturnType<ModelDaemon['lostChanges']>): boolean {
+  return shown.some(
+    (one) =>
+      (kind === 'revocation' && one.kind === 'lateJoin' && one.name.startsWith(subject)) ||
+      (one.kind === kind &&
+        (one.peer === subject || one.name === subject || one.text.includes(`"${subject} `))),
+  )
+}
+
+/** Every daemon dials the hub, those of the thief too, until nothing changes. */
+async function meetAll(history: History, hub: ModelDaemon, random: Seeded): Promise<void> {
+  const summary = (): string => history.daemons.map(({ version }) => version).join()
+  for (let before = ''; before !== (before = summary());)
+    for (const one of random.some(history.daemons, Infinity)) await history.meet(hub, one)
+}

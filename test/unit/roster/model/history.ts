@@ -1,0 +1,461 @@
+/**
+ * A random history of one fleet. Daemons meet only when a step says so, which gives every partition and every offline leaf. The
+ * operator types on any machine that has the key, also on one that was replaced.
+ */
+import assert from 'node:assert/strict'
+import type { PrivateKey } from '@libp2p/interface'
+import type { NamedPeer } from '../../../../src/api/roster.ts'
+import { HearsayError } from '../../../../src/errors.ts'
+import type { RosterState } from '../../../../src/roster/files.ts'
+import { certify } from '../../../../src/roster/lineage.ts'
+import type { Lineage } from '../../../../src/roster/lineage.ts'
+import { statementsToGrantAccess } from '../../../../src/roster/map-changes.ts'
+import { formatLineage, formatRecoveryKey } from '../../../../src/roster/private-key-file.ts'
+import { prepareRecovery } from '../../../../src/roster/recovery.ts'
+import { resolveRemovalTarget, signRemoval } from '../../../../src/roster/removal.ts'
+import { Roster } from '../../../../src/roster/roster.ts'
+import { keyToText } from '../../../../src/roster/signed.ts'
+import {
+  planRecoveryOf,
+  takeOverByRecovery,
+  takeOverWithKey,
+  takeOverWithLaterKey,
+} from '../../../../src/roster/take-over.ts'
+import { issueTicket, redeemableTickets } from '../../../../src/roster/tickets.ts'
+import type { Seeded } from '../../../harness/seeded.ts'
+import { newKey } from './cheap-keys.ts'
+import { copyOf, ModelDaemon, newPeerId } from './daemon.ts'
+import * as facts from './facts.ts'
+import type { Fact } from './facts.ts'
+
+const YEAR_MS = 365 * 86_400_000
+const DAEMONS_MAX = 8
+
+interface Ticket {
+  id: string
+  name: string
+  isRevoked: boolean
+  /** The peers that have used it after its revocation. */
+  strangers: Set<string>
+}
+
+/** A key that the operator or the thief has made. */
+interface Change {
+  key: PrivateKey
+  lineage: Lineage
+  by: ModelDaemon
+}
+
+const latestRecordOf = (roster: Roster): string => roster.recordsMissingFrom([]).at(-1)!.hash
+
+export class History {
+  readonly log: string[] = []
+  /** The running daemons. */
+  daemons: ModelDaemon[] = []
+  facts: Fact[] = []
+  readonly thieves = new Set<string>()
+  readonly tickets: Ticket[] = []
+  /** The peers that the operator, and those that the thief has removed. */
+  readonly removed = { byOperator: new Set<string>(), byThief: new Set<string>() }
+  /** The patterns whose grant the operator has undone. */
+  readonly #undone = new Set<string>()
+  recoveryFile: string | undefined
+  readonly #regranted = new Set<string>()
+  readonly #idleMeetings = new Set<string>()
+  readonly #random: Seeded
+  /** By the label of the key. */
+  readonly #changes = new Map<string, Change>()
+  readonly #backups: { state: RosterState; of: NamedPeer }[] = []
+  readonly #clockErrors = new Map<ModelDaemon, number>()
+  #time = 50 * YEAR_MS
+  #names = 0
+
+  constructor(random: Seeded) {
+    this.#random = random
+  }
+
+  /** A calm fleet has one admin machine and no accident, so it must never raise an alarm. */
+  async run(steps: number, isCalm: boolean): Promise<void> {
+    await this.#found()
+    const recoveryKeyAt = this.#random.int(0, 8)
+    const usual: [number, () => Promise<unknown>][] = [
+      [12, () => this.#meetAny()],
+      [3, () => this.#asOperator((on) => this.#invite(on))],
+      [3, () => this.#join()],
+      [6, () => this.#asOperator((on) => this.#withdraw(on))],
+      [3, () => this.#asOperator((on) => this.#give(on))],
+      [2, () => this.#asOperator((on) => this.changeKey(on))],
+      [1, () => this.#asOperator((on) => this.#backUp(on))],
+    ]
+    const accidents: typeof usual = [
+      [2, () => this.#shareKey()],
+      [2, () => this.restore()],
+      [1, () => this.#recoverAnywhere()],
+      [2, () => this.#steal()],
+      [1, () => this.#setClock()],
+      [1, () => this.#asOperator((on) => this.review(on))],
+    ]
+    const [before, after] = [usual, [...usual, ...accidents]].map((all) =>
+      all.flatMap(([weight, step]) => Array.from({ length: weight }, () => step)),
+    )
+    for (let at = 0; at < steps; at++) {
+      this.#time += 1000
+      if (at === recoveryKeyAt) await this.#makeRecoveryKey()
+      await this.#random.pick(isCalm || at < recoveryKeyAt ? before! : after!)()
+      this.observe()
+      if (isCalm)
+        for (const one of this.daemons) assert.deepEqual(one.lostChanges(), [], 'a false alarm')
+    }
+  }
+
+  observe(): void {
+    for (const fact of this.facts)
+      for (const one of this.daemons)
+        if (!fact.knownBy.has(one) && fact.isKnownIn(one.roster)) fact.knownBy.add(one)
+  }
+
+  isStranger(peer: string): boolean {
+    return this.thieves.has(peer) || this.tickets.some(({ strangers }) => strangers.has(peer))
+  }
+
+  /** Whether the operator wants the machine in the fleet. */
+  isWanted(peer: string): boolean {
+    return !this.isStranger(peer) && !this.removed.byOperator.has(peer)
+  }
+
+  now(on?: ModelDaemon): number {
+    return this.#time + ((on && this.#clockErrors.get(on)) ?? 0)
+  }
+
+  async meet(a: ModelDaemon, b: ModelDaemon): Promise<void> {
+    const refuses = (one: ModelDaemon, { peer }: ModelDaemon): boolean =>
+      one.roster.membershipOf(peer) === 'removed'
+    if (a === b || (a.isLeaf && b.isLeaf) || (refuses(a, b) && refuses(b, a))) return
+    // A meeting that has changed nothing would change nothing again.
+    const before = [a.version, b.version].sort().join()
+    if (this.#idleMeetings.has(before)) return
+    await a.meet(b)
+    if (before === [a.version, b.version].sort().join()) this.#idleMeetings.add(before)
+    this.observe()
+  }
+
+  /** Copies the file of the key that a daemon obeys to it, unless only the thief has that. */
+  giveKey(to: ModelDaemon): void {
+    const { key, by } = this.#changes.get(to.roster.label)!
+    if (!this.thieves.has(by.peer)) to.key = key
+  }
+
+  async changeKey(on: ModelDaemon, recoveryKey?: string): Promise<void> {
+    const without = [...this.thieves].filter(
+      (peer) => recoveryKey && facts.isListed(on.roster, peer),
+    )
+    await on.changeKey(this.now(on), recoveryKey, without)
+    this.#noteKey(on, recoveryKey === undefined ? 'a planned change' : 'a recovery')
+  }
+
+  /** The operator accepts what he has signed himself, and dismisses the rest. */
+  async review(on: ModelDaemon): Promise<void> {
+    const all = on.lostChanges()
+    const isOwn = ({ kind, peer, name, text }: (typeof all)[number]): boolean => {
+      if (peer === on.peer) return false
+      if (kind === 'machine') return this.isWanted(peer!)
+      if (kind === 'removal' || kind === 'lateJoin') return !this.isWanted(peer!)
+      if (kind === 'drop')
+        return this.facts.some((one) => one.kind === kind && one.subject === name)
+      return kind === 'ungrant' || !text.includes('thief')
+    }
+    // A machine is decided after its removal, and after a map of its name.
+    for (const isLast of [false, true]) {
+      for (const change of all.filter(({ kind }) => isLast === ['machine', 'map'].includes(kind))) {
+        if (!on.lostChanges().some(({ id }) => id === change.id)) continue
+        // Two restored hubs may have redeemed one ticket, and only one leaf can have its name.
+        if (
+          change.kind === 'machine' &&
+          on.roster.maps.leafNodes().some(({ name }) => name === change.name)
+        )
+          this.removed.byOperator.add(change.peer!)
+        const decision = isOwn(change) ? 'accept' : 'dismiss'
+        this.log.push(`${on.name}: ${decision} ${change.text}`)
+        await on.review({ [decision]: [change.id] }, this.now(on))
+      }
+    }
+  }
+
+  /** Replaces the member that made a backup, with one of the keys that the operator has. The old one may go on running. */
+  async restore(): Promise<ModelDaemon> {
+    const random = this.#random
+    const { state: saved, of: old } = random.pick(this.#backups)
+    const backup = copyOf(saved)
+    const handover = { old, self: newPeerId(), now: this.now() }
+    const own = [...this.#changes.values()].filter(({ by }) => !this.thieves.has(by.peer))
+    const later = own.filter(({ lineage }) => lineage.outranks(backup.roster.lineage)).at(-1)
+    let key = own.find((one) => one.key.publicKey.equals(backup.roster.admin))?.key
+    let state: RosterState
+    const how = random.pick(['its key', 'a later key', 'a recovery'])
+    const isRecovery = how === 'a recovery' || (how === 'its key' ? key : later) === undefined
+    if (isRecovery) {
+      const recovery = await prepareRecovery(backup.roster, this.recoveryFile!)
+      const thieves = [...this.thieves].filter((peer) => facts.isListed(backup.roster, peer))
+      const plan = planRecoveryOf(backup, thieves, handover)
+      const now = handover.now + random.pick([0, 0, -20, 20]) * YEAR_MS
+      state = await takeOverByRecovery(backup, plan, recovery, (key = newKey()), now)
+    } else if (how === 'its key') state = await takeOverWithKey(backup, key!, handover)
+    else state = await takeOverWithLaterKey(backup, (key = later!.key), later!.lineage, handover)
+    const isLost = random.chance(0.6)
+    if (isLost) this.daemons = this.daemons.filter(({ peer }) => peer !== old.peer)
+    const hub = this.#add(handover.self, old.name, state)
+    hub.key = key
+    this.log.push(
+      `${old.name} ${old.peer.slice(-4)} is ${isLost ? 'lost' : 'running'}, and restored as ${hub.peer.slice(-4)} on ${state.roster.label} with ${isRecovery ? 'a recovery' : how}`,
+    )
+    if (isRecovery) this.#noteKey(hub, 'a recovery')
+    this.#noteRemoval(old.peer)
+    this.observe()
+    return hub
+  }
+
+  async #found(): Promise<void> {
+    const [key, peer] = [newKey(), newPeerId()]
+    const roster = new Roster(key.publicKey)
+    await roster.append(key, { type: 'member', peer, name: 'hub' })
+    const hub = this.#add(peer, 'hub', copyOf({ roster }))
+    hub.key = key
+    this.#noteKey(hub, 'the first key')
+    for (let count = this.#random.int(1, 3); count > 0; count--) {
+      await this.#invite(hub)
+      await this.#join(this.tickets.at(-1))
+    }
+    await this.#backUp(hub)
+  }
+
+  #add(peer: string, name: string, state: RosterState): ModelDaemon {
+    const daemon = new ModelDaemon(peer, name, state)
+    daemon.onAdopt = (successor) => {
+      this.log.push(`  ${name} ${peer.slice(-4)} adopts ${successor.label}`)
+      const { by } = this.#changes.get(successor.label)!
+      const isPlanned = successor.lineage.hasSameRecovery(daemon.roster.lineage)
+      const isRemoved = daemon.roster.membershipOf(by.peer) === 'removed'
+      assert.ok(
+        !(isPlanned && isRemoved && facts.isListed(successor, by.peer)),
+        `A16: ${name} adopts the key of the removed ${by.name}`,
+      )
+    }
+    this.daemons.push(daemon)
+    return daemon
+  }
+
+  #noteKey(by: ModelDaemon, what: string): void {
+    this.#changes.set(by.roster.label, { key: by.key!, lineage: by.roster.lineage, by })
+    this.log.push(`${by.name} ${by.peer.slice(-4)}: ${what}, ${by.roster.label}`)
+  }
+
+  #noteRemoval(peer: string): void {
+    this.removed.byOperator.add(peer)
+    this.facts.push(facts.removal(peer))
+  }
+
+  #forget(kind: Fact['kind'], subject: string): void {
+    this.facts = this.facts.filter((one) => one.kind !== kind || one.subject !== subject)
+  }
+
+  #name(prefix: string): string {
+    return `${prefix}${++this.#names}`
+  }
+
+  #any<T>(all: readonly T[]): T | undefined {
+    return all.length === 0 ? undefined : this.#random.pick(all)
+  }
+
+  #ownMembers(): ModelDaemon[] {
+    return this.daemons.filter((one) => !one.isLeaf && !this.isStranger(one.peer))
+  }
+
+  async #asOperator(command: (on: ModelDaemon) => Promise<void>): Promise<void> {
+    const on = this.#any(this.#ownMembers().filter(({ hasKey }) => hasKey))
+    if (on === undefined) return
+    if (on.state.wasRemoved !== true && on.roster.membershipOf(on.peer) === 'member')
+      return command(on)
+    await assert.rejects(this.changeKey(on), HearsayError, `A16: the removed ${on.name} signs`)
+  }
+
+  async #meetAny(): Promise<void> {
+    const [a, b] = this.#random.some(this.daemons, 2)
+    if (b === undefined) return
+    this.log.push(`${a!.name} ${a!.peer.slice(-4)} meets ${b.name} ${b.peer.slice(-4)}`)
+    await this.meet(a!, b)
+  }
+
+  async #invite(on: ModelDaemon): Promise<void> {
+    const leaf = this.#random.chance(0.65)
+    const name = this.#name(leaf ? 'leaf' : 'site')
+    const request = { name, leaf, ownMap: leaf, uses: this.#random.pick([1, 1, 3]), ttlMs: YEAR_MS }
+    const { ticket } = await issueTicket(on.state, on.admin(), request, this.now(on))
+    this.tickets.push({ id: ticket, name, isRevoked: false, strangers: new Set() })
+    this.log.push(`${on.name}: invite ${name}`)
+  }
+
+  /** A revoked ticket is in the hands of a stranger, who tries it too. */
+  async #join(ticket = this.#any(this.tickets)): Promise<void> {
+    if (ticket === undefined || this.daemons.length >= DAEMONS_MAX) return
+    const on = this.#any(
+      this.#ownMembers().filter(
+        (one) =>
+          one.hasKey &&
+          one.state.secrets.has(ticket.id) &&
+          one.roster.mayRedeem(one.peer, ticket.id),
+      ),
+    )
+    if (on === undefined) return
+    const peer = newPeerId()
+    try {
+      await on.redeem(ticket.id, peer, this.now(on))
+    } catch (error) {
+      if (error instanceof HearsayError) return
+      throw error
+    }
+    if (ticket.isRevoked) ticket.strangers.add(peer)
+    const { name } = this.#add(peer, on.roster.nameOf(peer)!, copyOf({ roster: on.roster }))
+    this.log.push(
+      `${on.name}: ${name} ${peer.slice(-4)} joins${ticket.isRevoked ? ' with a revoked ticket' : ''}`,
+    )
+  }
+
+  async #give(on: ModelDaemon): Promise<void> {
+    if (this.#random.chance(0.4)) {
+      const map = this.#name('map')
+      await on.sign([{ type: 'map', map, bytesMax: 2 ** 20 }])
+      this.facts.push(facts.createdMap(map))
+      return void this.log.push(`${on.name}: create ${map}`)
+    }
+    // A grant that was undone may be given again, and then the undoing promises nothing.
+    const again = this.#random.chance(0.3)
+      ? this.#any([...this.#undone].filter((one) => one !== 'thief*'))
+      : undefined
+    const pattern = again ?? this.#name('shop')
+    await on.sign(statementsToGrantAccess(on.roster, { pattern, map: 'default', access: 'read' }))
+    if (again === undefined) this.facts.push(facts.grant(pattern))
+    else this.#regranted.add(pattern)
+    this.#forget('ungrant', pattern)
+    this.log.push(`${on.name}: grant ${pattern}`)
+  }
+
+  async #withdraw(on: ModelDaemon): Promise<void> {
+    const { roster } = on
+    const now = this.now(on)
+    const kind = this.#random.pick(['machine', 'ticket', 'ticket', 'grant', 'grant', 'map'])
+    const revoke = async (request: { member: string; ticketsOnly?: true }): Promise<void> => {
+      const target = resolveRemovalTarget(roster, [], request, now)
+      await signRemoval(on.state, on.admin(), target, request, now)
+      for (const ticket of this.tickets.filter(({ id }) =>
+        target.tickets.some((one) => one.ticket === id),
+      )) {
+        ticket.isRevoked = true
+        this.facts.push(facts.revocation(ticket, latestRecordOf(roster)))
+      }
+      this.log.push(`${on.name}: revoke ${kind} ${target.member?.name ?? request.member}`)
+    }
+    if (kind === 'machine') {
+      const peer = this.#any(
+        roster.memberAndLeafNodes().filter((one) => one.peer !== on.peer),
+      )?.peer
+      if (peer === undefined) return
+      await revoke({ member: peer })
+      this.#noteRemoval(peer)
+    } else if (kind === 'ticket') {
+      const name = this.#any(redeemableTickets(roster, now))?.name
+      if (name !== undefined) await revoke({ member: name, ticketsOnly: true })
+    } else if (kind === 'grant') {
+      const grant = this.#any(roster.maps.grants())
+      if (grant === undefined) return
+      const { pattern } = grant
+      await on.sign(statementsToGrantAccess(roster, { ...grant, undo: true }))
+      this.#undone.add(pattern)
+      this.#forget('grant', pattern)
+      if (!this.#regranted.has(pattern) && pattern !== 'thief*')
+        this.facts.push(facts.ungrant(pattern, latestRecordOf(roster)))
+      this.log.push(`${on.name}: undo ${pattern}`)
+    } else {
+      const map = this.#any(
+        [...roster.maps.sizeLimitsByMap.keys()].filter((one) => one.startsWith('map')),
+      )
+      if (map === undefined) return
+      await on.sign([{ type: 'drop', map }])
+      this.#forget('map', map)
+      this.facts.push(facts.drop(map))
+      this.log.push(`${on.name}: drop ${map}`)
+    }
+  }
+
+  #backUp({ state, peer, name }: ModelDaemon): Promise<void> {
+    this.#backups.push({ state: copyOf(state), of: { peer, name } })
+    this.log.push(`${name}: backup`)
+    return Promise.resolve()
+  }
+
+  #shareKey(): Promise<void> {
+    const to = this.#any(this.#ownMembers())
+    if (to !== undefined) this.giveKey(to)
+    return Promise.resolve()
+  }
+
+  /** The daemon restarts with a clock that is wrong by decades. */
+  #setClock(): Promise<void> {
+    const on = this.#random.pick(this.daemons)
+    this.#clockErrors.set(on, this.#random.pick([-20, 0, 20]) * YEAR_MS)
+    on.restart()
+    return Promise.resolve()
+  }
+
+  async #makeRecoveryKey(): Promise<void> {
+    const hub = this.daemons[0]!
+    const key = newKey()
+    const certificate = await certify(hub.key!, keyToText(key.publicKey))
+    await hub.sign([{ type: 'recovery', certificate }])
+    const file =
+      formatRecoveryKey(key) + formatLineage({ lineage: hub.roster.lineage, certificate })
+    this.recoveryFile = file
+    this.log.push('hub: recovery key')
+  }
+
+  async #recoverAnywhere(): Promise<void> {
+    const on = this.#any(this.#ownMembers().filter(({ peer }) => this.isWanted(peer)))
+    if (on !== undefined) await this.changeKey(on, this.recoveryFile)
+  }
+
+  /** The thief copies the key and the roster of an admin machine, and later signs with them and meets a daemon. */
+  async #steal(): Promise<void> {
+    const thief = this.daemons.find(({ peer, hasKey }) => this.thieves.has(peer) && hasKey)
+    if (thief === undefined) {
+      const victim = this.#any(this.daemons.filter(({ hasKey }) => hasKey))
+      if (victim === undefined) return
+      const [peer, name] = [newPeerId(), this.#name('thief')]
+      const state = copyOf({ roster: victim.roster })
+      await state.roster.append(victim.key!, { type: 'member', peer, name })
+      this.#add(peer, name, state).key = victim.key
+      this.thieves.add(peer)
+      return void this.log.push(`${name} steals the key of ${victim.name}`)
+    }
+    // A thief runs code of his own, which believes no removal.
+    thief.state.wasRemoved = undefined
+    const { roster } = thief
+    if (roster.membershipOf(thief.peer) !== 'member') return
+    const victim = this.#any(roster.memberAndLeafNodes().filter(({ peer }) => peer !== thief.peer))
+    const map = this.#any(
+      [...roster.maps.sizeLimitsByMap.keys()].filter((one) => one.startsWith('map')),
+    )
+    const deed = this.#random.pick(['remove', 'drop', 'grant', 'change'])
+    this.log.push(
+      `${thief.name}: ${deed} ${deed === 'remove' ? victim?.name : deed === 'drop' ? map : ''}`,
+    )
+    if (deed === 'remove' && victim !== undefined) {
+      await thief.sign([{ type: 'remove', ...victim, at: 0 }])
+      this.removed.byThief.add(victim.peer)
+    } else if (deed === 'drop' && map !== undefined) {
+      await thief.sign([{ type: 'drop', map }])
+      this.#forget('map', map)
+    } else if (deed === 'grant')
+      await thief.sign([{ type: 'grant', pattern: 'thief*', map: 'default', access: 'read' }])
+    else await this.changeKey(thief)
+    await this.meet(thief, this.#random.pick(this.daemons))
+  }
+}
