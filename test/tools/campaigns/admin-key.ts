@@ -1,10 +1,12 @@
 /**
  * `npm run campaign -- admin-key`: the admin key of two hubs and their leaves changes while all write, and a third of the leaves is
  * offline. Once it is planned, and once a thief has the old key. No command is typed on a leaf.
+ * With `--old`, the second hub, every other leaf and the thief run that release.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { copyFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -12,6 +14,7 @@ import { bytes, PROJECT_ROOT, until } from '../../harness/daemons.ts'
 import type { ProcessCluster, Settings, TestDaemon } from '../../harness/daemons.ts'
 import { choicesOf, program, wholeNumber } from '../../harness/program.ts'
 import { campaign, warningsOf, withFleet } from './campaign.ts'
+import { built } from './upgrade/builds.ts'
 
 const SCENARIOS = ['planned', 'thief']
 const PATIENT = { waitMs: 300_000 }
@@ -50,7 +53,11 @@ class Site {
   #isWriting = true
   #factoryTicket = ''
 
-  constructor(fleet: ProcessCluster) {
+  /** The `hearsayd` of an earlier release. */
+  readonly #old: string | undefined
+
+  constructor(fleet: ProcessCluster, old: string | undefined) {
+    this.#old = old
     this.#fleet = fleet
   }
 
@@ -71,8 +78,10 @@ class Site {
   }
 
   start(name: string, settings: Settings): Promise<TestDaemon> {
+    const isOld = /^(hub2|thief|pump\d*[13579])$/.test(name)
     return this.#fleet.start({
       name,
+      ...(isOld && this.#old !== undefined && { program: this.#old }),
       settings: { ...SETTINGS, ...settings },
       clientTimeoutMs: PATIENT.waitMs,
     })
@@ -219,7 +228,10 @@ async function stolen(site: Site): Promise<() => Promise<void>> {
   console.log(
     `  the recovery was adopted in ${await site.adoptKeyOf(hub1)}; ${captured.length} leaves were the thief's`,
   )
-  await type(thief, 'fleet', 'rotate-key', '--yes')
+  // The daemon of the thief refuses this once it has heard of its removal.
+  await type(thief, 'fleet', 'rotate-key', '--yes').catch((error: unknown) =>
+    assert.match(String(error), /NOT_A_MEMBER/),
+  )
   await thief.client.put(bytes('forged'), bytes('1'))
   await hub1.client.put(bytes('secret'), bytes('1'))
   return async () => {
@@ -243,16 +255,19 @@ const options = program(
 )
   .option('--leaves <n>', 'leaves of the two hubs', wholeNumber(3), 50)
   .option('--scenarios <names>', 'which to run', choicesOf(SCENARIOS), SCENARIOS)
+  .option('--old <version>', 'the release of half of the machines, 0.7.0 or later')
+  .option('--builds <dir>', 'where releases are built', path.join(tmpdir(), 'hearsay-releases'))
   .parse()
-  .opts<{ leaves: number; scenarios: string[] }>()
+  .opts<{ leaves: number; scenarios: string[]; old?: string; builds: string }>()
 
 await campaign(async () => {
+  const { old, builds } = options
   for (const scenario of options.scenarios) {
     console.log(`${scenario}: two hubs and ${options.leaves} leaves`)
     await withFleet(
       () => scenario,
       async (fleet) => {
-        const site = new Site(fleet)
+        const site = new Site(fleet, old && built({ builds, old }))
         await site.begin(options.leaves)
         const { offline } = site
         await site.switchOff(offline)
@@ -265,6 +280,7 @@ await campaign(async () => {
         const writes = await site.finish()
         assert.equal(await keyOf(site.hub), key)
         await assertThiefIsOut?.()
+        assert.equal((await site.hub.client.roster()).lostChanges, undefined, 'a false alarm')
         console.log(
           `  ${offline.length} leaves were offline. All obey ${key}, and both hubs have all ${writes} writes`,
         )
