@@ -353,10 +353,7 @@ export class FleetRoster implements RosterAdmin {
   review(request: ReviewRequest): Promise<RosterView> {
     return this.#runExclusiveChange(async () => {
       const state = this.#requireRosterState()
-      const reviewer = {
-        ...(await this.#admin()),
-        createMap: (name: string) => this.#createStore(name),
-      }
+      const reviewer = { ...(await this.#admin()), createMap: this.#createStore }
       try {
         await decideLostChanges(state, reviewer, request, Date.now())
       } finally {
@@ -372,9 +369,7 @@ export class FleetRoster implements RosterAdmin {
     return { peer: this.#maintainer.self, key: await this.#maintainer.adminKey() }
   }
 
-  async #createStore(map: string): Promise<void> {
-    await this.#fleet.createMap?.(map)
-  }
+  readonly #createStore = async (map: string): Promise<void> => this.#fleet.createMap?.(map)
 
   copy(): RosterCopy {
     this.assertMember()
@@ -394,11 +389,7 @@ export class FleetRoster implements RosterAdmin {
       if (request.leaf === true) this.#assertFleetSupportsNamedMaps(roster)
       const issued = await (request.refused === undefined
         ? issueTicket(state, admin, request, Date.now())
-        : this.#refusals.admit(
-            state,
-            { ...admin, createMap: (name) => this.#createStore(name) },
-            request,
-          ))
+        : this.#refusals.admit(state, { ...admin, createMap: this.#createStore }, request))
       await this.#maintainer.applyAndSave()
       const invitation = invitationOf(issued)
       const { name, usesLeft, ...more } = invitation

@@ -18,6 +18,9 @@ interface Known {
   lostChanges?: LostChange[] | undefined
 }
 
+/** In place of a label, for a change whose dismissal must outlast a change of the key. */
+const ANY_ROSTER = '0'.repeat(16)
+
 export const isWithdrawal = ({ kind }: Loss): boolean => !['machine', 'map', 'grant'].includes(kind)
 
 /** Equal for the reports of one change, whichever roster each reporter has left. */
@@ -114,6 +117,9 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
     if (change.kind === 'revocation' && !isSettled(roster, change))
       late.push(...(roster.tickets.get(change.ticket)?.usedSinceChangeBy ?? []))
   for (const peer of late) if (isListed(roster, peer)) yield { kind: 'lateJoin', ...named(peer) }
+  // A grant that was accepted again has two records, and its undoing may have named only one.
+  for (const id of roster.maps.undoneGrants.keys())
+    if (roster.maps.grantsById().has(id)) yield { kind: 'ungrant', id, from: ANY_ROSTER }
   // A member of 0.7.0 reports only in its receipt.
   for (const receipt of roster.receiptsWithLosses()) {
     const { removed, dropped } = receipt.losses!
@@ -128,9 +134,24 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
 export function changesLostTo(known: Known, successor: Roster, self: PeerId): LostChange[] {
   const { roster } = known
   const source = { from: roster.label, knownBy: roster.nameOf(self) }
-  const lost = [...withdrawalsOf(roster, successor), ...additionsOf(roster, successor)]
-  const all = [...unsettledChanges(known), ...lost.map((loss) => ({ ...loss, ...source }))]
+  const unsettled = unsettledChanges(known)
+  const lateJoins = unsettled.flatMap((one) =>
+    one.kind === 'revocation' ? lateJoinsOf(one.ticket, roster, successor) : [],
+  )
+  const lost = [
+    ...lateJoins,
+    ...withdrawalsOf(roster, successor),
+    ...additionsOf(roster, successor),
+  ]
+  const all = [...unsettled, ...lost.map((loss) => ({ ...loss, ...source }))]
   return unsettledChanges({ roster: successor, lostChanges: all })
+}
+
+/** A daemon that knows of a revocation knows every use before it, so a user that it does not list has come later. */
+function lateJoinsOf(ticket: string, roster: Roster, successor: Roster): Loss[] {
+  return [...(successor.tickets.get(ticket)?.usedBy ?? [])]
+    .filter((peer) => roster.membershipOf(peer) === 'unlisted' && isListed(successor, peer))
+    .map((peer) => ({ kind: 'lateJoin', peer, name: successor.nameOf(peer)! }))
 }
 
 function* withdrawalsOf(roster: Roster, successor: Roster): Generator<Loss> {
@@ -139,11 +160,7 @@ function* withdrawalsOf(roster: Roster, successor: Roster): Generator<Loss> {
   for (const [ticket, state] of roster.tickets) {
     if (!roster.isRevoked(state)) continue
     const there = successor.tickets.get(ticket)
-    // A daemon that knows of a revocation knows every use before it.
-    const strangers = [...(there?.usedBy ?? [])].filter(
-      (peer) => roster.membershipOf(peer) === 'unlisted' && isListed(successor, peer),
-    )
-    for (const peer of strangers) yield { kind: 'lateJoin', peer, name: successor.nameOf(peer)! }
+    yield* lateJoinsOf(ticket, roster, successor)
     // A ticket without its invitation admits nobody.
     if (there === undefined || there.invite !== undefined) yield { kind: 'revocation', ticket }
   }

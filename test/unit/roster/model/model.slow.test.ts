@@ -7,6 +7,10 @@ const SEEDS_PER_TEST = 100
 const TESTS = 3 * SCALE
 
 describe('withdrawals survive, and no device is stranded', () => {
+  it('in histories that have once failed', async () => {
+    for (const seed of [100_550, 109_729, 116_698]) await checkSeed(seed)
+  })
+
   for (let test = 0; test < TESTS; test++) {
     const first = SEED + test * SEEDS_PER_TEST
     it(`in the histories of the seeds from ${first}`, async () => {
