@@ -12,10 +12,10 @@ import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { PLAUSIBLE_JUMP_MAX } from '../dots/dot.ts'
 import type { PullInitiator } from './pull/pull-initiator.ts'
-import type { SessionHost } from './session-host.ts'
+import type { RepairHost } from './repair-host.ts'
 
 export class PeerView {
-  readonly #host: SessionHost
+  readonly #host: RepairHost
   /** The finished pulls of this session. They show which dots the peer has seen. */
   readonly #pulls: PullInitiator[] = []
   /** The peer's highest counter for each actor in which the two contexts differ. */
@@ -32,7 +32,7 @@ export class PeerView {
    */
   clockOffsetMs = 0
 
-  constructor(host: SessionHost) {
+  constructor(host: RepairHost) {
     this.#host = host
   }
 

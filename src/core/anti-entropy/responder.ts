@@ -21,7 +21,7 @@ import { PullResponder } from './pull/pull-responder.ts'
 import { respondToRanges } from './ranges/range-reconciliation.ts'
 import { decodeRangeSummaries, encodeRangeSummaries } from './ranges/range-codec.ts'
 import { buildKeyStateResponse } from './ranges/key-reconciliation.ts'
-import { SessionRemovalTracker } from './pull/session-removal-tracker.ts'
+import { RepairRemovalTracker } from './pull/repair-removal-tracker.ts'
 import type { RepairSizes } from '../contract/repair-sizes.ts'
 import { decodeWatermarks } from '../map/watermarks/watermarks.ts'
 import type { WatermarksByActor } from '../map/watermarks/watermarks.ts'
@@ -90,7 +90,7 @@ export class Responder {
    */
   hasSkippedGossip = false
   /** Tracks the removals since the latest session began. Discarded when that session times out. */
-  #removalTracker: SessionRemovalTracker | undefined
+  #removalTracker: RepairRemovalTracker | undefined
   /**
    * The result of the latest comparison of context hashes, kept for the pull request that follows.
    * `context`: the local context at that time. `differing`: the buckets of actors whose hashes
@@ -247,7 +247,7 @@ export class Responder {
       // Only a follow-up request names `buckets`, but the state of this session is gone. `BUSY`
       // makes the initiator retry with a new session.
       if (buckets !== undefined) return this.#rejectAsBusy(session)
-      this.#removalTracker = new SessionRemovalTracker(session)
+      this.#removalTracker = new RepairRemovalTracker(session)
     }
     if (hasSummary || (buckets === undefined && replica.context.actors > sizes.actorsPerPull)) {
       return this.#sendDifferingBuckets(wire)
@@ -287,7 +287,7 @@ export class Responder {
     { session, fresh, order }: PullRequest,
     scope: PullScope,
     marks: WatermarksByActor,
-    removalTracker: SessionRemovalTracker,
+    removalTracker: RepairRemovalTracker,
   ): { pull: PullResponder; initiator?: InitiatorState } {
     const { replica, sizes } = this.#host
     const context = order && !replica.watermarks.isOrderingOff && this.#inferInitiatorContext(scope)
@@ -307,7 +307,7 @@ export class Responder {
     }
     // This pull covers all actors and all writes so far. So each item overwritten earlier in the
     // session gets its new value, and the removals tracked so far need not be hidden any more.
-    this.#removalTracker = new SessionRemovalTracker(session, true)
+    this.#removalTracker = new RepairRemovalTracker(session, true)
     const fullScope = { ...scope, theirs: context, buckets: undefined }
     const initiator = { context, marks, isVerified: order.isVerified }
     return {

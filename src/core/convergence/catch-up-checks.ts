@@ -2,11 +2,11 @@
  * Catch-up checks, which verify that this replica has all changes of a peer. Queues the checks, and
  * resolves them from the results of anti-entropy sessions.
  *
- * A check needs a session that began after the check was requested (`anti-entropy/session.ts`). So
+ * A check needs a session that began after the check was requested (`anti-entropy/repair-session.ts`). So
  * all checks requested during one session share the next session. A session that compared nothing,
  * because the peer was busy or did not respond, is retried. Each check has its own deadline.
  */
-import type { RepairSession } from '../anti-entropy/session.ts'
+import type { RepairSession } from '../anti-entropy/repair-session.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { CatchUpOutcome } from '../contract/query-results.ts'
 import type { RepairResult } from '../contract/repair-result.ts'

@@ -7,7 +7,7 @@
  * - No daemon stores an item that was removed before T.
  *
  * 1. *Gather phase.* This replica catches up with each peer, in an anti-entropy session that began
- *    after T (`anti-entropy/session.ts`). It then has every change that any peer had at T,
+ *    after T (`anti-entropy/repair-session.ts`). It then has every change that any peer had at T,
  *    including removals, and fsyncs those changes.
  * 2. *Spread phase.* Only then is each peer asked (`convergeAsk`) to catch up with this replica, in
  *    a session that begins after that request. The peer confirms once it has all changes on disk,

@@ -16,7 +16,7 @@ import { NeighbourTracker } from '../gossip/neighbours.ts'
 import { DataFormatSwitch } from '../links/format-switch.ts'
 import { PeerLinks } from '../links/peer-links.ts'
 import { AntiEntropySchedule } from '../links/schedule.ts'
-import { AntiEntropySessions } from '../links/sessions.ts'
+import { RepairSessions } from '../links/repair-sessions.ts'
 import { EMPTY_GC_HISTORY } from '../map/records/record-layout.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import { HoldBackQueue } from '../order/hold-back.ts'
@@ -46,7 +46,7 @@ export interface EngineComponents {
   purge: ExpiryPurger
   expiredArrivals: ExpiredOnArrivalStats
   links: PeerLinks
-  sessions: AntiEntropySessions
+  sessions: RepairSessions
   neighbours: NeighbourTracker
   convergence: ConvergenceProtocols
   order: WriteOrderMonitor
@@ -107,7 +107,7 @@ export function createEngineComponents(
   const reader = engine.policy.followsUpstream ? createReader(engine, catchUpChecks) : undefined
   const order = new WriteOrderMonitor(engine)
   const linked = { writes, trust: reportGuard, reader, schedule }
-  const sessions: AntiEntropySessions = new AntiEntropySessions(engine, {
+  const sessions: RepairSessions = new RepairSessions(engine, {
     ...linked,
     order,
     catchUpChecks,

@@ -36,7 +36,7 @@ import type { LocalWrites } from '../writes/local-writes.ts'
 import type { DataFormatSwitch } from './format-switch.ts'
 import { HelloHandshake } from './handshake.ts'
 import type { AntiEntropySchedule } from './schedule.ts'
-import type { AntiEntropySessions } from './sessions.ts'
+import type { RepairSessions } from './repair-sessions.ts'
 
 /**
  * The status "fully synced" expires after this many anti-entropy intervals, unless an exchange with
@@ -51,7 +51,7 @@ interface Dependencies {
   /** Absent unless this replica is a read-only leaf. */
   reader: { divergence: DivergenceDetector } | undefined
   schedule: AntiEntropySchedule
-  sessions: AntiEntropySessions
+  sessions: RepairSessions
   neighbours: NeighbourTracker
   recentDots: RecentDots
   sessionWaits: Pick<SessionWaits, 'onAsk'>

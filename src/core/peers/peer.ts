@@ -8,8 +8,8 @@ import type { CatchUpOutcome } from '../contract/query-results.ts'
 import type { Responder } from '../anti-entropy/responder.ts'
 import type { DigestComparison, Digest } from '../anti-entropy/digest.ts'
 import type { RepairResult } from '../contract/repair-result.ts'
-import type { SessionPlan } from '../anti-entropy/session-host.ts'
-import type { RepairSession } from '../anti-entropy/session.ts'
+import type { RepairPlan } from '../anti-entropy/repair-host.ts'
+import type { RepairSession } from '../anti-entropy/repair-session.ts'
 import { toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
@@ -265,7 +265,7 @@ export class Peer {
     comparison: DigestComparison,
     now: Now,
     bulkSyncDotsMin: number,
-  ): SessionPlan {
+  ): RepairPlan {
     const { contextsEqual, fingerprintsEqual, settledEqual } = comparison
     const agreed = contextsEqual && fingerprintsEqual
     this.lastDigest = { at: now.wall, agreed }
@@ -312,7 +312,7 @@ export class Peer {
     return lagDots >= bulkSyncDotsMin && previousLagDots - lagDots >= bulkSyncDotsMin
   }
 
-  #planRangeReconciliation(contextsEqual: boolean, now: Now): SessionPlan['ranges'] {
+  #planRangeReconciliation(contextsEqual: boolean, now: Now): RepairPlan['ranges'] {
     if (
       !contextsEqual &&
       this.fullReplicaPause.phase === 'due' &&

@@ -5,7 +5,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { PeerReportChecks } from '../anti-entropy/session-host.ts'
+import type { PeerReportChecks } from '../anti-entropy/repair-host.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import { toHex } from '../dots/bytes.ts'
 import type { DotRange } from '../dots/codec.ts'

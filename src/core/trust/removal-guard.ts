@@ -47,7 +47,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { UnprovenRemoval } from '../anti-entropy/session-host.ts'
+import type { UnprovenRemoval } from '../anti-entropy/repair-host.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import { isSameItem, ItemMap } from '../map/item-identity.ts'

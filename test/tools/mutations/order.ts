@@ -159,7 +159,7 @@ const MUTATIONS: readonly Mutation[] = [
   {
     name: 'O9 clock',
     what: 'a proof leaves out what has expired by the clock of the peer',
-    file: 'anti-entropy/session.js',
+    file: 'anti-entropy/repair-session.js',
     find: `Math.min(this.#comparisonClock, this.#channel.now.wall, this.#peerView.clock)`,
     replace: `this.#peerView.clock`,
   },
@@ -167,7 +167,7 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O9 own clock',
     test: 'anti-entropy/clocks',
     what: 'a proof leaves out what has expired only by the own clock',
-    file: 'anti-entropy/session.js',
+    file: 'anti-entropy/repair-session.js',
     find: `, this.#peerView.clock)`,
     replace: `)`,
   },

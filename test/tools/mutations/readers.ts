@@ -50,17 +50,19 @@ const MUTATIONS: readonly Mutation[] = [
   {
     name: 'L10 leaf',
     what: 'a member does not tell its leaves that it is stale',
-    file: 'links/sessions.js',
+    file: 'links/repair-sessions.js',
     find: `isLeafLink ? this.#localReplicaAge() : undefined`,
     replace: `undefined`,
   },
   {
     name: 'L10 member',
     what: 'a writing leaf keeps its member complete',
-    file: 'links/sessions.js',
+    file: 'links/repair-sessions.js',
     find: `const isRecent = !isLeaf &&`,
     replace: `const isRecent =`,
-    also: [{ file: 'links/sessions.js', find: `(isLeaf || isSuspected)`, replace: `isSuspected` }],
+    also: [
+      { file: 'links/repair-sessions.js', find: `(isLeaf || isSuspected)`, replace: `isSuspected` },
+    ],
   },
 ]
 

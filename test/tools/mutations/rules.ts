@@ -411,7 +411,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R15 word',
     features: ['flipped bit in memory'],
     what: 'what a peer says is removed is believed although it claims more than is',
-    file: 'anti-entropy/session-progress.js',
+    file: 'anti-entropy/repair-progress.js',
     find: `isContextPlausible(change)`,
     replace: `isMaxCounterPlausible(change, dot.actor)`,
   },
@@ -489,7 +489,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'repair in vain',
     what: 'a daemon whose store has failed goes on pulling',
-    file: 'links/sessions.js',
+    file: 'links/repair-sessions.js',
     find: `if (this.#engine.commits.storeFailure !== undefined)`,
     replace: `if (false)`,
   },

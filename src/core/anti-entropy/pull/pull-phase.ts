@@ -19,14 +19,14 @@ import type { Change } from '../../map/change.ts'
 import { UnfinishedPull } from '../../map/unfinished-pulls.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
-import type { SessionChannel } from '../session-channel.ts'
+import type { RepairChannel } from '../repair-channel.ts'
 import { decodeKeyState } from '../key-state.ts'
 import type { KeyState } from '../key-state.ts'
 import { unpackSingleValueKeys } from './single-value-keys.ts'
 import type { PeerView } from '../peer-view.ts'
 import { DeadDots } from './dead-dots.ts'
 import { PullInitiator } from './pull-initiator.ts'
-import type { SessionProgress } from '../session-progress.ts'
+import type { RepairProgress } from '../repair-progress.ts'
 import { PeerWatermarks } from './peer-watermarks.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../commits/work.ts'
 import { ATOMIC } from '../../contract/repair-sizes.ts'
@@ -58,9 +58,9 @@ export class PullPhase {
   /** Whether this pull requests some of the same dots as a slower pull from another peer. */
   duplicatesSlowerPull = false
   #receivedBytes = 0
-  readonly #channel: SessionChannel
+  readonly #channel: RepairChannel
   readonly #peerView: PeerView
-  readonly #progress: SessionProgress
+  readonly #progress: RepairProgress
   readonly #options: PullOptions
   readonly #onDone: () => void
   #pull: PullInitiator | undefined
@@ -85,9 +85,9 @@ export class PullPhase {
     { chunks: ReceivedChunk[]; bytes: number; since: number; progressAt: number } | undefined
 
   constructor(
-    channel: SessionChannel,
+    channel: RepairChannel,
     peerView: PeerView,
-    progress: SessionProgress,
+    progress: RepairProgress,
     options: PullOptions,
     onDone: () => void,
   ) {

@@ -12,7 +12,7 @@
  *
  * Two kinds of dots are left out:
  * - Dots whose items are removed during the session. The next pull reports them
- *   (`session-removal-tracker.ts`).
+ *   (`repair-removal-tracker.ts`).
  * - Recent dots, which gossip may still deliver. Some pulls include them, such as the first on a
  *   link.
  *
@@ -39,7 +39,7 @@ import type { Chunk, KeyState as WireKeyState, PullOpen } from '../../wire/messa
 import { encodeKeyState, estimateKeyStateBytes, estimateSingleValueKeyBytes } from '../key-state.ts'
 import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
 import { packSingleValueKeys } from './single-value-keys.ts'
-import type { SessionRemovalTracker } from './session-removal-tracker.ts'
+import type { RepairRemovalTracker } from './repair-removal-tracker.ts'
 import type { RepairSizes } from '../../contract/repair-sizes.ts'
 import { ATOMIC, LARGE_CHUNK_FACTOR } from '../../contract/repair-sizes.ts'
 
@@ -66,14 +66,14 @@ export class PullResponder {
    */
   readonly #omittedDots: DotsByActor
   #pendingRanges: DotRange[] = []
-  readonly #removalTracker: SessionRemovalTracker
+  readonly #removalTracker: RepairRemovalTracker
   readonly #sizes: RepairSizes
   /** The chunks of an atomic pull, stored in reverse so that `pop` returns the next chunk. */
   #plannedChunks: ChunkBuilder[] = []
 
   constructor(
     replica: Replica,
-    removalTracker: SessionRemovalTracker,
+    removalTracker: RepairRemovalTracker,
     scope: PullScope,
     recentDots: DotsByActor,
     sizes: RepairSizes,

@@ -10,27 +10,27 @@ import { dotToLookupKey } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Resolved } from '../../wire/messages.ts'
-import type { SessionChannel } from '../session-channel.ts'
+import type { RepairChannel } from '../repair-channel.ts'
 import { decodeKeyState } from '../key-state.ts'
 import type { KeyState } from '../key-state.ts'
 import type { PeerView } from '../peer-view.ts'
 import { encodeKeyStateRequest } from './key-reconciliation.ts'
-import type { SessionProgress } from '../session-progress.ts'
+import type { RepairProgress } from '../repair-progress.ts'
 import type { PeerWatermarks } from '../pull/peer-watermarks.ts'
 import type { PullPhase } from '../pull/pull-phase.ts'
 
 export class KeyReconciliationPhase {
-  readonly #channel: SessionChannel
+  readonly #channel: RepairChannel
   readonly #peerView: PeerView
-  readonly #progress: SessionProgress
+  readonly #progress: RepairProgress
   readonly #onDone: () => void
   #pull: PullPhase | undefined
   #requested: { keys: string[]; dots: Dot[]; asOfPull?: boolean } = { keys: [], dots: [] }
 
   constructor(
-    channel: SessionChannel,
+    channel: RepairChannel,
     peerView: PeerView,
-    progress: SessionProgress,
+    progress: RepairProgress,
     onDone: () => void,
   ) {
     this.#channel = channel

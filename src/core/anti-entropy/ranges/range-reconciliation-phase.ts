@@ -6,7 +6,7 @@ import type { Dot } from '../../map/item.ts'
 import { rangeBoundAtTime } from '../../map/range-bound.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Ranges } from '../../wire/messages.ts'
-import type { SessionChannel } from '../session-channel.ts'
+import type { RepairChannel } from '../repair-channel.ts'
 import { computeDigestItemRanges } from '../digest.ts'
 import type { PeerView } from '../peer-view.ts'
 import {
@@ -16,7 +16,7 @@ import {
 } from './range-reconciliation.ts'
 import { decodeRangeSummaries, encodeRangeSummaries } from './range-codec.ts'
 import type { Range, RangeSummary } from './range-reconciliation.ts'
-import type { SessionProgress } from '../session-progress.ts'
+import type { RepairProgress } from '../repair-progress.ts'
 
 /**
  * The maximum number of round trips in one reconciliation pass. n items need about log16(n) / 2.
@@ -35,9 +35,9 @@ const PASSES_MAX = 256
 const SEED_STRIDE = 2 ** 16
 
 export class RangeReconciliationPhase {
-  readonly #channel: SessionChannel
+  readonly #channel: RepairChannel
   readonly #peerView: PeerView
-  readonly #progress: SessionProgress
+  readonly #progress: RepairProgress
   readonly #scope: { clock: number; isAll: boolean }
   readonly #onDone: () => void
   #passCount = 0
@@ -53,9 +53,9 @@ export class RangeReconciliationPhase {
    * expiry and are more than five seconds old are compared.
    */
   constructor(
-    channel: SessionChannel,
+    channel: RepairChannel,
     peerView: PeerView,
-    progress: SessionProgress,
+    progress: RepairProgress,
     scope: { clock: number; isAll: boolean },
     onDone: () => void,
   ) {

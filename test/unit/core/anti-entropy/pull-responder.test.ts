@@ -7,7 +7,7 @@ import type { Dot, Item } from '../../../../src/core/map/item.ts'
 import { decodeKeyState } from '../../../../src/core/anti-entropy/key-state.ts'
 import { unpackSingleValueKeys } from '../../../../src/core/anti-entropy/pull/single-value-keys.ts'
 import { PullResponder } from '../../../../src/core/anti-entropy/pull/pull-responder.ts'
-import { SessionRemovalTracker } from '../../../../src/core/anti-entropy/pull/session-removal-tracker.ts'
+import { RepairRemovalTracker } from '../../../../src/core/anti-entropy/pull/repair-removal-tracker.ts'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { decodeActors, decodeRanges } from '../../../../src/core/dots/codec.ts'
@@ -86,7 +86,7 @@ describe('core: pull responses', () => {
       const theirs = randomContext(random)
       const pull = new PullResponder(
         replica,
-        new SessionRemovalTracker(1),
+        new RepairRemovalTracker(1),
         { theirs, buckets: undefined },
         new Map(),
         drawSizes(random),
@@ -116,7 +116,7 @@ describe('core: pull responses', () => {
       const random = new Seeded(seed, 'removed meanwhile')
       const replica = randomReplica(random)
       const theirs = randomContext(random)
-      const removed = new SessionRemovalTracker(1)
+      const removed = new RepairRemovalTracker(1)
       const scope = { theirs, buckets: undefined }
       const pull = new PullResponder(replica, removed, scope, new Map(), drawSizes(random))
       const gone = new Set<string>()
@@ -153,7 +153,7 @@ describe('core: pull responses', () => {
     const removed = { actor: OTHER, counter: 1 }
     replica.removals.add({ actor: WRITER, counter: 1, removed, key: 'deleted elsewhere' })
     const scope = { theirs: new Map([[OTHER, [1, 1]]]), buckets: undefined }
-    const pull = new PullResponder(replica, new SessionRemovalTracker(1), scope, new Map(), SIZES)
+    const pull = new PullResponder(replica, new RepairRemovalTracker(1), scope, new Map(), SIZES)
     let chunks = 0
     while (!pull.isDone && chunks < CHUNKS_MAX) {
       pull.nextChunk()

@@ -6,7 +6,7 @@
  */
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
-import type { SessionChannel } from './session-channel.ts'
+import type { RepairChannel } from './repair-channel.ts'
 import { applyKeyState } from './apply-key-state.ts'
 import type { RemovalChecks } from './apply-key-state.ts'
 import type { KeyState } from './key-state.ts'
@@ -15,8 +15,8 @@ import type { RepairCandidates } from './ranges/range-reconciliation.ts'
 
 const REMEMBERED_KEY_OVERHEAD_BYTES = 48
 
-export class SessionProgress {
-  readonly #channel: SessionChannel
+export class RepairProgress {
+  readonly #channel: RepairChannel
   readonly #peerView: PeerView
   /** The size limit of items that gossip carries inline. */
   readonly #inlineBytes: number
@@ -47,7 +47,7 @@ export class SessionProgress {
   /** Whether an item of the peer was skipped for lack of memory. */
   hasSkippedItems = false
 
-  constructor(channel: SessionChannel, peerView: PeerView, inlineBytes: number) {
+  constructor(channel: RepairChannel, peerView: PeerView, inlineBytes: number) {
     this.#channel = channel
     this.#peerView = peerView
     this.#inlineBytes = inlineBytes

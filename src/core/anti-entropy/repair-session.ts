@@ -38,15 +38,15 @@
  */
 import type { Now } from '../base/now.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
-import { SessionChannel } from './session-channel.ts'
+import { RepairChannel } from './repair-channel.ts'
 import { compareDigests, decodeDigest, encodeDigest, makeDigest } from './digest.ts'
 import type { Digest } from './digest.ts'
 import { PeerView } from './peer-view.ts'
 import { PullPhase } from './pull/pull-phase.ts'
 import { RangeReconciliationPhase } from './ranges/range-reconciliation-phase.ts'
 import { KeyReconciliationPhase } from './ranges/key-reconciliation-phase.ts'
-import type { SessionPlan, SessionHost } from './session-host.ts'
-import { SessionProgress } from './session-progress.ts'
+import type { RepairPlan, RepairHost } from './repair-host.ts'
+import { RepairProgress } from './repair-progress.ts'
 import type { Change } from '../map/change.ts'
 import type { PeerWatermarks } from './pull/peer-watermarks.ts'
 
@@ -56,7 +56,7 @@ import type { PeerWatermarks } from './pull/peer-watermarks.ts'
  */
 const PARALLEL_PULL_DOTS_MAX = 4096
 
-export interface SessionOptions {
+export interface RepairOptions {
   id: number
   /**
    * Whether the pull includes the dots that gossip may still deliver, as in the first session on a
@@ -83,10 +83,10 @@ export interface SessionOptions {
 
 export class RepairSession {
   readonly isManual: boolean
-  readonly #options: SessionOptions
-  readonly #channel: SessionChannel
+  readonly #options: RepairOptions
+  readonly #channel: RepairChannel
   readonly #peerView: PeerView
-  readonly #progress: SessionProgress
+  readonly #progress: RepairProgress
   /** The current phase. Messages meant for any other phase are ignored. */
   #phase: 'digest' | 'pull' | 'ranges' | 'resolve' = 'digest'
   #digestRequestCount = 0
@@ -95,7 +95,7 @@ export class RepairSession {
    * expired and recent items.
    */
   #comparisonClock = 0
-  #plan: SessionPlan = { pull: false, ranges: 'none' }
+  #plan: RepairPlan = { pull: false, ranges: 'none' }
   #pullPhase: PullPhase | undefined
   #rangePhase: RangeReconciliationPhase | undefined
   readonly #keyPhase: KeyReconciliationPhase
@@ -115,12 +115,12 @@ export class RepairSession {
    */
   mayBeStale = false
 
-  constructor(host: SessionHost, options: SessionOptions, now: Now) {
+  constructor(host: RepairHost, options: RepairOptions, now: Now) {
     this.isManual = options.isManual
     this.#options = options
-    this.#channel = new SessionChannel(host, options.id, now)
+    this.#channel = new RepairChannel(host, options.id, now)
     this.#peerView = new PeerView(host)
-    this.#progress = new SessionProgress(this.#channel, this.#peerView, options.inlineBytes)
+    this.#progress = new RepairProgress(this.#channel, this.#peerView, options.inlineBytes)
     this.#keyPhase = new KeyReconciliationPhase(this.#channel, this.#peerView, this.#progress, () =>
       this.#onKeysReconciled(),
     )
@@ -152,7 +152,7 @@ export class RepairSession {
     return this.#rangePhase !== undefined
   }
 
-  // This getter and the next three are documented in `SessionProgress`.
+  // This getter and the next three are documented in `RepairProgress`.
 
   get receivedChanges(): boolean {
     return this.#progress.receivedChanges

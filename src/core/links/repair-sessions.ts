@@ -5,8 +5,8 @@
  */
 import { decodeDigest, encodeDigest, makeDigest } from '../anti-entropy/digest.ts'
 import type { DigestComparison, Digest, LocalDigestFields } from '../anti-entropy/digest.ts'
-import type { SessionPlan, SessionHost } from '../anti-entropy/session-host.ts'
-import { RepairSession } from '../anti-entropy/session.ts'
+import type { RepairPlan, RepairHost } from '../anti-entropy/repair-host.ts'
+import { RepairSession } from '../anti-entropy/repair-session.ts'
 import type { Now } from '../base/now.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import { emptyRepairResult } from '../contract/repair-result.ts'
@@ -49,7 +49,7 @@ interface Dependencies {
   completeness: () => Completeness
 }
 
-export class AntiEntropySessions {
+export class RepairSessions {
   readonly rollback: RollbackDetector
   readonly tentativeRemovals: TentativeRemovalChecker
   readonly #engine: EngineContext
@@ -208,7 +208,7 @@ export class AntiEntropySessions {
     const { inlineBytes } = this.#engine.options.settings.gossip
     const { includeRecent } = peer
     const options = { id: this.#nextSessionId++, includeRecent, ...mode, inlineBytes }
-    const host = this.#createSessionHost(peer, startedAt)
+    const host = this.#createRepairHost(peer, startedAt)
     const session = new RepairSession(host, options, this.#engine.now())
     peer.session = session
     return session
@@ -237,7 +237,7 @@ export class AntiEntropySessions {
     return { ms: completeness.ageMs(this.#engine.now()), isStale: state !== 'complete' }
   }
 
-  #createSessionHost(peer: Peer, startedAt: Now): SessionHost {
+  #createRepairHost(peer: Peer, startedAt: Now): RepairHost {
     const { replica, completeness, options, peers } = this.#engine
     const { trust, reader, order } = this.#deps
     const gaps = findContextGaps(replica.context)
@@ -312,7 +312,7 @@ export class AntiEntropySessions {
     theirs: Digest,
     comparison: DigestComparison,
     startedAt: Now,
-  ): SessionPlan {
+  ): RepairPlan {
     const { replica, completeness, options } = this.#engine
     const { trust, reader } = this.#deps
     const { contextsEqual, fingerprintsEqual } = comparison

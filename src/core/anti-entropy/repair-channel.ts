@@ -10,11 +10,11 @@ import type { Now } from '../base/now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { emptyRepairResult } from '../contract/repair-result.ts'
 import type { RepairResult } from '../contract/repair-result.ts'
-import type { SessionHost } from './session-host.ts'
+import type { RepairHost } from './repair-host.ts'
 
-export class SessionChannel {
+export class RepairChannel {
   readonly id: number
-  readonly host: SessionHost
+  readonly host: RepairHost
   readonly result = emptyRepairResult()
   /** Monotonic time when the session began. */
   readonly startedAt: number
@@ -31,7 +31,7 @@ export class SessionChannel {
   #afterCommits: (() => void) | undefined
   #hasEnded = false
 
-  constructor(host: SessionHost, id: number, now: Now) {
+  constructor(host: RepairHost, id: number, now: Now) {
     this.host = host
     this.id = id
     this.now = now

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { SessionProgress } from '../../../../src/core/anti-entropy/session-progress.ts'
+import { RepairProgress } from '../../../../src/core/anti-entropy/repair-progress.ts'
 import type { PeerView } from '../../../../src/core/anti-entropy/peer-view.ts'
-import type { SessionChannel } from '../../../../src/core/anti-entropy/session-channel.ts'
+import type { RepairChannel } from '../../../../src/core/anti-entropy/repair-channel.ts'
 import { emptyRepairResult } from '../../../../src/core/contract/repair-result.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { MemoryPlan } from '../../../../src/core/map/memory-plan.ts'
@@ -12,7 +12,7 @@ describe('the count of the keys that a session has changed', () => {
     const result = emptyRepairResult()
     const plan = new MemoryPlan({ heapShareBytes, budgetBytes: Infinity, hasHardLimits: false })
     const host = { quarantinedItemCount: () => 0, replica: { memory: { plan } } }
-    const progress = new SessionProgress({ result, host } as SessionChannel, {} as PeerView, 0)
+    const progress = new RepairProgress({ result, host } as RepairChannel, {} as PeerView, 0)
     return (keys) => {
       progress.recordSupersededItems(keys.map((key) => ({ key }) as Item))
       return result.keysChanged

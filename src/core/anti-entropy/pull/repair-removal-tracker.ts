@@ -20,7 +20,7 @@ import { encodeWatermarks } from '../../map/watermarks/watermarks.ts'
 import type { WriteOrderWatermarks } from '../../map/watermarks/watermarks.ts'
 import type { Exposure } from '../../wire/messages.ts'
 
-export class SessionRemovalTracker {
+export class RepairRemovalTracker {
   readonly session: number
   /** Whether the session's pull preserves write order, so that its messages carry watermarks. */
   readonly isOrdered: boolean

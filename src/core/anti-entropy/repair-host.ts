@@ -49,7 +49,7 @@ export interface PeerReportChecks {
 }
 
 /** The phases to run after a digest comparison. They depend on earlier sessions with this peer. */
-export interface SessionPlan {
+export interface RepairPlan {
   pull: boolean
   /** Which items to reconcile. `settled`: only those without expiry and too old to be in flight. */
   ranges: 'none' | 'settled' | 'all'
@@ -75,7 +75,7 @@ export interface DivergenceListener {
   recordUnmatchedDots(unmatched: readonly Dot[], isExhaustive: boolean): void
 }
 
-export interface SessionHost extends PeerReportChecks {
+export interface RepairHost extends PeerReportChecks {
   replica: Replica
   sizes: RepairSizes
   hash: Hash
@@ -96,7 +96,7 @@ export interface SessionHost extends PeerReportChecks {
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
   submit(work: CommitWork): void
-  onDigestsCompared(theirs: Digest, comparison: DigestComparison): SessionPlan
+  onDigestsCompared(theirs: Digest, comparison: DigestComparison): RepairPlan
   /**
    * Decides when a pull may start, given the pulls from other peers (`peers/parallel-pulls.ts`).
    * `isUrgent`: the pull is small, and a caller is waiting for this replica to catch up.
