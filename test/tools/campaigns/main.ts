@@ -31,6 +31,7 @@ const FILES = new Map<string, string>([
   ...IN_THIS_FOLDER.map((name) => [name, `${name}.js`] as const),
   ['faults', '../faults/faults.js'],
   ['fuzz', '../fuzz/fuzz.js'],
+  ['thresholds', '../thresholds/thresholds.js'],
   ['package-check', '../../compat/package/package.js'],
 ])
 
