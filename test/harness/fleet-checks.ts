@@ -160,7 +160,10 @@ export class FleetChecks implements Observer {
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
-    if (node.role === 'reader') return
+    if (node.role === 'reader') {
+      if (event.type === 'committed') this.#audit.skips('commits', { 'reader-commits': true })
+      return
+    }
     if (event.type === 'committed') this.#commits.told(node)
     for (const effect of effects) {
       this.#known.twins.after(node, effect)

@@ -40,8 +40,6 @@ export interface BatchAccount {
   own: Fact[]
   /** What they replace. */
   kills: Fact[]
-  /** The same, including items that were already dead because others had replaced them. */
-  replaced: Fact[]
 }
 
 export function readBatch(batch: RawBatch, number: number): BatchAccount {
@@ -57,7 +55,6 @@ export function readBatch(batch: RawBatch, number: number): BatchAccount {
     unproven: 0,
     own: [],
     kills: [],
-    replaced: [],
   }
   for (const { key, value } of batch.puts) {
     if (key[0] === ITEM) {

@@ -23,7 +23,6 @@ import type { BatchAccount, StoredItem } from './batch-account.ts'
 import { check } from './check-failure.ts'
 import type { Account, Knowledge } from './knowledge.ts'
 import { PendingWrites, Removals } from './removals.ts'
-import { recordSuccessors } from './successors.ts'
 
 /** What broken memory claims to have seen is more than any run has. */
 const FLIPPED_DOTS_MIN = 2 ** 20
@@ -193,7 +192,6 @@ export class Commits {
   onDurable(batch: BatchAccount): void {
     for (const fact of batch.own) this.#known.facts.executed(fact)
     for (const fact of batch.kills) fact.dead = true
-    recordSuccessors(batch)
   }
 }
 

@@ -73,7 +73,8 @@ export const EXCUSES = {
   },
   'lost-disk': {
     checkers: [...HAS_ALL, 'confirmations', 'alarms', 'recovery'],
-    covers: 'a write of a node that has lost its disk, while the node under check lacks it',
+    covers:
+      'a write of a node that has lost its disk, while the node under check lacks it; the alarm for a dot that had two contents then',
     limit: 'a-disk-is-lost-before-its-writes-have-spread',
     mutant: 'R8',
   },
@@ -328,6 +329,8 @@ export const BLIND_SPOTS = {
   'after-amnesia': 'what a replica knows after it has lost data is unknown until it equals another',
   'unknown-outcome': 'a command may be durable although its client got no response',
   'unordered-scores': 'the timestamps of concurrent ZADDs are known only within bounds',
+  'reader-commits':
+    'a resync shrinks the context of a reader, so only its verdicts and reads are judged',
   'timer-due': 'any event runs the timers that are due, so its effects may not be its own',
   'bulk-message': 'a request can be the occasion to send a peer the chunk that it waits for',
   'small-messages': 'most bytes of very small messages are not data',

@@ -22,8 +22,6 @@ export interface Fact extends Dot {
   dead: boolean
   /** The acknowledged mutations that replaced it. In the end its item must be nowhere. */
   goneBy: Superseded[] | undefined
-  /** The mutations that may have replaced it, acknowledged or not, when they are durable; or nobody can tell. */
-  replacedBy: Fact[] | 'unknown' | undefined
 }
 
 /** For actors that ended before the run began, and whose items were all removed. */
@@ -33,7 +31,6 @@ const CLOSED: Omit<Fact, keyof Dot> = {
   acknowledged: false,
   dead: true,
   goneBy: undefined,
-  replacedBy: undefined,
 }
 
 export class Facts {
@@ -52,8 +49,7 @@ export class Facts {
     let facts = this.#byActor.get(actor)
     if (facts === undefined) this.#byActor.set(actor, (facts = []))
     const fresh = { item: undefined, executed: false, acknowledged: false, dead: false }
-    const superseded = { goneBy: undefined, replacedBy: undefined }
-    return (facts[counter] = { actor, counter, ...fresh, ...superseded })
+    return (facts[counter] = { actor, counter, ...fresh, goneBy: undefined })
   }
 
   drop({ actor, counter }: Dot): void {

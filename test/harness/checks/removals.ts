@@ -15,7 +15,8 @@ import type { BatchAccount } from './batch-account.ts'
 import { check, CheckFailure } from './check-failure.ts'
 import type { Fact } from './facts.ts'
 import type { Account, Knowledge } from './knowledge.ts'
-import { hasSuccessor, successorsOf } from './successors.ts'
+import { covers, withSuccessors } from './mutations.ts'
+import type { Mutation } from './mutations.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -36,10 +37,6 @@ export class Removals {
     // Of two contents of a dot, the one that is held here.
     const item = node.live.replica.held(fact.actor, fact.counter) ?? fact.item
     const observed = writes.observe(fact, item?.key)
-    // The facts do not say what a reused dot holds.
-    const isByTwin = observed && this.#known.twins.has(node.live.actor ?? '')
-    if (this.#known.fleet.audit.excuses({ 'reused-dots': isByTwin })) fact.replacedBy = 'unknown'
-    if (observed) read.replaced.push(fact)
     if (fact.dead) return
     if (observed) {
       read.kills.push(fact)
@@ -121,21 +118,21 @@ export class Removals {
     ).length
   }
 
-  /** The node has just come to take `dot` for dead. */
+  /** The node has just come to take `dot` for dead. A value with an expiry needs no successor, and `check` judges one that has none. */
   checkSurvivors(node: SimNode, dot: Dot): void {
-    const fact = this.#known.facts.get(dot)
-    if (fact?.item === undefined || hasSuccessor(fact, node.live.replica.context)) return
-    const chain = [fact, ...successorsOf(fact)]
+    const { audit, mutations } = this.#known.fleet
+    const mutation = mutations.get(dot)
+    if (mutation?.item === undefined) return
+    const chain = withSuccessors(mutation)
+    const explains = (one: Mutation): boolean =>
+      one.item === undefined || one.item.expiry > 0 || (one !== mutation && covers(node, one))
+    if (chain.length === 1 || chain.some(explains)) return
     if (chain.some(({ actor }) => this.#known.excuses(node, actor))) return
     // A replica that has lost it or its successor from its memory reports that as deleted (R13).
-    const isLost = (one: Fact): boolean => this.#known.forgotten.has(dotToLookupKey(one))
-    check(
-      this.#known.fleet.audit.excuses({ 'bad-memory': chain.some(isLost) }),
-      'survivors',
-      () => {
-        return `${node.id} has ${short(fact)} of ${fact.item!.key} removed, and nothing of what replaced it has come (R5)`
-      },
-    )
+    const isLost = (one: Dot): boolean => this.#known.forgotten.has(dotToLookupKey(one))
+    check(audit.excuses({ 'bad-memory': chain.some(isLost) }), 'survivors', () => {
+      return `${node.id} has ${short(dot)} of ${mutation.item!.key} removed, and nothing of what replaced it has come (R5)`
+    })
   }
 }
 

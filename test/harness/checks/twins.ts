@@ -18,6 +18,8 @@ export class Twins {
   readonly #actors = new Set<string>()
   /** Dots that got two contents, with these. */
   readonly #conflicts = new Map<Fact, Item[]>()
+  /** Those of which one content may have been lost with a disk since. */
+  readonly #beforeLostDisk = new Set<Fact>()
   /** Dots that were reported, and nodes that reported all of theirs. */
   readonly #told = new Set<string | SimNode>()
   /** Dots with two contents of which a node held one when it was stopped. */
@@ -42,9 +44,8 @@ export class Twins {
     this.#actors.add(actor)
   }
 
-  /** One of two contents may be lost with a disk. */
   diskLost(): void {
-    this.#conflicts.clear()
+    for (const fact of this.#conflicts.keys()) this.#beforeLostDisk.add(fact)
   }
 
   stopped(node: SimNode): void {
@@ -90,6 +91,7 @@ export class Twins {
     const { item, dead } = fact
     if (item === undefined || dead) fact.item = decoded(stored)
     else if (this.#fleet.peers.some((node) => holdsOther(node, stored))) {
+      this.#beforeLostDisk.delete(fact)
       this.#conflicts.set(fact, [...(this.#conflicts.get(fact) ?? [item]), decoded(stored)])
     }
   }
@@ -101,8 +103,8 @@ export class Twins {
   checkTold(node: SimNode, nowWall: number): void {
     for (const [fact, contents] of this.#conflicts) {
       const isGone = fact.dead || contents.every((item) => isPast(item, node, nowWall))
-      const isFine =
-        this.isTold(fact) || this.#fleet.audit.excuses({ 'conflict-unreported': isGone })
+      const excuses = { 'conflict-unreported': isGone, 'lost-disk': this.#beforeLostDisk.has(fact) }
+      const isFine = this.isTold(fact) || this.#fleet.audit.excuses(excuses)
       check(isFine, 'alarm', () => {
         return `${short(fact)} has two contents, and nobody has said so`
       })
