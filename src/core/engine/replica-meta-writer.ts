@@ -31,6 +31,7 @@ export class ReplicaMetaWriter {
   readonly #engine: EngineContext
   readonly #deps: Dependencies
   readonly #meta: ReplicaMeta
+  #isCommitRequested = false
 
   constructor(engine: EngineContext, meta: ReplicaMeta, deps: Dependencies) {
     this.#meta = meta
@@ -62,7 +63,7 @@ export class ReplicaMetaWriter {
 
   get #isPulling(): boolean {
     for (const { session } of this.#engine.peers.values())
-      if (session?.activePull !== undefined) return true
+      if (session?.activePull?.expectsChunks === true) return true
     return false
   }
 
@@ -82,8 +83,9 @@ export class ReplicaMetaWriter {
    */
   afterEvents(): void {
     this.#clearDataLossIfRepaired()
-    const { completeness, options, replica, commits } = this.#engine
-    if (replica.storedContext.isLagging && commits.isIdle && !this.#isPulling) this.requestCommit()
+    const { completeness, options, replica } = this.#engine
+    if (replica.storedContext.isLagging && !this.#isCommitRequested && !this.#isPulling)
+      this.requestCommit()
     const intervalMs =
       options.members?.hasLeaves === true ? PERSIST_INTERVAL_WITH_LEAVES_MS : PERSIST_INTERVAL_MS
     const lagMs = completeness.syncedAsOf - this.#meta.completeAsOf
@@ -103,11 +105,12 @@ export class ReplicaMetaWriter {
 
   /** Queues a commit that stores only the metadata. */
   requestCommit(): void {
+    this.#isCommitRequested = true
     this.#engine.submit({
       bytes: 0,
       needsSync: true,
       run: (change) => change.forceCommit(),
-      done: () => undefined,
+      done: () => void (this.#isCommitRequested = false),
     })
   }
 }

@@ -57,6 +57,8 @@ export class PullPhase {
   readonly startedAt: number
   /** Whether this pull requests some of the same dots as a slower pull from another peer. */
   duplicatesSlowerPull = false
+  /** False once the last message of a pull has arrived, which may be before its last commit. */
+  expectsChunks = false
   #receivedBytes = 0
   readonly #channel: RepairChannel
   readonly #peerView: PeerView
@@ -125,6 +127,7 @@ export class PullPhase {
     const { id, host } = this.#channel
     const { context, memory, bytes } = host.replica
     memory.retrySkippedItems(bytes)
+    this.expectsChunks = true
     this.#pull = new PullInitiator(id, this.#options, host.replica, host.sizes)
     this.#channel.sendRequest('pullRequest', this.#pull.buildFirstRequest(context))
   }
@@ -333,6 +336,7 @@ export class PullPhase {
   }
 
   #onPullEnd(pull: PullInitiator, isPeerFullySynced: boolean): void {
+    this.expectsChunks = pull.hasMoreBuckets
     if (this.peerWatermarks !== undefined)
       this.#commitPullResult(pull, this.peerWatermarks, this.#takeBufferedChunks())
     else if (!pull.hasMoreBuckets) this.#commitDeadDots()
