@@ -48,6 +48,11 @@ function integer(least: number, most = Number.MAX_SAFE_INTEGER): Reader {
   return createRangeChecker(wanted, (n) => Number.isInteger(n) && n >= least && n <= most)
 }
 
+/** An infinite bound excludes nothing, so it is the same as none. */
+function orUnbounded(read: Reader, infinite = Infinity): Reader {
+  return (value, name) => (value === infinite ? undefined : read(value, name))
+}
+
 /** A score, or a time that the client keeps itself. Either may be infinite, and a time may have passed. */
 const anyNumber = createRangeChecker('a number', (value) => !Number.isNaN(value))
 const index = createRangeChecker('an integer', Number.isSafeInteger)
@@ -101,7 +106,7 @@ const CALL = { deadlineMs: anyNumber, signal }
 const CONFIRM = { wait: integer(1, PEERS_WAITED_FOR_MAX), timeoutMs, ...CALL }
 const TTL = { ttlMs, fixed: parseBooleanOption }
 const ANY_READ = { allowBehind: parseBooleanOption, ...CALL }
-const AWAITED = { after: text, staleMs: integer(0), timeoutMs }
+const AWAITED = { after: text, staleMs: orUnbounded(integer(0)), timeoutMs }
 const READ = { ...AWAITED, ...ANY_READ }
 const READ_GUARANTEES = ['after', 'staleMs']
 
@@ -122,8 +127,8 @@ const RANGE: Signature = {
   before: 1,
   options: {
     ...GET.options,
-    start: index,
-    stop: index,
+    start: orUnbounded(index, -Infinity),
+    stop: orUnbounded(index),
     reverse: parseBooleanOption,
     // For a list, these get WRONG_KIND.
     from: anyNumber,
@@ -137,7 +142,7 @@ const QUERY = {
   before: text,
   reverse: parseBooleanOption,
   after: text,
-  limit: integer(1),
+  limit: orUnbounded(integer(1)),
   delimiter: text,
   where: conditions,
   whereJson: conditions,

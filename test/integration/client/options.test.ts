@@ -144,6 +144,17 @@ describeOneMap(
       assert.match(String(warnings), /looks like a token/)
     })
 
+    it('an infinite bound is no bound', async () => {
+      await map.rpush('all/list', 'a', 'b')
+      await map.zadd('all/zset', { a: 1, b: 2 })
+      const whole = { start: -Infinity, stop: Infinity, staleMs: Infinity }
+      assert.deepEqual(await map.lrange('all/list', whole), ['a', 'b'])
+      assert.equal((await map.zrange('all/zset', whole)).length, 2)
+      assert.equal(await map.get('all/absent', { staleMs: Infinity }), undefined)
+      assert.equal(await map.count('all/', { limit: Infinity }), 2)
+      assert.equal((await collect(map.list('all/', { limit: Infinity }))).length, 2)
+    })
+
     it('a call refuses a guarantee that it cannot give, and writes nothing', async () => {
       const refused = { code: 'BAD_REQUEST', message: /does not take/ }
       await assert.rejects(collect(map.list('', { staleMs: 5 } as object)), refused)
