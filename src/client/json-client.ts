@@ -152,7 +152,10 @@ export class JsonClient<T, Input = T> {
       )
     }
     if (patch.roundedAt)
-      refuse(patch.roundedAt, 'is a long number that has moved, and JavaScript has rounded it')
+      refuse(
+        patch.roundedAt,
+        'is a long number, or has one, that JavaScript has rounded, and its stored digits cannot be traced',
+      )
     const output = await this.#parse(key, patch.text)
     const ignored = patch.findIgnored(output)
     if (ignored) refuse(ignored, 'is computed by the schema, so its change would be lost')

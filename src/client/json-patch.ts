@@ -17,6 +17,12 @@ interface Base {
   seen: unknown
 }
 
+/** The old element that an element of a new array comes from. */
+interface Match {
+  base: Base | undefined
+  isEqual: boolean
+}
+
 type Path = readonly (string | number)[]
 
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
@@ -117,22 +123,52 @@ export class JsonPatch {
         ? stored.map((one, at) => ({ stored: one, seen: seen[at] as unknown }))
         : [],
     )
-    const texts = matchElements(value, elements).map(
-      (base, at) =>
+    const matches = matchElements(value, elements)
+    const guessed = this.#findGuessed(matches, elements)
+    if (guessed >= 0) this.roundedAt ??= [...path, guessed]
+    const texts = matches.map(
+      ({ base }, at) =>
         this.#format(value[at], base === undefined ? [] : [base], [...path, at]) ?? 'null',
     )
     return `[${texts.join(',')}]`
   }
+
+  /**
+   * Elements can look equal only because their numbers are rounded. If some of them are changed or
+   * removed, nothing tells which are left. Returns the index of such a match, or -1.
+   */
+  #findGuessed(matches: readonly Match[], old: readonly Base[]): number {
+    if (!this.hasRoundedNumbers) return -1
+    const digitsOf = ({ stored, seen }: Base): string => {
+      const shown = new Set(fingerprintOf(seen).match(STRING_OR_NUMBER)?.map(Number))
+      const tokens = formatStored(stored!).match(STRING_OR_NUMBER) ?? []
+      return tokens.filter((one) => this.#rounded.has(+one) && shown.has(+one)).join()
+    }
+    const kept = new Set(matches.filter(({ isEqual }) => isEqual).map(({ base }) => base))
+    const ambiguous = new Set(
+      [...groupByFingerprint(old).values()]
+        .filter((twins) => !twins.every((base) => kept.has(base)))
+        .filter((twins) => twins.length > 1 && new Set(twins.map(digitsOf)).size > 1)
+        .flat(),
+    )
+    return matches.findIndex(({ base, isEqual }) => isEqual && ambiguous.has(base!))
+  }
 }
 
 /** For each element of a new array, the old one that it comes from: an equal one, or else the most similar. */
-function matchElements(values: readonly unknown[], old: readonly Base[]): (Base | undefined)[] {
-  const byText = new Map<string, Base[]>()
-  for (const base of old.toReversed()) {
-    const text = fingerprintOf(base.seen)
-    if (byText.get(text)?.push(base) === undefined) byText.set(text, [base])
-  }
-  const matches = Array.from(values, (value) => byText.get(fingerprintOf(value))?.pop())
+function matchElements(values: readonly unknown[], old: readonly Base[]): Match[] {
+  const texts = Array.from(values, fingerprintOf)
+  const groups = groupByFingerprint(old)
+  // If no element has moved, those that look equal must not take each other's stripped fields.
+  const isInPlace =
+    values.length >= old.length &&
+    texts.every(
+      (text, at) => !groups.has(text) || (at < old.length && text === fingerprintOf(old[at]!.seen)),
+    )
+  const matches = texts.map((text, at) => {
+    if (!isInPlace) return groups.get(text)?.pop()
+    return groups.has(text) ? old[at] : undefined
+  })
   const taken = new Set(matches)
   const rest = new Set(old.filter((base) => !taken.has(base)))
   const changed = [...matches.keys()].filter((at) => matches[at] === undefined)
@@ -147,7 +183,18 @@ function matchElements(values: readonly unknown[], old: readonly Base[]): (Base 
     matches[at] = best
     if (best !== undefined) rest.delete(best)
   }
-  return matches
+  const inexact = new Set(changed)
+  return matches.map((base, at) => ({ base, isEqual: !inexact.has(at) }))
+}
+
+/** Each group is in reverse order, so that `pop` takes its first element. */
+function groupByFingerprint(bases: readonly Base[]): Map<string, Base[]> {
+  const groups = new Map<string, Base[]>()
+  for (const base of bases.toReversed()) {
+    const text = fingerprintOf(base.seen)
+    if (groups.get(text)?.push(base) === undefined) groups.set(text, [base])
+  }
+  return groups
 }
 
 function fingerprintOf(value: unknown): string {

@@ -69,6 +69,29 @@ describe('a typed update', () => {
     assert.equal(text, cart(line('c'), line('b', 2)))
   })
 
+  it('keeps the stripped fields of equal elements apart if one of them changes', async () => {
+    const schema = z.array(z.object({ n: z.number() }))
+    const text = await update(schema, ['[{"n":1,"by":"a"},{"n":1,"by":"b"}]'], ([all]) => {
+      all![0]!.n++
+      return all
+    })
+    assert.equal(text, '[{"n":2,"by":"a"},{"n":1,"by":"b"}]')
+  })
+
+  it('does not guess which of two long numbers is left if both are rounded alike', async () => {
+    const twin = `${BigInt(LONG) - 1n}`
+    const schema = z.array(z.unknown())
+    for (const text of [`[${LONG},${twin},5]`, `[{"id":${LONG}},{"id":${twin}},5]`]) {
+      const removed = update(schema, [text], ([all]) => all!.slice(1))
+      await assert.rejects(removed, { code: 'INVALID_VALUE', message: /0 .*long number/ })
+      assert.equal(await update(schema, [text], ([all]) => all!.slice(2)), '[5]')
+      const both = await update(schema, [text], ([all]) => all!.slice(0, 2))
+      assert.equal(both, text.replace(',5]', ']'))
+    }
+    const repeated = await update(schema, [`[${LONG},${LONG}]`], ([all]) => all!.slice(1))
+    assert.equal(repeated, `[${LONG}]`)
+  })
+
   it('takes each part from the sibling that has it', async () => {
     const text = await update(Cart, [cart(line('a')), cart(line('b'))], (all) => ({
       items: all.flatMap(({ items }) => items),
