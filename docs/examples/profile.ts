@@ -10,7 +10,7 @@ import { createHash } from 'node:crypto'
 import { connect, HearsayError } from 'hearsay/client'
 import type { Client, Session, Siblings } from 'hearsay/client'
 
-const COOKIE = /(?:^|;\s*)(hearsay-\w+)=([^;]*)/g
+const COOKIE = /(?:^|;\s*)(hearsay-[0-9a-f]{12})=([^;]*)/g
 
 /** Goes on from all tokens in the header `Cookie`. There are several after parallel requests. */
 export function sessionOf(map: Client, cookies = ''): Session {

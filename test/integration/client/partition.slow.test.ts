@@ -145,7 +145,8 @@ describe('Node client: sessions on a bad day', () => {
 
   it('does not let a slow response set the cookies of the recipe back', async () => {
     const { far } = await cutOff()
-    const jar = new Map<string, string>()
+    // A cookie of the application itself is no token, and stays.
+    const jar = new Map([['hearsay-theme', 'dark']])
     async function browse(map: Client, handle: (session: Session) => Promise<unknown>) {
       const cookies = [...jar].map((pair) => pair.join('=')).join('; ')
       const session = sessionOf(map, cookies)
@@ -170,7 +171,7 @@ describe('Node client: sessions on a bad day', () => {
       assert.equal(await one.get('cart', { allowBehind: true }), 'tea'),
     )
     last()
-    assert.equal(jar.size, 1)
+    assert.deepEqual([jar.size, jar.get('hearsay-theme')], [2, 'dark'])
   })
 
   it('gets exact tokens through a proxy that drops trailers', async () => {
