@@ -32,6 +32,8 @@ export interface Pending extends PipelinedCommand<Reply> {
 
 const BATCH_COMMANDS_MAX = 128
 
+const ignore = (): void => undefined
+
 export class Writes {
   readonly #port: MapPort
   readonly #acks: ReplicaAcks
@@ -39,8 +41,11 @@ export class Writes {
   /** How many requests were submitted, and the number of the latest one that has begun to run. */
   #submitted = 0
   #begun = 0
-  /** Resolves when all requests so far have ended. */
-  #ended: Promise<unknown> | undefined
+  /**
+   * Resolves when all requests so far have ended. It must not hold their outcome: the stack of an error reply refers to its
+   * request, and that to the promise before it, so all refused writes in a row would stay in memory.
+   */
+  #ended: Promise<void> | undefined
 
   constructor(map: MapPort, acks: ReplicaAcks) {
     this.#port = map
@@ -99,7 +104,7 @@ export class Writes {
         return toFailure(error)
       },
     )
-    this.#ended = outcome
+    this.#ended = outcome.then(ignore, ignore)
     return outcome
   }
 }

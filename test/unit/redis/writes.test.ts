@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { MUTATION_OVERHEAD_BYTES } from '../../../src/core/commits/work.ts'
 import { dialogues } from '../../harness/redis-dialogues.ts'
+import { liveBytes } from '../../harness/live-memory.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
 import { HearsayError } from '../../../src/errors.ts'
@@ -89,6 +90,19 @@ describe('writes of a Redis client', () => {
     // The core adds the overhead of one write by itself.
     const bytes = 128 * 'DELa'.length + 127 * MUTATION_OVERHEAD_BYTES
     assert.deepEqual(sizes, [bytes, bytes])
+  })
+
+  it('do not stay in memory after they were refused, although the client stays connected', async () => {
+    redis.driver.submitCommand = () =>
+      Promise.reject(new HearsayError('STORE_FAILED', 'the disk is full'))
+    const client = redis.client()
+    const [rounds, value] = [64, 'v'.repeat(512 * 1024)]
+    const before = liveBytes()
+    for (let round = 0; round < rounds; round++)
+      assert.equal(await client.say(`SET a ${value}`), '-MISCONF the disk is full')
+    const kept = liveBytes() - before
+    assert.ok(kept < (rounds * value.length) / 4, `${kept} bytes are kept`)
+    assert.equal(await client.say('PING'), '+PONG')
   })
 
   it('are rejected when memory is full, unless they free memory', async () => {
