@@ -5,8 +5,14 @@ import { daemonCommand } from '../cli/hearsayd/daemon-flags.ts'
 import { program } from '../cli/program.ts'
 import { extraHelpText, parametersOf, subcommandsOf } from './help-parts.ts'
 
+/** An option that this many commands have with the same text is explained once. */
+const SHARED_BY_MIN = 10
+
+type Parameter = ReturnType<typeof parametersOf>[number]
+
 export function cliReferenceBlocks(): string[] {
   const hearsay = program()
+  const shared = findSharedOptions(subcommandsOf(hearsay))
 
   const groups = new Map<string, Command[]>()
   for (const command of subcommandsOf(hearsay).filter(({ parent }) => parent === hearsay)) {
@@ -20,11 +26,16 @@ export function cliReferenceBlocks(): string[] {
     [...groups]
       .map(([heading, all]) => `- **${heading}:** ${all.map(renderLink).join(', ')}`)
       .join('\n'),
-    ...renderCommand(daemonCommand(), 2),
-    ...renderCommand(hearsay, 2),
+    ...renderCommand(daemonCommand(), 2, shared),
+    ...renderCommand(hearsay, 2, shared),
+    '### Shared options',
+    'A command that has some of these names them after "Also".',
+    [...shared].join('\n'),
     ...[...groups].flatMap(([heading, all]) => [
       `## ${heading}`,
-      ...all.flatMap((one) => [one, ...subcommandsOf(one)]).flatMap((one) => renderCommand(one, 3)),
+      ...all
+        .flatMap((one) => [one, ...subcommandsOf(one)])
+        .flatMap((one) => renderCommand(one, 3, shared)),
     ]),
   ]
 }
@@ -37,11 +48,29 @@ function renderLink(command: Command): string {
   return `[${command.name()}](#${fullName(command).replaceAll(' ', '-')})`
 }
 
-function renderCommand(command: Command, level: number): string[] {
-  // A list and no table: one longer description would change the padding of every row.
-  const parameters = parametersOf(command)
-    .filter(({ about }) => about !== '')
-    .map(({ term, about }) => `- \`${term}\`: ${escapeMarkdown(about)}`)
+/** A list item and no table row: one longer description would change the padding of every row. */
+function renderParameter({ term, about }: Parameter): string {
+  return `- \`${term}\`: ${escapeMarkdown(about)}`
+}
+
+/** Returns their list items. */
+function findSharedOptions(commands: readonly Command[]): Set<string> {
+  const items = commands
+    .flatMap((command) => parametersOf(command))
+    .filter(({ term, about }) => term.startsWith('--') && about !== '')
+    .map(renderParameter)
+  return new Set(
+    items.filter((item) => items.filter((one) => one === item).length >= SHARED_BY_MIN),
+  )
+}
+
+function renderCommand(command: Command, level: number, shared: ReadonlySet<string>): string[] {
+  const all = parametersOf(command).filter(({ about }) => about !== '')
+  const parameters = all.map(renderParameter).filter((item) => !shared.has(item))
+  const flags = all
+    .filter((one) => shared.has(renderParameter(one)))
+    .map(({ term }) => `\`${term.split(' ', 1)[0]}\``)
+  if (flags.length > 0) parameters.push(`- [Also](#shared-options): ${flags.join(', ')}`)
   const extra = extraHelpText(command).replace(/^\n+/, '').trimEnd()
   return [
     `${'#'.repeat(level)} ${fullName(command)}`,
