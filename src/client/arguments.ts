@@ -56,7 +56,8 @@ function orUnbounded(read: Reader, infinite = Infinity): Reader {
 /** A score, or a time that the client keeps itself. Either may be infinite, and a time may have passed. */
 const anyNumber = createRangeChecker('a number', (value) => !Number.isNaN(value))
 const index = createRangeChecker('an integer', Number.isSafeInteger)
-const timeoutMs = integer(0, WAIT_MS_MAX)
+const timeoutMs = integer(0)
+const waitMs = integer(0, WAIT_MS_MAX)
 const ttlMs = createRangeChecker(
   `an integer of milliseconds above 0 and at most ${EXPIRY_MS_MAX}`,
   (value) => Number.isInteger(value) && value > 0 && value <= EXPIRY_MS_MAX,
@@ -180,7 +181,7 @@ export const SESSION: Signature = {
 
 /** `session` is synchronous, and programs catch only its calls. So those reject a number out of range. Throws BAD_REQUEST. */
 export function checkSessionRanges(options: SessionOptions): void {
-  timeoutMs(options.timeoutMs ?? 0, 'timeoutMs')
+  waitMs(options.timeoutMs ?? 0, 'timeoutMs')
   anyNumber(options.deadlineMs ?? 0, 'deadlineMs')
 }
 
@@ -382,6 +383,12 @@ function validateOptions(
     const value = given[name]
     if (value !== undefined && value !== null) options[name] = read(value, name)
     else if (value === null && (name === 'timeoutMs' || name in CALL)) delete options[name]
+  }
+  if (known.timeoutMs === timeoutMs && Number(options.timeoutMs) > WAIT_MS_MAX) {
+    // Programs give one large timeout to all calls. Only a call that waits for other daemons has always refused it.
+    if ((options.wait ?? options.after ?? options.staleMs) !== undefined)
+      waitMs(options.timeoutMs, 'timeoutMs')
+    options.timeoutMs = WAIT_MS_MAX
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(known, name)) continue

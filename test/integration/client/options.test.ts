@@ -155,6 +155,16 @@ describeOneMap(
       assert.equal((await collect(map.list('all/', { limit: Infinity }))).length, 2)
     })
 
+    it('only a call that waits for other daemons refuses a timeout above a minute', async () => {
+      const long = { timeoutMs: 120_000 }
+      await map.hset('long/hash', { a: '1' }, long)
+      for (const client of [map, map.session()])
+        assert.deepEqual({ ...(await client.hgetall('long/hash', long)) }, { a: '1' })
+      const refused = { code: 'BAD_REQUEST', message: /^timeoutMs must be/ }
+      await assert.rejects(map.hgetall('long/hash', { ...long, staleMs: 5 }), refused)
+      await assert.rejects(map.put('long/key', 'v', { ...long, wait: 1 }), refused)
+    })
+
     it('a call refuses a guarantee that it cannot give, and writes nothing', async () => {
       const refused = { code: 'BAD_REQUEST', message: /does not take/ }
       await assert.rejects(collect(map.list('', { staleMs: 5 } as object)), refused)
