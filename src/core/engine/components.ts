@@ -132,7 +132,7 @@ export function createEngineComponents(
   const keyDeadlines = new KeyDeadlines(replica, engine.now(), notifyWatchers)
   const purge = new ExpiryPurger(engine, {
     onKeysChanged: notifyWatchers,
-    mustKeepItem: (item) => compactor.shouldDeferPurge(item, engine.now()),
+    mustKeepItem: (item, dueAt) => compactor.shouldDeferPurge(item, dueAt, engine.now()),
     arePurgesTentative: () => collector.isAwaitingPeerClockCheck,
   })
   const expiredArrivals = new ExpiredOnArrivalStats(engine)

@@ -40,7 +40,7 @@ interface Dependencies {
    * item that hides the key's data once expired. That item must stay until the data is deleted, or
    * the data would reappear (`writes/compaction-scheduler.ts`).
    */
-  mustKeepItem(item: Item): boolean
+  mustKeepItem(item: Item, dueAt: number): boolean
   onKeysChanged(keys: Set<string>): void
   /**
    * Whether purges must be logged, so that they can be undone. True while no peer has confirmed the
@@ -124,9 +124,10 @@ export class ExpiryPurger {
     const last = purgeable.at(-1)
     if (last === undefined) return
     const next = { ...itemToBound(last), counter: last.counter + 1 }
-    const isDue = ({ expiry, isFixed }: Item): boolean =>
-      expiry + this.#retentionAfterExpiryMs(isFixed) < wall
-    const due = purgeable.filter((item) => isDue(item) && !this.#deps.mustKeepItem(item))
+    const due = purgeable.filter((item) => {
+      const dueAt = item.expiry + this.#retentionAfterExpiryMs(item.isFixed)
+      return dueAt < wall && !this.#deps.mustKeepItem(item, dueAt)
+    })
     const isTentative = this.#deps.arePurgesTentative()
     this.#engine.submit({
       bytes: 0,

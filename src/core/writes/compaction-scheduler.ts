@@ -273,16 +273,18 @@ export class CompactionScheduler {
    * In data format 1, an expired key's values are hidden by the item that stores its TTL. If
    * purging `item` would reveal them, schedules `cleanUpExpiredKeyTtl` and returns true.
    */
-  shouldDeferPurge(item: Item, { wall }: Now): boolean {
+  shouldDeferPurge(item: Item, dueAt: number, { wall }: Now): boolean {
     const subkey = isSubkey(item.key) ? parseSubkey(item.key) : undefined
     if (subkey?.tag !== 't') return false
     const { key } = subkey
-    if (!shouldCleanUpExpiredKeyTtl(createCommittedView(this.#engine.replica), key, item, wall))
+    if (
+      !shouldCleanUpExpiredKeyTtl(createCommittedView(this.#engine.replica), key, item, wall, dueAt)
+    )
       return false
     if (!this.#keysBeingCleanedUp.has(key)) {
       this.#keysBeingCleanedUp.add(key)
       this.#writes.submitMaintenanceWrite((txn) => {
-        cleanUpExpiredKeyTtl(txn, key, item)
+        cleanUpExpiredKeyTtl(txn, key, item, dueAt)
         this.#keysBeingCleanedUp.delete(key)
       })
     }

@@ -94,6 +94,13 @@ export const STORIES: readonly Story[] = [
     steps: `0: SADD k a; SADD k b; PEXPIRE k 60000 | pass 500 | 0: SREM k a | 1: SREM k b | pass 500 | 0: ${command} | pass 500`,
   })),
   {
+    name: 'a member that returns with an expired TTL of format 1 does not delete the key that was created again meanwhile',
+    nodes: 2,
+    isOld: true,
+    steps:
+      '0: INCRBY k 1; PEXPIRE k 1000 | pass 500 | stop 0 | pass 60000 | 1: SET k 7 PX 9000000 | pass 100 | start 0 | pass 60000 | expect k 7',
+  },
+  {
     name: 'DBSIZE ends a hash of format 1 with its last visible field, not with a hidden one',
     nodes: 2,
     isOld: true,

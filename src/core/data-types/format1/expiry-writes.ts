@@ -72,7 +72,7 @@ function hasTtlOfDeletedKey(txn: WriteTransaction, key: string): boolean {
 function startKeyIncarnation(txn: WriteTransaction, key: string): void {
   const { ended } = readKeyIncarnations(txn, key)
   if (ended.length > INCARNATIONS_MAX) {
-    deleteItemsOutlivingTtl(txn, key, true)
+    deleteItemsOutlivingTtl(txn, key, { includeAllValues: true })
     return writeKeyTtl(txn, key, { until: 0, live: [], ended: [] })
   }
   const endedExpiry = ended[0] ?? latestRecordedExpiry(txn.siblings(encodeSubkey(key, 't')))
@@ -148,17 +148,23 @@ export function writeKeyTtl(txn: WriteTransaction, key: string, ttl: KeyTtl, ite
   })
 }
 
+interface OutlivingOptions {
+  /** Also the values that expire with the key. */
+  includeAllValues?: boolean
+  /** When the TTL item became due for its purge. A later writer may have purged it, and recreated the key. */
+  purgeDueAt?: number
+}
+
 /**
  * Deletes the values of an expired key that would not expire with it, because their writers had not
- * seen the key's TTL. With `includeAllValues`, deletes the key's other values too. Values stored in
- * data format 2 are never deleted.
+ * seen the key's TTL. Values stored in data format 2 are never deleted.
  */
 export function deleteItemsOutlivingTtl(
   txn: WriteTransaction,
   key: string,
-  includeAllValues = false,
+  options: OutlivingOptions = {},
 ): void {
-  const outlivesTtl = matchItemsOutlivingTtl(txn, key, txn.wall, includeAllValues)
+  const outlivesTtl = matchItemsOutlivingTtl(txn, key, txn.wall, options)
   for (const name of iterateKeyAndSubkeys(txn, key, undefined, outlivesTtl)) {
     const outliving = txn.siblings(name).filter(outlivesTtl)
     if (outliving.length === 0) continue
@@ -169,21 +175,20 @@ export function deleteItemsOutlivingTtl(
 
 /**
  * Returns a predicate for the key's values that would outlive its TTL. Their writers had not seen
- * the TTL, so their expiries encode none of the key incarnations that the TTL lists.
- *
- * With `includeAllValues`, the predicate matches the key's other values too. It never matches
- * tombstones, or values stored in data format 2.
+ * the TTL, so their expiries encode none of the key incarnations that the TTL lists. It never
+ * matches tombstones, or values stored in data format 2.
  */
 function matchItemsOutlivingTtl(
   view: MapView,
   key: string,
   wall: number,
-  includeAllValues = false,
+  { includeAllValues = false, purgeDueAt = Infinity }: OutlivingOptions,
 ): (item: Item) => boolean {
   const { live, ended } = findLiveAndEndedIncarnations(view.siblings(encodeSubkey(key, 't')), wall)
   const incarnationIds = extractKeyIncarnationIds([...live, ...ended])
   return (item) =>
     item.incarnation === undefined &&
+    item.ms <= purgeDueAt &&
     (includeAllValues || (isVisible(item, wall) && !isInKeyIncarnations(item, incarnationIds))) &&
     !isTombstone(item)
 }
@@ -197,11 +202,12 @@ export function shouldCleanUpExpiredKeyTtl(
   key: string,
   ttlItem: Item,
   wall: number,
+  purgeDueAt: number,
 ): boolean {
   if (findLiveAndEndedIncarnations([ttlItem], wall).ended.length > 0) return true
   // If the key was recreated or got a later TTL, its values are live and need no cleanup.
   if (!isKeyTtlExpired(view, key, wall)) return false
-  const outlivesTtl = matchItemsOutlivingTtl(view, key, wall)
+  const outlivesTtl = matchItemsOutlivingTtl(view, key, wall, { purgeDueAt })
   for (const name of iterateKeyAndSubkeys(view, key, undefined, outlivesTtl)) {
     if (view.siblings(name).some(outlivesTtl)) return true
   }
@@ -216,8 +222,13 @@ export function shouldCleanUpExpiredKeyTtl(
  *   extended their TTL. Instead `ttlItem` is replaced by a tombstone that still lists those
  *   incarnations as ended. An extended TTL lists its incarnation as live, and live wins.
  */
-export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, ttlItem: Item): void {
-  if (isKeyTtlExpired(txn, key, txn.wall)) deleteItemsOutlivingTtl(txn, key)
+export function cleanUpExpiredKeyTtl(
+  txn: WriteTransaction,
+  key: string,
+  ttlItem: Item,
+  purgeDueAt: number,
+): void {
+  if (isKeyTtlExpired(txn, key, txn.wall)) deleteItemsOutlivingTtl(txn, key, { purgeDueAt })
   const name = encodeSubkey(key, 't')
   const { ended } = findLiveAndEndedIncarnations([ttlItem], txn.wall)
   if (ended.length === 0 || !includesItem(txn.siblings(name), ttlItem)) return
