@@ -15,6 +15,7 @@ const RECOVERY_COMMENT =
   'The recovery key of a hearsay fleet. Whoever has it can replace the admin key. Keep it offline.'
 
 const PRIVATE_KEY = /(?<![0-9a-f])[0-9a-f]{128}(?![0-9a-f])/i
+const WRAPPED_PRIVATE_KEY = /(?<![0-9a-f])(?:[0-9a-f]\s*){127}[0-9a-f](?![0-9a-f])/i
 /** The digits may have been wrapped. */
 const LINEAGE = /lineage:([0-9a-f\s]*)/i
 /** Where 0.7.0 writes and reads the endorsements, in base64url. */
@@ -25,6 +26,12 @@ const Content = z.object({
   endorsements: Endorsements,
   certificate: Certificate.optional(),
 })
+
+/** The private key in lower-case hexadecimal. A key on one line counts first, because two other numbers can look like a wrapped one. */
+const privateKeyDigits = (text: string): string =>
+  ((PRIVATE_KEY.exec(text) ?? WRAPPED_PRIVATE_KEY.exec(text))?.[0] ?? '')
+    .replaceAll(/\s/g, '')
+    .toLowerCase()
 
 const formatKey = (key: PrivateKey, comment: string): string =>
   `# ${comment}\n${Buffer.from(key.raw).toString('hex')}\n`
@@ -56,7 +63,7 @@ export async function parsePrivateKey(
   expected?: PublicKey,
 ): Promise<PrivateKey | undefined> {
   try {
-    const key = privateKeyFromRaw(Buffer.from(PRIVATE_KEY.exec(text)?.[0] ?? '', 'hex'))
+    const key = privateKeyFromRaw(Buffer.from(privateKeyDigits(text), 'hex'))
     // A key with a damaged private half can be decoded, and would sign records that no member takes.
     await verify(expected ?? key.publicKey, 'record', await sign(key, 'record', {}))
     return key
@@ -67,7 +74,7 @@ export async function parsePrivateKey(
 
 /** Whether the text has the private key of `admin`, which ends with the public one. It does not check the private half. */
 export const hasKeyOf = (text: string, admin: PublicKey): boolean =>
-  PRIVATE_KEY.exec(text)?.[0].toLowerCase().endsWith(keyToText(admin)) === true
+  privateKeyDigits(text).endsWith(keyToText(admin))
 
 /** The lineage in the file of an admin key. `missing`: the file does not say whether the key has one. */
 export async function parseAdminLineage(
@@ -77,8 +84,11 @@ export async function parseAdminLineage(
   const admin = keyToText(publicKey)
   try {
     const comment = LINEAGE_COMMENT.exec(text)?.[1]
+    const content = parseContent(text)
+    // Without this check, a recovery key that the first admin key has certified would pass for a first admin key.
+    if (content !== undefined && content.admin !== admin) return 'damaged'
     const endorsements =
-      parseContent(text)?.endorsements ??
+      content?.endorsements ??
       (comment && parseJson(Endorsements, Buffer.from(comment, 'base64url'), 'lineage'))
     // An unchanged file of 0.7.0 or earlier has no lineage only if it is the first key.
     if (!endorsements) return text.includes(ADMIN_COMMENT) ? new Lineage(admin, []) : 'missing'

@@ -4,7 +4,7 @@
  */
 import { HearsayError } from '../errors.ts'
 import type { Certified } from './lineage.ts'
-import { parseCertified, parsePrivateKey } from './private-key-file.ts'
+import { parseAdminLineage, parseCertified, parsePrivateKey } from './private-key-file.ts'
 import type { Roster } from './roster.ts'
 import { keyToText, labelOf } from './signed.ts'
 import type { Endorser } from './successor.ts'
@@ -33,8 +33,14 @@ export async function prepareRecovery(
   const ofPeer = shown.get(publicKey)
   const base = (certificate && { lineage, certificate }) ?? inFile ?? ofPeer
   if (base === undefined) {
+    const found = await parseAdminLineage(text, key)
+    if (typeof found !== 'string') throw refusal('the file is an admin key, not a recovery key')
+    const fault =
+      found === 'missing'
+        ? 'the file lacks its line "lineage:"'
+        : 'the line "lineage:" is damaged in the file'
     throw refusal(
-      'this roster has no recovery key, and the file lacks its line "lineage:". Use the whole file, or start this daemon, and run "hearsay fleet rotate-key --recovery-key FILE" when a machine of the fleet has dialled it. ' +
+      `this roster has no recovery key, and ${fault}. Use the whole file, or start this daemon, and run "hearsay fleet rotate-key --recovery-key FILE" when a machine of the fleet has dialled it. ` +
         'If the fleet has no recovery key, and its admin key is lost: "hearsay fleet init --new-key"',
     )
   }

@@ -26,6 +26,7 @@ const WAYS: Record<string, (text: string) => string> = {
   'on one line': (text) => text.replaceAll('\n', ' '),
   'with a wrapped lineage': (text) =>
     text.replace(/(?<=lineage: )\w+/, (digits) => digits.replaceAll(/.{60}/g, '$&\n')),
+  'wrapped at 72 columns': (text) => text.replaceAll(/.{72}/g, '$&\r\n  '),
 }
 
 async function secondKey() {
@@ -76,7 +77,20 @@ describe('a key file', () => {
       prepareRecovery(roster, await recoveryFileOf(await Machine.found())),
       /another fleet/,
     )
-    await assert.rejects(prepareRecovery(roster, file), /lacks its line/)
     await assert.rejects(prepareRecovery(roster, 'password'), /damaged/)
+  })
+
+  it('of the recovery key says whether its lineage is missing or damaged', async () => {
+    const hub = await Machine.found()
+    const file = await recoveryFileOf(hub)
+    await assert.rejects(prepareRecovery(hub.roster, withoutLineage(file)), /lacks its line/)
+    await assert.rejects(prepareRecovery(hub.roster, file.slice(0, -20)), /"lineage:" is damaged/)
+  })
+
+  it('of one key is not taken for that of the other', async () => {
+    const hub = await Machine.found()
+    await assert.rejects(prepareRecovery(hub.roster, (await secondKey()).file), /is an admin key/)
+    const file = await recoveryFileOf(hub)
+    assert.equal(await parseAdminLineage(file, (await parsePrivateKey(file))!), 'damaged')
   })
 })
