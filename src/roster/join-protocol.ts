@@ -133,6 +133,10 @@ export function createJoinEncrypter(
 const FOREIGN =
   'the daemon at the address of the ticket does not know it: the ticket belongs to another fleet, to an earlier roster, or to another member'
 
+/** The handshake of a join proves the secret of the ticket, not the network key. */
+const OTHER_SECRET =
+  'the handshake failed. The daemon there knows the ticket, but may have another secret for it, as after a change of the admin key. If this repeats, ask for a new ticket.'
+
 const NO_REDEEMER =
   'the daemon at the address of the ticket knows its secret, but is not the member that may redeem it'
 
@@ -227,10 +231,11 @@ function joinFailedError({ addresses }: Ticket, error: unknown): TransientJoinEr
   if (all.includes(FOREIGN) || all.includes(`negotiate ${JOIN_PROTOCOL}`)) {
     return new TransientJoinError('TICKET_REFUSED', FOREIGN)
   }
+  const { reason, kind } = classifyDialError(error)
   return new TransientJoinError(
     'CONNECT_FAILED',
     `only the daemon that made the ticket, or its successor, can redeem it, and it cannot be reached at ${addresses.join(', ')}: ` +
-      classifyDialError(error).reason,
+      (kind === 'network-key' ? OTHER_SECRET : reason),
     { cause: error },
   )
 }

@@ -61,6 +61,12 @@ function describe(roster: Roster, loss: Loss): Pick<LostChangeView, 'name' | 'te
     case 'drop':
       return { name: loss.map, text: `the drop of the map ${loss.map}` }
     case 'machine': {
+      // A hub that was lost has the name of its successor.
+      if (
+        !loss.isLeaf &&
+        roster.members().some(({ name, peer }) => name === loss.name && peer !== loss.peer)
+      )
+        return { name: loss.name, text: `another member called ${loss.name} (${loss.peer})` }
       const own = loss.ownMapBytes === undefined ? '' : ' with its own map'
       return { name: loss.name, text: `the ${loss.isLeaf ? 'leaf' : 'member'} ${loss.name}${own}` }
     }

@@ -200,12 +200,21 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
     ...(refused !== undefined && { refused }),
   }
   const withDaemon = refused === undefined ? (leaf ? withMaps : withRoster) : withReview
-  const [{ members, leaves = [], maps = [] }, made] = await withDaemon(
+  const [{ members, leaves = [], maps = [], refused: refusals = [] }, made] = await withDaemon(
     options,
     async (client) => [await client.roster(), await client.invite(request)] as const,
   )
   if (options.json === true) return printJson(made)
-  if (refused !== undefined) return printLine(`${made.name} is let in when it next connects`)
+  if (refused !== undefined) {
+    // A device shows only the id of its ticket, so the member cannot tell which key has derived the secret.
+    const isUnknown = refusals.some(
+      (one) => one.id === refused && one.kind === 'ticket' && one.name === undefined,
+    )
+    const condition = isUnknown
+      ? ', if its ticket was made with the present admin key. Otherwise it needs a new ticket'
+      : ''
+    return printLine(`${made.name} is let in when it next connects${condition}`)
+  }
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
   printIfTerminal(
     `run this on the new machine, with --service at its end if that has the systemd unit; it works ${times}, within ${formatTimeSpan(request.ttlMs)}. Keep it secret`,

@@ -72,6 +72,11 @@ function findChanges(all: readonly LostChangeView[], text: string): LostChangeVi
     isPattern ? kind === 'machine' && matchesMapPattern(text, name) : [id, name].includes(text),
   )
   if (found.length === 1 || (isPattern && found.length > 0)) return found
+  if (found.length === 0 && text === 'all')
+    throw new HearsayError(
+      'BAD_ARGUMENT',
+      'only --dismiss takes "all", because a report may be a lie: give --accept the id or name of each change',
+    )
   const message =
     found.length === 0
       ? `no lost change is called ${JSON.stringify(text)}: "hearsay fleet review" lists all`

@@ -27,13 +27,18 @@ export const adminKeyCheck: Check = {
       (recoveryKey === undefined
         ? '. Without a recovery key: "hearsay fleet init --new-key", after which every machine must join again'
         : '')
+    // A recovery here would leave out the machines that only the later roster lists.
+    const whyNotAdopted =
+      laterKeySigner === undefined
+        ? 'its roster does not list this member. If that machine has replaced your hub, change no key here: "hearsay fleet review" there lets this member in, unless you have removed it'
+        : `the removed ${laterKeySigner} has signed it`
     const tooOld = pending.filter((one) => one.tooOld)
     const texts = [
       ...describeLosses(roster!),
       roster!.hasOldAdminKey === true &&
         'The admin key was changed on another machine, so admin.key here is void. If you did that, copy the new one here, or delete this one. If not, the key is stolen: "hearsay fleet rotate-key --recovery-key FILE".',
       laterKeyOn !== undefined &&
-        `${laterKeyOn} obeys a later admin key, which this member cannot adopt: ${laterKeySigner === undefined ? 'its roster does not list this member' : `the removed ${laterKeySigner} has signed it`}. If this hub was restored, restore it again with the current --admin-key. Otherwise, or if that key is lost or stolen: ${recovery}.`,
+        `${laterKeyOn} obeys a later admin key, which this member cannot adopt: ${whyNotAdopted}. If this hub was restored, restore it again with the current --admin-key. Otherwise, or if that key is lost or stolen: ${recovery}.`,
       hasRivalRecoveryKey === true &&
         `The admin key has named a second recovery key, and each daemon trusts the first that it has heard of: this one ${roster!.recoveryKey}. If the admin key is stolen: "hearsay fleet rotate-key --recovery-key FILE".`,
       tooOld.length > 0 &&

@@ -134,12 +134,24 @@ async function signingWithRecoveryKey(
 ): Promise<Signing> {
   const recovery = await prepareRecovery(before.roster, await readRecoveryKey(file))
   // This checks the names before anything is restored.
-  planRecoveryOf(before, without, { old, self: '', now: Date.now() })
+  try {
+    planRecoveryOf(before, without, { old, self: '', now: Date.now() })
+  } catch (cause) {
+    if (!(cause instanceof HearsayError) || cause.code !== 'UNKNOWN_PEER') throw cause
+    // The usual advice needs a running daemon.
+    const message = `--without: the backup does not list each of ${without.join(', ')}. A machine that has joined after the backup is left out anyway`
+    throw new HearsayError('UNKNOWN_PEER', message, { cause })
+  }
   return async (handover) => {
     const plan = planRecoveryOf(before, without, handover)
     const described = describePlan(before, plan, { members: [], releases: new Map() })
+    // The new machine is kept under the same name.
+    const members = described.leftOut.members.map((one) =>
+      one.peer === old.peer ? { ...one, name: `${one.name} (the old machine)` } : one,
+    )
+    const leftOut = { ...described.leftOut, members }
     const notes = [
-      ...formatKeyChangePlan({ ...described, unheard: [] }, handover.now),
+      ...formatKeyChangePlan({ ...described, leftOut, unheard: [] }, handover.now),
       'The data directory has a new admin.key. When the machines are back, "hearsay fleet review" lists what they knew and the backup lacks',
     ]
     const key = await generateKeyPair('Ed25519')
@@ -246,5 +258,7 @@ async function readAdminKey(file: string) {
   })
   const key = await parsePrivateKey(text)
   if (key === undefined) throw refusal(`${file} is damaged`)
+  if ((await parseCertified(text, key)) !== undefined)
+    throw refusal(`${file} is a recovery key: give it as --recovery-key`)
   return { key, lineage: await parseAdminLineage(text, key) }
 }

@@ -3,7 +3,7 @@
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import assert from 'node:assert/strict'
-import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { run } from '../../../src/cli/run.ts'
 import type { Daemon } from '../../../src/index.ts'
 import { RosterFiles } from '../../../src/roster/files.ts'
@@ -142,8 +142,48 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     const next = await replaceHub('--recovery-key', recoveryKey())
     await site.put(bytes('k'), bytes('1'))
     await says('new', 'doctor', /The roster lacks the member site/)
+    // A recovery on the refused member would expel the new hub.
+    await says('site', 'doctor', /obeys a later admin key.*"hearsay fleet review" there/)
+    assert.match((await type('new', 'fleet review --accept all')).err, /only --dismiss takes "all"/)
     await ok('new', 'fleet review --accept site')
     await sees(next, 'default', 'k', '1')
+  })
+
+  it('a take-over names a wrong key file or machine, and tells the old hub from the new one', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await backUp()
+    assert.match((await takeOver('--admin-key', recoveryKey())).err, /give it as --recovery-key/)
+    const recover = (...flags: string[]) => takeOver('--recovery-key', recoveryKey(), ...flags)
+    assert.match((await recover('--without', 'later')).err, /left out anyway.*UNKNOWN_PEER/)
+    assert.match((await recover()).err, /It leaves out\s+1 member: hub \(the old machine\)/)
+  })
+
+  it('a lost successor of the hub is not reported as if it were the present hub', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await backUp()
+    hub = await replaceHub()
+    await until('the leaf to list the successor', () =>
+      readFileSync(fleet.path('pump', 'roster.json'), 'utf8').includes(hub.peerId),
+    )
+    await hub.stop()
+    rmSync(fleet.path('new'), { recursive: true })
+    await replaceHub('--recovery-key', recoveryKey())
+    await says('new', 'fleet review', new RegExp(`another member called hub \\(${hub.peerId}\\)`))
+  })
+
+  it('a ticket of an earlier key cannot be renewed, and both sides say so', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await backUp()
+    const { ticket } = await fleet.admin.invite(leaf('late'))
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    const join = async () => fleet.restart('late', { ...(await anyPort()), join: ticket })
+    await assert.rejects(join(), { code: 'TICKET_REFUSED' })
+    const { id } = rosterOf(next).view()!.refused![0]!
+    assert.match(
+      await ok('new', `fleet invite late --leaf --own-map --refused ${id}`),
+      /if its ticket was made with the present admin key/,
+    )
+    await assert.rejects(join(), /another secret for it.*new ticket/)
   })
 
   it('a removed hub changes nothing', async () => {
