@@ -5,12 +5,15 @@
  */
 import type { EngineContext } from '../context/engine-context.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
+import { peerHashOfActor } from '../dots/dot.ts'
 import { NO_ISSUER, OPEN, POSITION_BYTES, UNKNOWN_WRITERS } from './session-position.ts'
 import type { SessionPosition } from '../contract/query-results.ts'
 
 export class OwnPosition {
   readonly #engine: EngineContext
   readonly #nonce: () => string
+  /** Whether this run began with own writes, but without the record that names the latest one, as after damage to the store. */
+  readonly #hasUnnamedWrites: boolean
   /** Caches: the position of the latest state, and the hash of the writers in one revision of the member list. */
   #latest: SessionPosition | undefined
   #writers = { revision: -1, hash: UNKNOWN_WRITERS }
@@ -18,13 +21,18 @@ export class OwnPosition {
   constructor(engine: EngineContext, nonce: () => string) {
     this.#engine = engine
     this.#nonce = nonce
+    const { context, watermarks } = engine.replica
+    this.#hasUnnamedWrites =
+      watermarks.lastDot === undefined &&
+      [...context].some(([actor]) => peerHashOfActor(actor) === engine.peerHash)
   }
 
   get current(): SessionPosition {
     const { replica, options } = this.#engine
     const { context, changes, watermarks } = replica
-    // The latest dot of an unverified replica may not cover its earlier writes, so S3 must ask this daemon itself.
-    const writers = watermarks.state.isVerified ? this.#writersHash() : UNKNOWN_WRITERS
+    // If the latest dot may not cover this daemon's earlier writes, S3 must ask the daemon itself.
+    const isCovering = watermarks.state.isVerified && !this.#hasUnnamedWrites
+    const writers = isCovering ? this.#writersHash() : UNKNOWN_WRITERS
     const latest = this.#latest
     if (
       latest?.state === changes.state &&

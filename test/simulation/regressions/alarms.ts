@@ -230,6 +230,16 @@ export const ALARMS: Regression[] = [
     ]),
   ],
   [
+    'a session needs an issuer whose damaged store has lost the record of its latest dot (S3)',
+    formedScenario(1, { nodes: 8, endMs: 15_000, repair: { bytesPerSecond: 2_000 } }, [
+      [1, 265, write(3, put(1, 15_000), put(2, 20_000))],
+      [2, 1_507, { do: 'damage', node: 3, how: 'lose', records: 1, downMs: 3_000 }],
+      [3, 8_282, { do: 'session', session: 1, node: 3 }],
+      [4, 8_683, write(6, put(3, 8), put(4, 8))],
+      [5, 8_743, { do: 'session', session: 1, node: 2 }],
+    ]),
+  ],
+  [
     'a session with a short token needs its issuer, also when that is forgotten while it waits (S3)',
     formedScenario(740000566, { nodes: 3, writers: 2, forgetAfterMs: 10_000, endMs: 30_000 }, [
       [1, 0, { do: 'partition', side: [1], ms: 30_000 }],
