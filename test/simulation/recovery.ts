@@ -198,6 +198,8 @@ export class Recovery {
     if (causes.lostDisks.size === 0 && this.#world.isFormed) return
     this.#sim.eventually('refounding', SETTLE_MS, () => {
       if (peers.some((node) => this.#stateOf(node) !== 'syncing')) return undefined
+      // It would refuse the declaration, and forget it when its store is opened again.
+      if (peers[0]!.live.storeFailed !== undefined) return 'the store has failed'
       this.#fleet.audit.excuses({ 'no-complete-copy': true })
       this.#fleet.ask(peers[0]!, (id) => ({ type: 'found', id, isRepeated: true }))
       return 'no copy is complete'
