@@ -89,7 +89,7 @@ export class StoredContext {
           intervalsOfActor((deadDots ??= change.findDeadDots()), actor),
         )
         lagging.set(actor, after)
-        if (after === before) continue
+        if (after === before || after.length === 0) continue
       }
       if (before.length > 0) addHashToChecksum(checksum, this.#hashOf(actor, before), -1)
       const key = encodeActorKey(CONTEXT_RECORD, actor)

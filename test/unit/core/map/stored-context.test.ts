@@ -76,6 +76,12 @@ describe('a context with many gaps', () => {
     assert.deepEqual(record?.value, encodeIntervals(puller.replica.context.get(ACTOR)))
   })
 
+  it('does not delete a lagging record that was never written', () => {
+    const change = new Change(new Puller().replica)
+    change.forceCommit()
+    assert.deepEqual(encodeBatch(change, EMPTY_META, hash, true).deletes, [])
+  })
+
   it('loads as it was after any commit, also from a store that was rewritten', () => {
     const step = fc.record({
       op: fc.constantFrom('see', 'add', 'remove', 'forget', 'restart', 'rewrite'),
