@@ -17,14 +17,17 @@ const LOOPBACK = { listen: ['/ip4/127.0.0.1/tcp/0'] }
 
 /** Each `sh` block by its text, and the commands of each row of the table of losses by its first cell. */
 function proceduresOfManual(): Map<string, string[]> {
-  const blocks = PAGES.flatMap(blocksOf).filter(({ language }) => language === 'sh')
+  // A shell joins a line that ends in a backslash with the next.
+  const blocks = PAGES.flatMap(blocksOf)
+    .filter(({ language }) => language === 'sh')
+    .map(({ lines }) => lines.join('\n').replaceAll(/\\\n */g, ''))
   const table = /^\| you have .*\n.*\n((?:\|.*\n)+)/m.exec(textOf(PAGES[0]!))![1]!
   const rows = table
     .trimEnd()
     .split('\n')
     .map((row) => row.split('|').map((cell) => cell.trim()))
   return new Map([
-    ...blocks.map(({ lines }) => [lines.join('\n'), lines] as const),
+    ...blocks.map((text) => [text, text.split('\n')] as const),
     ...rows.map(
       ([, have, run]) =>
         [have!, Array.from(run!.matchAll(/`([^`]+)`/g), (found) => found[1]!)] as const,
