@@ -1,6 +1,6 @@
 /** `hearsayd`: the daemon as a program. */
 import '../util/with-resolvers.ts'
-import { useChildProcessResolver } from '../net/dial/lookup.ts'
+import { useChildProcessResolver } from '../net/connect/lookup.ts'
 import { setV8FlagsAfterStartup } from './hearsayd/engine-flags.ts'
 import { runDaemon } from './hearsayd/run-daemon.ts'
 import { flushOutput } from './output/flush.ts'

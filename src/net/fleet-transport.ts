@@ -4,57 +4,14 @@ import type { AdmissionSecret } from './admission/admission.ts'
 import type { BookEntry } from './address/address-book.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
 import type { Failure } from './dial/dial-failures.ts'
-import type { MemberImpairment } from './channels/messages.ts'
-import type { LeafObserver } from './leaves/observer.ts'
+import type { LeavesOptions } from './leaves/leaf-server.ts'
 import type { Log } from '../log.ts'
-import type { Grants, MapNetwork } from './map-network.ts'
-import type { LeafRosterPort, RosterPort } from './roster-port.ts'
+import type { MapNetwork } from './map-network.ts'
+import type { MemberView, ReportedLiveness } from './member-view.ts'
+import type { RosterPort } from './roster-port.ts'
 import type { Neighbour, PeerId, Transport } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
 import type { WebSocketTls } from './websocket/settings.ts'
-
-/** Name and version of a peer, as far as they are known. */
-export interface PeerNameAndRelease {
-  name?: string
-  release?: string
-}
-
-/** What neighbours say of daemons that the member list cannot see, because they or their neighbours keep none. */
-export interface ReportedLiveness {
-  running: ReadonlyMap<PeerId, PeerNameAndRelease>
-  /** Some of these may be back, and in `running`. */
-  lost: ReadonlySet<PeerId>
-}
-
-/** What the member list says of a peer. */
-export interface MemberView {
-  getNameAndRelease(peer: PeerId): PeerNameAndRelease
-  /** Whether some path leads to the peer. */
-  isReachable(peer: PeerId): boolean
-  /** Whether a record names the link to the peer. If it closes, the whole fleet gets new records. */
-  isLinkAdvertised?(peer: PeerId): boolean
-  /** Whether no advertised path would lead to one of these neighbours without the links to them. */
-  isCutSet?(peers: readonly PeerId[]): boolean
-  /** Whether the peer has left or was replaced. Then it is not dialled. */
-  isPermanentlyGone(peer: PeerId): boolean
-}
-
-/** What a member needs to serve leaves. */
-export interface LeavesOptions {
-  fingerprintKey: Uint8Array
-  roster: LeafRosterPort
-  grants: Grants
-  /** Bytes that a named map may hold. They bound the messages of its writers. */
-  sizeOf?: (map: string) => number
-  /**
-   * Why a leaf should prefer another member (L4 single-uplink). The result serves all leaves of one
-   * moment.
-   */
-  impairments?: () => (leaf: PeerId) => MemberImpairment | undefined
-  observer?: LeafObserver
-  /** Whether the roster lists a leaf. Members then exchange reports, also without a named map. */
-  hasLeaves?: () => boolean
-}
 
 export interface Libp2pTransportOptions {
   privateKey: PrivateKey

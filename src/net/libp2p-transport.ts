@@ -1,22 +1,27 @@
 /**
  * The transport over libp2p: TCP or WebSockets, Noise with the fleet's admission secrets, yamux, gossipsub.
  *
- * | where                | what                                                   |
- * |----------------------|--------------------------------------------------------|
- * | `admission/`         | who may connect                                        |
- * | `address/`           | addresses, and the address book                        |
- * | `discovery/`         | how peers are found, and with which ones to keep links |
- * | `dial/`              | the dial loop, and why a dial failed                   |
- * | `link/`              | messages between two peers                             |
- * | `channels/`          | the links and the gossip of named maps, and of readers |
- * | `leaves/`            | the connection of a leaf, at both ends                 |
- * | `gossip/`            | broadcasts                                             |
- * | `failure-detection/` | pings, and suspect and dead links                      |
- * | `libp2p/`            | the settings of libp2p, and its patches                |
- * | `websocket/`         | connections through proxies and web servers            |
- * | `assemble.ts`        | how these parts are connected                          |
- * | `link-event-handler.ts` | what they do when a link changes                    |
- * | `upkeep.ts`          | periodic maintenance                                   |
+ * Its parts are floors; imports point down this table (`test/unit/build/layers.test.ts`).
+ *
+ * | where                   | what                                                         |
+ * |-------------------------|--------------------------------------------------------------|
+ * | `assemble.ts`           | how the parts are connected                                  |
+ * | `upkeep.ts`             | periodic maintenance                                         |
+ * | `link-event-handler.ts` | what the parts do when a link changes                        |
+ * | `leaves/`               | the connection of a leaf, at both ends                       |
+ * | `channels/`             | the links and the gossip of named maps, and of readers       |
+ * | `dial/`                 | carries out the policy, and remembers why dials failed       |
+ * | `discovery/`            | how peers are found                                          |
+ * | `node.ts`               | the settings of libp2p                                       |
+ * | `admission/`            | who may connect                                              |
+ * | `gossip/`               | broadcasts                                                   |
+ * | `websocket/`            | connections through proxies and web servers                  |
+ * | `link/`                 | messages between two peers                                   |
+ * | `connect/`              | names, Happy Eyeballs, and the errors of a connect           |
+ * | `failure-detection/`    | pings, and suspect and dead links                            |
+ * | `libp2p/`               | the streams of libp2p, and its patches                       |
+ * | `policy/`               | when to probe, dial, replace and prune; it has no I/O        |
+ * | `address/`              | addresses, and the address book                              |
  *
  * A link is up some milliseconds after its connection. Gossip works 50 to 150 ms later; what is published before that does
  * not reach the peer.
@@ -30,11 +35,12 @@ import { assembleTransport, listen } from './assemble.ts'
 import { Channels } from './channels/channels.ts'
 import type { MapTransport } from './channels/map-transport.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
-import { connectFailedError, listenFailedError } from './dial/connect-errors.ts'
+import { connectFailedError, listenFailedError } from './connect/connect-errors.ts'
 import { DialFailures } from './dial/dial-failures.ts'
 import type { Failure } from './dial/dial-failures.ts'
 import { dialLink } from './dial/dial-link.ts'
-import type { FleetTransport, ReportedLiveness, Libp2pTransportOptions } from './fleet-transport.ts'
+import type { FleetTransport, Libp2pTransportOptions } from './fleet-transport.ts'
+import type { ReportedLiveness } from './member-view.ts'
 import { FleetGate } from './admission/gate.ts'
 import { callCatchingErrors } from './guard.ts'
 import { LeafServer } from './leaves/leaf-server.ts'

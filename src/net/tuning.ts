@@ -2,7 +2,7 @@
 import { FORGET_AFTER_MS } from './address/address-book.ts'
 import type { DialTuning } from './dial/dialler.ts'
 import type { LinksTuning } from './link/links.ts'
-import type { NodeTuning } from './libp2p/node.ts'
+import type { NodeTuning } from './node.ts'
 
 export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuning {
   /** Whether peer exchange is on. */

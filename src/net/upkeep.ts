@@ -1,9 +1,9 @@
 /** Periodic maintenance of a running transport. */
 import { peerIdFromString } from '@libp2p/peer-id'
 import { LATE_MS } from './deadlines.ts'
-import { sweepPeerStore } from './libp2p/node.ts'
+import { sweepPeerStore } from './node.ts'
 import type { Running, TransportHost } from './running.ts'
-import { pruneSurplusLinks } from './link/surplus-links.ts'
+import { pruneSurplusLinks } from './surplus-links.ts'
 
 export class TransportMaintenance {
   readonly #host: TransportHost

@@ -12,7 +12,7 @@ export function topologyOf(count: number, isLinked: (a: number, b: number) => bo
   return all.map((a) => new Set(all.filter((b) => a !== b && (isLinked(a, b) || isLinked(b, a)))))
 }
 
-/** As daemons link themselves (`src/net/discovery/neighbourhood.ts`): a ring in the order of the numbers, and random links. */
+/** As daemons link themselves (`src/net/policy/neighbourhood.ts`): a ring in the order of the numbers, and random links. */
 export function meshOf(count: number, linksWanted = TUNING_DEFAULTS.linksWanted): Topology {
   const links = Array.from({ length: count }, () => new Set<number>())
   const link = (a: number, b: number): void => {

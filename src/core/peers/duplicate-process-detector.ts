@@ -8,7 +8,7 @@
  * The process with the greater nonce exits. That is the younger process, because a nonce begins
  * with the start time (`net/admission/start-nonce.ts`). Every daemon that sees both processes must
  * reject the same one, or both would exit. So the rule ignores the order of connections, and
- * `net/admission/duplicate-identity.ts` applies it too.
+ * `net/link/duplicate-identity.ts` applies it too.
  */
 import { evictOldest } from '../base/evict-oldest.ts'
 import { toBinaryString } from '../dots/bytes.ts'

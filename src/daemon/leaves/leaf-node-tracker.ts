@@ -6,7 +6,7 @@
  */
 import type { NamedPeer } from '../../api/roster.ts'
 import type { Log } from '../../log.ts'
-import type { LeafLink, LeafObserver, ReportSession } from '../../net/leaves/observer.ts'
+import type { LeafLink, LeafObserver, ReportSession } from '../../net/leaf-observer.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import type { LeafStatusRecords } from './leaf-records.ts'

@@ -1,5 +1,5 @@
 /** The links on which members exchange what they know of leaves. */
-import type { ReportSession } from '../../net/leaves/observer.ts'
+import type { ReportSession } from '../../net/leaf-observer.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { LeafStatusRecords } from './leaf-records.ts'
 import { decode, encode, MemberMessage } from './messages.ts'

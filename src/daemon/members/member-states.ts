@@ -12,7 +12,7 @@ import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { BookEntry } from '../../net/address/address-book.ts'
 import { addressWithoutPeerId, hostOf, isLoopback } from '../../net/address/addresses.ts'
 import type { Failure } from '../../net/dial/dial-failures.ts'
-import type { PeerNameAndRelease } from '../../net/fleet-transport.ts'
+import type { PeerNameAndRelease } from '../../net/member-view.ts'
 import type { Neighbour, PeerId } from '../../net/transport.ts'
 import type { LocalNotes } from './member-file.ts'
 

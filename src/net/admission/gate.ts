@@ -2,11 +2,16 @@
 import type { Connection } from '@libp2p/interface'
 import { Admission, assertListenAllowed } from './admission.ts'
 import type { AdmissionSecret, HandshakeListener, RosterHandshakeHooks } from './admission.ts'
-import type { Libp2pTransportOptions } from '../fleet-transport.ts'
 import type { Log } from '../../log.ts'
+import type { RosterPort } from '../roster-port.ts'
 import type { PeerId, TransportCounters } from '../transport.ts'
 
-type GateOptions = Pick<Libp2pTransportOptions, 'admission' | 'listen' | 'allows' | 'roster'>
+interface GateOptions {
+  admission: AdmissionSecret[]
+  listen: string[]
+  allows?: (peer: PeerId) => boolean
+  roster?: RosterPort
+}
 
 const NOT_ALLOWED = 'it is not on the allow list'
 const NOT_LISTED = 'it is not on the roster'

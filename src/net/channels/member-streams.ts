@@ -5,7 +5,7 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import type { Log } from '../../log.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import type { LeavesOptions } from '../fleet-transport.ts'
+import type { LeafObserver } from '../leaf-observer.ts'
 import { createTransportCounters } from '../transport.ts'
 import type { PeerId, TransportCounters } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
@@ -20,7 +20,7 @@ const DOUBLINGS_MAX = 6
 export interface MemberStreamsHost {
   self: PeerId
   channels: Channels
-  options: { leaves?: Pick<LeavesOptions, 'observer' | 'hasLeaves'> }
+  options: { leaves?: { observer?: LeafObserver; hasLeaves?: () => boolean } }
   tuning: Libp2pTransportTuning
   counters: TransportCounters
   log: Log

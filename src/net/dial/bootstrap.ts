@@ -8,12 +8,12 @@
 import { isIPv6 } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import { parseAddress } from '../address/addresses.ts'
-import { classifyDialError } from './connect-errors.ts'
+import { classifyDialError } from '../connect/connect-errors.ts'
 import type { Failure } from './dial-failures.ts'
 import type { DialTuning } from './dialler.ts'
 import type { Log } from '../../log.ts'
-import { resolveName } from './lookup.ts'
-import type { Resolve } from './lookup.ts'
+import { resolveName } from '../connect/lookup.ts'
+import type { Resolve } from '../connect/lookup.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Addresses of one name that are used. */

@@ -4,8 +4,8 @@
  * This is for diagnostics and for the list of members. The dialler itself decides whom it dials next.
  */
 import { parseAddress } from '../address/addresses.ts'
-import { classifyDialError, HANDSHAKE_STALLED } from './connect-errors.ts'
-import type { FailureCause, FailureKind } from './connect-errors.ts'
+import { classifyDialError, HANDSHAKE_STALLED } from '../connect/connect-errors.ts'
+import type { FailureCause, FailureKind } from '../connect/connect-errors.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Why there is no link: a dial or a greeting failed, or one of the two had enough links. */

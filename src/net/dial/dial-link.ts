@@ -4,9 +4,9 @@ import { peerIdFromString } from '@libp2p/peer-id'
 import type { AddressBook } from '../address/address-book.ts'
 import { addressWithoutPeerId, parseAddress } from '../address/addresses.ts'
 import type { Links } from '../link/links.ts'
-import type { Node } from '../libp2p/node.ts'
+import type { Node } from '../node.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import { dialAny } from './happy-eyeballs.ts'
+import { dialAny } from '../connect/happy-eyeballs.ts'
 import type { PeerId } from '../transport.ts'
 
 interface Parts {

@@ -14,12 +14,12 @@
  */
 import type { AddressBook } from '../address/address-book.ts'
 import { addressWithoutPeerId, parseAddress } from '../address/addresses.ts'
-import { classifyDialError, mismatchedPeerIdsOf } from './connect-errors.ts'
+import { classifyDialError, mismatchedPeerIdsOf } from '../connect/connect-errors.ts'
 import type { Log } from '../../log.ts'
-import { shuffled, selectPeersToDial } from '../discovery/neighbourhood.ts'
+import { shuffled, selectPeersToDial } from '../policy/neighbourhood.ts'
 import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
-import { selectForSearch } from './search.ts'
+import { selectForSearch } from '../policy/search.ts'
 
 export interface DialTuning {
   /** Backoff after the first failure; doubles with each. */

@@ -4,7 +4,7 @@
  */
 import type { AddressBook } from '../address/address-book.ts'
 import { isLoopback, isDialable } from '../address/addresses.ts'
-import { shuffled } from '../discovery/neighbourhood.ts'
+import { shuffled } from '../policy/neighbourhood.ts'
 import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
 

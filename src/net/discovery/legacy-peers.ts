@@ -8,7 +8,7 @@
  * keep repeating to each other what was true once. Two steps reach everybody also in a fleet of hundreds.
  */
 import { isPeerId } from '../address/addresses.ts'
-import type { PeerNameAndRelease, ReportedLiveness } from '../fleet-transport.ts'
+import type { PeerNameAndRelease, ReportedLiveness } from '../member-view.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Lost peers in one field of a message: the latest. */

@@ -17,7 +17,7 @@ import { BOOK_ADDRESSES_PER_PEER_MAX } from '../address/address-book.ts'
 import { addressWithoutPeerId, isLoopback, isDialable } from '../address/addresses.ts'
 import type { Log } from '../../log.ts'
 import { Multicast } from './multicast.ts'
-import type { Node } from '../libp2p/node.ts'
+import type { Node } from '../node.ts'
 import { overrideMdnsSend } from '../libp2p/patches/mdns.ts'
 import type { PeerId } from '../transport.ts'
 

@@ -30,10 +30,10 @@ import {
   isSameMachine,
   isDialable,
 } from '../address/addresses.ts'
-import type { PeerNameAndRelease, MemberView } from '../fleet-transport.ts'
+import type { PeerNameAndRelease, MemberView } from '../member-view.ts'
 import { LegacyPeerLiveness, LOST_MAX } from './legacy-peers.ts'
 import type { Report } from './legacy-peers.ts'
-import { shuffled } from './neighbourhood.ts'
+import { shuffled } from '../policy/neighbourhood.ts'
 import { read, send } from '../libp2p/streams.ts'
 import type { PeerId } from '../transport.ts'
 

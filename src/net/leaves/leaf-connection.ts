@@ -9,7 +9,7 @@ import type { LeafRosterPort, RosterReceiver } from '../roster-port.ts'
 import { createTransportCounters } from '../transport.ts'
 import type { Neighbour, PeerId } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
-import type { LeafLink, LeafObserver, ReportSession } from './observer.ts'
+import type { LeafLink, LeafObserver, ReportSession } from '../leaf-observer.ts'
 
 /** A few round trips on a bad link. A leaf whose earlier connection is half-open waits this long. */
 const PING_MS = 3_000

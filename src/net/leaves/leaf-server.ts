@@ -7,10 +7,13 @@ import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface'
 import type { Log } from '../../log.ts'
 import type { Channels } from '../channels/channels.ts'
+import type { MemberImpairment } from '../channels/messages.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import type { LeavesOptions } from '../fleet-transport.ts'
 import { markTakenOverAndCreateError } from '../libp2p/hand-over.ts'
 import { refuseEmptyPackets } from '../libp2p/patches/empty-packets.ts'
+import type { LeafObserver } from '../leaf-observer.ts'
+import type { Grants } from '../map-network.ts'
+import type { LeafRosterPort } from '../roster-port.ts'
 import type { Neighbour, PeerId, TransportCounters } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 import { createLeafEncrypter } from './handshake.ts'
@@ -19,6 +22,23 @@ import type { LeafConnectionHost } from './leaf-connection.ts'
 
 /** Handshakes of leaves at one time. They have this limit to themselves, so a member gets in while a thousand leaves return. */
 export const LEAF_HANDSHAKES_MAX = 128
+
+/** What a member needs to serve leaves. */
+export interface LeavesOptions {
+  fingerprintKey: Uint8Array
+  roster: LeafRosterPort
+  grants: Grants
+  /** Bytes that a named map may hold. They bound the messages of its writers. */
+  sizeOf?: (map: string) => number
+  /**
+   * Why a leaf should prefer another member (L4 single-uplink). The result serves all leaves of one
+   * moment.
+   */
+  impairments?: () => (leaf: PeerId) => MemberImpairment | undefined
+  observer?: LeafObserver
+  /** Whether the roster lists a leaf. Members then exchange reports, also without a named map. */
+  hasLeaves?: () => boolean
+}
 
 export interface LeafServerHost {
   channels: Channels

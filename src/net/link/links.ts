@@ -5,10 +5,10 @@
  * other answers on the same connection. So both use the same connection without having to agree on it. The leader also
  * opens a lost link again, with backoff. After both have dialled each other, only the leader closes the surplus connection.
  * If the leader opens nothing within the setup time, the follower closes the connection.
- * `admission/duplicate-identity.ts`: what happens when another process with the same peer id connects.
+ * `duplicate-identity.ts`: what happens when another process with the same peer id connects.
  */
 import type { Connection, Stream } from '@libp2p/interface'
-import { DuplicateIdentity } from '../admission/duplicate-identity.ts'
+import { DuplicateIdentity } from './duplicate-identity.ts'
 import { PING_PROTOCOL } from '../failure-detection/keep-alive.ts'
 import { Link, LINK_PROTOCOLS } from './link.ts'
 import type { LinkTuning } from './link.ts'

@@ -6,9 +6,9 @@ import { connect as connectTls } from 'node:tls'
 import { trustAnchorOptions } from '../../util/outbound.ts'
 import { errorCodeOf } from '../../store/durable-files.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import { WebSocketError } from '../dial/connect-errors.ts'
-import { happyEyeballs, resolveHosts } from '../dial/happy-eyeballs.ts'
-import { resolveName } from '../dial/lookup.ts'
+import { WebSocketError } from '../connect/connect-errors.ts'
+import { happyEyeballs, resolveHosts } from '../connect/happy-eyeballs.ts'
+import { resolveName } from '../connect/lookup.ts'
 import { authorityOf, hostOf, isSecure, portOf, proxyFor, openTunnel } from './proxy.ts'
 
 export interface SocketSettings {

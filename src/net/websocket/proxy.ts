@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { unescape } from 'node:querystring'
 import { USER_AGENT } from '../../util/outbound.ts'
-import { WebSocketError } from '../dial/connect-errors.ts'
+import { WebSocketError } from '../connect/connect-errors.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
 import { matchesNoProxy } from './no-proxy.ts'
 

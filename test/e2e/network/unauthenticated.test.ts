@@ -16,7 +16,7 @@ import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts
 import type { NetworkKey } from '../../../src/config/key-file.ts'
 import { deriveClusterIdentity } from '../../../src/daemon/engine/cluster.ts'
 import { publicIdOfSecret } from '../../../src/net/admission/admission.ts'
-import { createNode } from '../../../src/net/libp2p/node.ts'
+import { createNode } from '../../../src/net/node.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { bytes, linked, until, useFleet, within } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'

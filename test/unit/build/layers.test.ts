@@ -53,6 +53,25 @@ const LAYERS: Record<string, string[][]> = {
     ['memory'],
     ['base'],
   ],
+  net: [
+    ['libp2p-transport.ts'],
+    ['assemble.ts', 'upkeep.ts'],
+    ['link-event-handler.ts', 'surplus-links.ts'],
+    ['running.ts'],
+    ['fleet-transport.ts'],
+    ['leaves'],
+    ['channels'],
+    ['tuning.ts'],
+    ['dial', 'discovery'],
+    ['node.ts'],
+    ['admission', 'gossip', 'websocket'],
+    ['link'],
+    ['connect', 'failure-detection'],
+    ['libp2p', 'policy'],
+    ['address'],
+    ['leaf-observer.ts', 'map-network.ts', 'member-view.ts', 'roster-port.ts'],
+    ['deadlines.ts', 'guard.ts', 'transport.ts'],
+  ],
 }
 
 /** The imports that point upward, each with its reason. */

@@ -1,6 +1,6 @@
 /** What a failed attempt to connect or to listen means: programs and alerts go by its kind, people by its words. */
 import assert from 'node:assert/strict'
-import { classifyDialError, listenFailedError } from '../../../src/net/dial/connect-errors.ts'
+import { classifyDialError, listenFailedError } from '../../../src/net/connect/connect-errors.ts'
 
 const refused = Object.assign(new Error('connect ECONNREFUSED 10.0.0.5:4001'))
 const elsewhere = new Error('The remote peer does not match expected remote identity')

@@ -13,7 +13,7 @@ import {
   shuffled,
   selectLinksToPrune,
   selectPeersToDial,
-} from '../../../src/net/discovery/neighbourhood.ts'
+} from '../../../src/net/policy/neighbourhood.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { Seeded } from '../../harness/seeded.ts'
 

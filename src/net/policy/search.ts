@@ -5,7 +5,7 @@
  * It runs in rounds, with backoff since the last link was lost. So a daemon that has lost none has its
  * rounds at random times, and a large fleet does not rush at a member that restarts.
  */
-import { shuffled } from '../discovery/neighbourhood.ts'
+import { shuffled } from './neighbourhood.ts'
 
 /** Dials of the search at the same time. They take no slot of the dial loop, because most are in vain. */
 const SEARCH_DIALS_MAX = 8

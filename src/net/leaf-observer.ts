@@ -1,5 +1,5 @@
 /** What the network of a member tells the part of the daemon that keeps track of leaves. */
-import type { Neighbour, PeerId } from '../transport.ts'
+import type { Neighbour, PeerId } from './transport.ts'
 
 /** A connected leaf. */
 export interface LeafLink {

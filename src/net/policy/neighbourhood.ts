@@ -11,7 +11,7 @@
  *   it connected while the ring is still being found. They are random because every other rule (the nearest, the longest
  *   known, the first) would choose the same peers for many, and the fleet would form islands and hubs.
  *
- * A peer with `wanted` links dials only members that no path reaches (`dial/search.ts`), and occasionally a random one
+ * A peer with `wanted` links dials only members that no path reaches (`search.ts`), and occasionally a random one
  * (*exploring*), so that halves that were apart for long get more than one link. A peer with more than `max` links
  * prunes random ones, a few at a time. Between `wanted` and `max` it does nothing, so that links do not come and go. It
  * does not prune peers that have few links themselves, that have not reported yet how many, or that connected only now: a

@@ -13,7 +13,7 @@ import { duplicateIdentityRejection } from '../../core/links/handshake.ts'
 import { encodeLinkMessage } from '../../core/wire/link.ts'
 import { addressWithoutPeerId } from '../address/addresses.ts'
 import { ping } from '../failure-detection/keep-alive.ts'
-import type { Link, LinkEvents } from '../link/link.ts'
+import type { Link, LinkEvents } from './link.ts'
 import type { Log } from '../../log.ts'
 import type { PeerId } from '../transport.ts'
 

@@ -4,9 +4,9 @@
  * Neighbours relay nothing between two daemons that they know to be linked, and no anti-entropy brings a lost Pub/Sub message.
  * So a link is drained before it is closed: both ends leave it off their lists of neighbours while it still carries gossip.
  */
-import { selectLinksToPrune } from '../discovery/neighbourhood.ts'
-import type { Running, TransportHost } from '../running.ts'
-import type { PeerId } from '../transport.ts'
+import { selectLinksToPrune } from './policy/neighbourhood.ts'
+import type { Running, TransportHost } from './running.ts'
+import type { PeerId } from './transport.ts'
 
 /** The peers of pruned links are notified, so that they drain them too, and connect to others for a while. */
 export function pruneSurplusLinks(host: TransportHost, running: Running): void {

@@ -1,0 +1,28 @@
+/** What the network and the member list tell each other about peers. */
+import type { PeerId } from './transport.ts'
+
+/** Name and version of a peer, as far as they are known. */
+export interface PeerNameAndRelease {
+  name?: string
+  release?: string
+}
+
+/** What neighbours say of daemons that the member list cannot see, because they or their neighbours keep none. */
+export interface ReportedLiveness {
+  running: ReadonlyMap<PeerId, PeerNameAndRelease>
+  /** Some of these may be back, and in `running`. */
+  lost: ReadonlySet<PeerId>
+}
+
+/** What the member list says of a peer. */
+export interface MemberView {
+  getNameAndRelease(peer: PeerId): PeerNameAndRelease
+  /** Whether some path leads to the peer. */
+  isReachable(peer: PeerId): boolean
+  /** Whether a record names the link to the peer. If it closes, the whole fleet gets new records. */
+  isLinkAdvertised?(peer: PeerId): boolean
+  /** Whether no advertised path would lead to one of these neighbours without the links to them. */
+  isCutSet?(peers: readonly PeerId[]): boolean
+  /** Whether the peer has left or was replaced. Then it is not dialled. */
+  isPermanentlyGone(peer: PeerId): boolean
+}
