@@ -66,8 +66,9 @@ export interface KeyMergeResult {
   missingDots: Dot[]
   /**
    * Dot conflicts: two different items with the same dot, as winner and loser (R14 dot-conflict).
+   * A loser that was removed before a restart is gone.
    */
-  conflicts: { kept: Item; lost: Item }[]
+  conflicts: { kept: Item; lost: Item | undefined }[]
   /** Whether the mass-deletion guard blocked the removal of any value (R13 removal-guard). */
   hasHeldBackRemovals: boolean
   /** Whether removals of this key were postponed until the peer has been queried about the key. */
@@ -218,11 +219,13 @@ function applyItem(change: Change, item: Item, { held }: KeyState, result: KeyMe
  * winner, even if that brings the removed item back (R14 dot-conflict).
  */
 function resolveConflictWithRemovedItem(change: Change, item: Item, result: KeyMergeResult): void {
-  const removedItem = change.replica.dropped.findConflictingItem(item, hashPrefix(item))
-  if (removedItem === undefined || change.exceedsHardLimit(item)) return
-  const [kept, lost] = removedItemWinsDotConflict(removedItem, hashPrefix(item))
-    ? [removedItem, item]
-    : [item, removedItem]
+  const { dropped } = change.replica
+  if (!dropped.hasConflict(item, hashPrefix(item)) || change.exceedsHardLimit(item)) return
+  const removedItem = dropped.findConflictingItem(item, hashPrefix(item))
+  const [kept, lost] =
+    removedItem !== undefined && removedItemWinsDotConflict(removedItem, hashPrefix(item))
+      ? [removedItem, item]
+      : [item, removedItem]
   change.insertDotConflictWinner(kept)
   result.conflicts.push({ kept, lost })
   result.itemsAdded++

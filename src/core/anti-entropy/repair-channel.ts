@@ -26,7 +26,7 @@ export class RepairChannel {
    * Pairs of different items with the same dot, as winner and loser (R14 dot-conflict). They are
    * reported once their commit is done.
    */
-  readonly conflicts: { kept: Item; lost: Item }[] = []
+  readonly conflicts: { kept: Item; lost: Item | undefined }[] = []
   #pendingCommitCount = 0
   #afterCommits: (() => void) | undefined
   #hasEnded = false

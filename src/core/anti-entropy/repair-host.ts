@@ -38,7 +38,7 @@ export interface PeerReportChecks {
    */
   filterImplausibleRange(range: DotRange, localMaxCounter: number): DotRange | undefined
   /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
-  reportDotConflict(kept: Item, lost: Item): void
+  reportDotConflict(kept: Item, lost: Item | undefined): void
   /**
    * The keys to query this peer about, to confirm quarantined removals that other peers reported. A
    * peer is queried about each removal only once (R13 removal-guard).

@@ -165,24 +165,35 @@ export class Change {
     maybeSuperseded = superseded,
   ): boolean {
     if (this.exceedsHardLimit(item)) return false
-    if (!isDeleteOfCounter(item, superseded) && !this.hasRoomForDot(item)) return false
-    return (
-      this.#isBatchAdmitted ||
-      this.replica.memory.admitOrSkipItem(this, item, superseded, maybeSuperseded)
-    )
+    const { memory } = this.replica
+    if (!this.#isBatchAdmitted && !memory.admitOrSkipItem(this, item, superseded, maybeSuperseded))
+      return false
+    if (isDeleteOfCounter(item, superseded) || this.#mayOpenGap(item)) return true
+    memory.skipItemForItsGap(item)
+    return false
+  }
+
+  /**
+   * Marks a dot of a peer's delete, or one that a delta supersedes, as seen if the context has room
+   * for it. Returns whether it had.
+   * @internal
+   */
+  markSeenIfRoom(dot: Dot): boolean {
+    const hasRoom = this.#mayOpenGap(dot)
+    if (hasRoom) this.markSeen(dot.actor, dot.counter)
+    else this.replica.memory.itemsLeftOut++
+    return hasRoom
   }
 
   /**
    * Whether the context has room for a peer's dot. A full replica cannot take dead dots, so its gaps
-   * stay open, and each dot between two unseen ones adds another (R19 skip-when-full). If there is no
-   * room, the dot is recorded as skipped.
-   * @internal
+   * stay open, and each dot between two unseen ones adds another (R19 skip-when-full).
    */
-  hasRoomForDot({ actor, counter }: Dot): boolean {
+  #mayOpenGap({ actor, counter }: Dot): boolean {
     const { memory, context, size } = this.replica
     if (!memory.isSkippingItems || counter === 1) return true
     if ([-1, 0, 1].some((step) => this.covers(actor, counter + step))) return true
-    return memory.admitOrSkipGap(context.gapRanges + this.#openedGaps++ - size)
+    return context.gapRanges + this.#openedGaps++ - size < memory.spareGaps
   }
 
   /**
@@ -466,6 +477,14 @@ export class Change {
     this.#dotConflictWinners.add(item)
   }
 
+  /**
+   * What this change adds to the cache of removed items, and takes out of it.
+   * @internal
+   */
+  get cacheUpdates(): { removed: Item[]; restored: Item[] } {
+    return { removed: [...this.#removedItemsToCache], restored: [...this.#dotConflictWinners] }
+  }
+
   /** Records in the removal log that the delete `mutation` removed `item`. */
   logRemoval(mutation: Dot, item: Item): void {
     this.#removals.push({
@@ -508,6 +527,7 @@ export class Change {
     this.replica.storedContext.onCommitted()
     for (const [actor, after] of contextUpdates) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.secondHandRemovals) this.replica.hearsay.add(actor, dots)
+    this.replica.dropped.stored.onCommitted()
     for (const item of this.#removedItemsToCache) this.replica.dropped.add(item)
     for (const item of this.#dotConflictWinners) this.replica.dropped.delete(item)
     for (const removal of this.#removals) this.replica.removals.add(removal)

@@ -66,7 +66,7 @@ export function applyDelta(change: Change, delta: Delta): void {
   if (delta.announcedBytes > 0) return
   const { dot, item } = delta
   if (!change.covers(dot.actor, dot.counter)) {
-    if (item === undefined) markSeenIfRoom(change, dot)
+    if (item === undefined) change.markSeenIfRoom(dot)
     else if (!change.takeIfReplaced(item)) {
       if (!hasMemoryForDelta(change, item, delta.supersedes)) return
       change.add(item)
@@ -82,13 +82,9 @@ export function applyDelta(change: Change, delta: Delta): void {
       change.removalCauses.set(stored, delta.isCollected === true ? 'collector' : 'command')
       if (item === undefined) change.logRemoval(dot, stored)
     }
-    markSeenIfRoom(change, superseded)
+    // The item is removed in any case, so that a full replica gets the deletes that make room.
+    change.markSeenIfRoom(superseded)
   }
-}
-
-/** Stored items are removed in any case, so that a full replica gets the deletes that make room. */
-function markSeenIfRoom(change: Change, dot: Dot): void {
-  if (change.hasRoomForDot(dot)) change.markSeen(dot.actor, dot.counter)
 }
 
 /**

@@ -8,18 +8,21 @@
  * A notices the conflict when the item of y arrives.
  *
  * Only items that were removed without a known delete are cached: expired items, and items removed
- * as in this example.
+ * as in this example. A restart keeps only their hashes (`removed-item-hashes.ts`).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { dotToLookupKey, hashPrefix, estimateItemBytes } from './item.ts'
 import type { Dot, Item } from './item.ts'
+import { RemovedItemHashes } from './removed-item-hashes.ts'
 
 const ITEMS_MAX = 4096
 /** Memory limit of the cache. */
 const BYTES_MAX = 8 * 1024 * 1024
 
 export class RecentlyRemovedCache {
+  /** @internal */
+  readonly stored = new RemovedItemHashes()
   /** The removed items by dot, in order of removal. */
   readonly #byDot = new Map<string, Item>()
   readonly #bytesMax: () => number
@@ -56,6 +59,7 @@ export class RecentlyRemovedCache {
   }
 
   delete(dot: Dot): void {
+    this.stored.delete(dot)
     const mapKey = dotToLookupKey(dot)
     const item = this.#byDot.get(mapKey)
     if (item === undefined) return
@@ -70,6 +74,18 @@ export class RecentlyRemovedCache {
   findConflictingItem(dot: Dot, otherHashPrefix: string): Item | undefined {
     const item = this.#byDot.get(dotToLookupKey(dot))
     return item === undefined || hashPrefix(item) === otherHashPrefix ? undefined : item
+  }
+
+  /**
+   * Whether a recently removed item with this dot had other contents. If `findConflictingItem` lacks
+   * it, only its hash is left, and it loses the conflict.
+   * @internal
+   */
+  hasConflict(dot: Dot, otherHashPrefix: string): boolean {
+    return (
+      this.findConflictingItem(dot, otherHashPrefix) !== undefined ||
+      this.stored.differsFrom(dot, otherHashPrefix)
+    )
   }
 }
 

@@ -25,6 +25,12 @@ const MEMORY = { share: 1 / 16, min: 256 * 1024, max: 4 * 1024 * 1024 }
 const ACTOR_BYTES = 400
 const INTERVAL_BYTES = 32
 
+/**
+ * As `freeBytesNeeded`, it marks an item that was skipped for the gap that its dot would open. Gaps
+ * are limited only while other items are skipped, so it is fetched again when none of those is left.
+ */
+export const WAITS_FOR_OTHERS = Infinity
+
 export interface SkipDetails {
   /** The size of the item. */
   bytes: number
@@ -54,6 +60,10 @@ class SkippedItemGroup implements SkipDetails {
     this.freeBytesNeeded = Math.min(this.freeBytesNeeded, skip.freeBytesNeeded)
     this.isTtlChange ||= skip.isTtlChange
     this.dotSetBytes += dotSetBytes
+  }
+
+  get waitsForOthers(): boolean {
+    return this.freeBytesNeeded === WAITS_FOR_OTHERS
   }
 
   isCoveredBy(context: CausalContextView, dead: MutableDotSet): boolean {
@@ -106,7 +116,8 @@ export class SkippedItems {
       this.hasOverflowed = true
       return this.#union.addToTotals(skip, 0)
     }
-    let group = this.#groups.at(-1)
+    const waitsForOthers = skip.freeBytesNeeded === WAITS_FOR_OTHERS
+    let group = this.#groups.findLast((one) => one.waitsForOthers === waitsForOthers)
     if (group === undefined || group.bytes >= Math.max(GROUP_SHARE * capacity, GROUP_BYTES_MIN))
       this.#groups.push((group = new SkippedItemGroup()))
     const { actor, counter } = dot
@@ -117,11 +128,6 @@ export class SkippedItems {
       target.dots.addRange(actor, counter, counter)
       target.addToTotals(skip, dotSetBytes)
     }
-  }
-
-  /** Records that an item or a delete of any kind was skipped whose dot cannot be listed. */
-  addUnlisted(): void {
-    this.hasOverflowed = this.#union.isTtlChange = true
   }
 
   /**
@@ -147,7 +153,8 @@ export class SkippedItems {
   }
 
   #retainGroups(shouldKeep: (group: SkippedItemGroup) => boolean): void {
-    const groups = this.#groups.filter(shouldKeep)
+    const kept = this.#groups.filter(shouldKeep)
+    const groups = kept.every((group) => group.waitsForOthers) ? [] : kept
     if (groups.length === this.#groups.length && !this.hasOverflowed) return
     this.#groups = groups
     this.#union = new SkippedItemGroup()

@@ -26,7 +26,7 @@ import { decodeAuxiliaryRecord, encodeAuxiliaryRecord } from './change-log/chang
 import type { Dot, Item } from './item.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
-/** The record numbers, between those of the tentative removals and that of the watermarks. */
+/** The record numbers, between those of the tentative removals and those of the removed items. */
 const FIRST_RECORD_NUMBER = 2 ** 31 + 2 ** 30
 const RECORD_NUMBERS = 2 ** 29
 /** Each item that arrives or is removed is looked up in every pull. */
@@ -125,6 +125,8 @@ export class UnfinishedPulls {
   /** Call it before the items of a chunk are added. */
   addChunk(change: PendingChange, pull: UnfinishedPull, ranges: DotsByActor): void {
     if (this.#dropped.has(pull)) return
+    // The pulls of a full replica may change nothing, so that no commit enforces the limits.
+    if (this.#pulls.size > PULLS_MAX && !this.#pulls.has(pull)) this.#enforceLimits()
     this.#pulls.add(pull)
     for (const [actor, dots] of ranges)
       pull.addDots('delivered', actor, change.findUnseenDots(actor, dots))

@@ -142,13 +142,15 @@ export class PeerReportGuard {
     return verdict.range
   }
 
-  #reportDotConflict(peer: string, kept: Item, lost: Item): void {
+  #reportDotConflict(peer: string, kept: Item, lost: Item | undefined): void {
     this.#incrementCounter('dotConflicts', 1)
     const dot = `${toHex(kept.actor)}:${kept.counter}`
-    this.#engine.emit({ type: 'twin', peer, kept, lost })
+    if (lost !== undefined) this.#engine.emit({ type: 'twin', peer, kept, lost })
     this.#logRateLimited('error', 'DOT_CONFLICT', { peer, dot }, [
       'a change has two different contents: a running daemon was cloned, or restored from a memory snapshot. One content is',
-      'kept everywhere; the other one is in conflicts.jsonl',
+      lost === undefined
+        ? 'kept everywhere; the other one was removed before a restart, and is not saved'
+        : 'kept everywhere; the other one is in conflicts.jsonl',
     ])
   }
 

@@ -3,8 +3,9 @@
  * content of such a dot is as good as another. But if two of them met, some daemon must have reported it.
  */
 import type { CoreEffect } from '../../../src/core/contract/events.ts'
+import { toHex } from '../../../src/core/dots/bytes.ts'
 import { dotToLookupKey, hashPrefix } from '../../../src/core/map/item.ts'
-import type { Item } from '../../../src/core/map/item.ts'
+import type { Dot, Item } from '../../../src/core/map/item.ts'
 import { decoded } from './batch-account.ts'
 import type { StoredItem } from './batch-account.ts'
 import { check } from './check-failure.ts'
@@ -77,12 +78,14 @@ export class Twins {
   }
 
   after(node: SimNode, effect: CoreEffect): void {
-    if (effect.type === 'twin') this.#told.add(dotToLookupKey(effect.kept))
+    if (effect.type === 'twin') this.#told.add(nameInLog(effect.kept))
     else if (effect.type === 'log') {
       // If a daemon has used dots twice, and learns of the first time, it reports all of them.
       const isTold =
         effect.message === 'actor retired' || effect.fields?.['code'] === 'STORE_ROLLED_BACK'
       if (isTold) this.#told.add(node)
+      // No content is saved if one was removed before a restart.
+      if (effect.fields?.['code'] === 'DOT_CONFLICT') this.#told.add(String(effect.fields['dot']))
     }
   }
 
@@ -114,8 +117,12 @@ export class Twins {
   /** Whether some daemon has reported that the dot has two contents, or that its writer used dots twice. */
   isTold(fact: Fact): boolean {
     const origin = this.#originOf(fact.actor)
-    return (origin !== undefined && this.#told.has(origin)) || this.#told.has(dotToLookupKey(fact))
+    return (origin !== undefined && this.#told.has(origin)) || this.#told.has(nameInLog(fact))
   }
+}
+
+function nameInLog({ actor, counter }: Dot): string {
+  return `${toHex(actor)}:${counter}`
 }
 
 /** It has expired, or another value of its key is shown. */

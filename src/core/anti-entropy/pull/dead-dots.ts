@@ -36,10 +36,7 @@ export class DeadDots {
   /** Takes the dots of a delete that the responder has logged, and of the item that it removed. */
   takeLoggedDelete(change: Change, { mutation, removed }: LoggedRemoval): void {
     if (![mutation, removed].every(({ actor }) => this.#isPlausible(change, actor))) return
-    for (const dot of [removed, mutation]) {
-      if (!change.hasRoomForDot(dot)) return
-      change.markSeen(dot.actor, dot.counter)
-    }
+    if (change.markSeenIfRoom(removed)) change.markSeenIfRoom(mutation)
   }
 
   /**

@@ -177,15 +177,14 @@ class KeyStateResponseBuilder {
         continue
       }
       if (this.#options.wasRemovedAfterPull(dot)) continue
-      const other =
-        this.#options.isReader === true
-          ? undefined
-          : this.#replica.dropped.findConflictingItem(dot, dot.hash)
+      const { dropped } = this.#replica
+      const hasConflict = this.#options.isReader !== true && dropped.hasConflict(dot, dot.hash)
+      const other = hasConflict ? dropped.findConflictingItem(dot, dot.hash) : undefined
       if (other !== undefined && removedItemWinsDotConflict(other, dot.hash)) {
         this.#addItem(other)
         continue
       }
-      if (other !== undefined || !this.#replica.context.covers(dot.actor, dot.counter)) {
+      if (hasConflict || !this.#replica.context.covers(dot.actor, dot.counter)) {
         this.#unseenDotCount++
         // Its dot is taken when this replica pulls the item. Until then the two are not in sync.
         if (this.#replica.unfinishedPulls.hasRemovedReplacementOf(key, dot)) hearsay.push(dot)

@@ -248,7 +248,7 @@ function compareItemLists(
       // Ask the peer for the item if its dot is unseen here, or was issued twice
       // (R14 dot-conflict). If this replica has merely removed the item, the peer learns that in a
       // session that it initiates.
-      const conflictsWithRemoved = replica.dropped.findConflictingItem(dot, hash) !== undefined
+      const conflictsWithRemoved = replica.dropped.hasConflict(dot, hash)
       if (other !== undefined) candidates.keys.add(other.key)
       else if (conflictsWithRemoved || !replica.context.covers(dot.actor, dot.counter))
         candidates.dots.push(dot)

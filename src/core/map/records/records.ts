@@ -61,6 +61,7 @@ export function encodeBatch(
   }
   change.tentative.addRecordsToBatch({ puts, deletes })
   replica.unfinishedPulls.addRecordsToBatch({ puts, deletes })
+  replica.dropped.stored.addRecordsToBatch({ puts, deletes }, change.cacheUpdates, hash)
   const { watermarks } = change
   if (watermarks.shouldPersist)
     puts.push(encodeWatermarksRecord(encodeWatermarkState(watermarks.stateAfterCommit)))

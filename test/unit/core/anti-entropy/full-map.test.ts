@@ -246,6 +246,14 @@ describe('a full replica whose peer overwrites keys that it has skipped (R3)', (
       })
     }
 
+    it('is not sent the values again that it has skipped for their gaps', () => {
+      const [large, small] = world.nodes
+      world.do(large, `SET k39 ${VALUE}`, `SET k1 ${VALUE}`, `SET k39 ${VALUE}`)
+      world.fleet.pass(10 * MINUTE_MS)
+      assert.ok(small.live.replica.memory.skipped.has(large.live.replica.siblings('k1')[0]!))
+      assertIdle(world, new ExpiryFixture(2))
+    })
+
     it('catches up when the values that did not fit are deleted', () => {
       const [large, small] = world.nodes
       const skipped = Array.from({ length: 32 }, (_, index) => `k${8 + index}`)

@@ -92,6 +92,34 @@ describe('a write that wins a dot conflict, while its key has a concurrent write
   })
 })
 
+describe('a write whose dot a replica has removed under another key (R14)', () => {
+  it('is kept and reported, also if that replica has restarted since', () => {
+    const fleet = fleetOf(2, 1000)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    const codes: unknown[] = []
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const effect of effects) if (effect.type === 'log') codes.push(effect.fields['code'])
+      },
+    })
+    fleet.startAll()
+    fleet.pass(3_000)
+    fleet.partition(a, b)
+    receive(fleet, a, 'one')
+    receive(fleet, b, 'other')
+    // The pull of this write removes the older value of its key at the other replica.
+    fleet.write(b, [{ op: 'put', key: binary('one'), value: Uint8Array.of(9) }])
+    fleet.pass(50)
+    fleet.connect(a, b)
+    assert.ok(fleet.until(() => a.live.replica.held(A, 1) === undefined, 60_000))
+    fleet.crash(a)
+    fleet.start(a)
+    assert.ok(agree(fleet, 30))
+    for (const node of fleet.nodes) assert.equal(node.live.replica.held(A, 1)?.key, 'other')
+    assert.ok(codes.includes('DOT_CONFLICT'))
+  })
+})
+
 describe('a write that loses a dot conflict', () => {
   it('is reported once and does not spread, even if its key has a concurrent write (R14)', () => {
     const fleet = fleetOf(2, 1000)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { SkippedItems } from '../../../../src/core/map/skipped-items.ts'
+import { SkippedItems, WAITS_FOR_OTHERS } from '../../../../src/core/map/skipped-items.ts'
 
 describe('the tracker of replicated items that were skipped for lack of memory', () => {
   it('stays bounded with 20,000 writers, and remembers the size of the smallest item', () => {
@@ -12,5 +12,19 @@ describe('the tracker of replicated items that were skipped for lack of memory',
     assert.deepEqual([skipped.hasOverflowed, skipped.freeBytesNeeded], [true, 1])
     skipped.allowRefetch(Infinity)
     assert.deepEqual([skipped.hasOverflowed, skipped.isEmpty], [false, true])
+  })
+
+  it('lists an item that was skipped for its gap until no other is left', () => {
+    const skipped = new SkippedItems()
+    const dots = [1, 3, 5].map((counter) => ({ actor: 'a'.repeat(16), counter }))
+    for (const [at, freeBytesNeeded] of [20_000, WAITS_FOR_OTHERS, 30_000].entries())
+      skipped.add(dots[at]!, { bytes: 20_000, freeBytesNeeded, isTtlChange: false }, 0)
+    skipped.allowRefetch(25_000)
+    assert.deepEqual(
+      dots.map((dot) => skipped.has(dot)),
+      [false, true, true],
+    )
+    skipped.allowRefetch(30_000)
+    assert.ok(skipped.isEmpty)
   })
 })

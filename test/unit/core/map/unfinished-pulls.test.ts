@@ -117,6 +117,12 @@ describe('what an unfinished pull has shown', () => {
     assert.equal(isStored(item(1, 'a')), false)
   })
 
+  it('does not pile up while no pull leads to a commit', () => {
+    for (let pulls = 0; pulls < 200; pulls++)
+      replica.unfinishedPulls.addChunk(new Change(replica), new UnfinishedPull(), new Map())
+    assert.ok(replica.unfinishedPulls.size <= 65)
+  })
+
   it('is given up when the deleted keys outgrow its memory', () => {
     replica.memory.heapShareBytes = 0
     const items = Array.from({ length: 1_100 }, (_, at) => item(10 + at, `${at}`.padEnd(1_000)))
