@@ -212,12 +212,12 @@ export class Recovery {
     const { readers } = fleet
     const isEqual = (reader: SimNode): boolean => holdTheSame(reader, reader.member!)
     const ms = this.#agreeMs + SETTLE_MS
-    // A write that the members have lost makes a reader differ only once it is no longer held back.
+    // A write that the members have lost makes a reader differ only once it is neither held back nor waits for a commit.
     this.#sim.eventuallyAll(
       'held back for ever',
       ms + holdBackTimeoutMs(fleet.settings),
       readers,
-      (one) => one.live.status(fleet.now(one)).order.waitingWrites === 0,
+      (one) => one.live.idle && one.live.status(fleet.now(one)).order.waitingWrites === 0,
     )
     this.#sim.eventuallyAll(
       'equal or diverged',

@@ -43,7 +43,8 @@ export class Commits {
   begun(node: SimNode, batch: RawBatch): void {
     const account = this.#known.account(node)
     const read = readBatch(batch, node.disk.batches + 1)
-    if (this.#known.fleet.sizes.exactIntervals !== undefined) addDotsOfItems(node, account, read)
+    if (this.#known.fleet.sizes.exactIntervals !== undefined)
+      addDotsOfItems(this.#known, node, read)
     const { removalsOverdue = 0, removalsUnproven = 0 } = node.live.counters()
     read.overdue = removalsOverdue - account.overdue
     account.overdue = removalsOverdue
@@ -196,13 +197,19 @@ export class Commits {
 }
 
 /** A record of the context may lag during a pull. A start then adds the dots of the stored items to it, and so does this. */
-function addDotsOfItems({ live }: SimNode, account: Account, read: BatchAccount): void {
+function addDotsOfItems(known: Knowledge, node: SimNode, read: BatchAccount): void {
+  // The disk still has the items that broken memory has lost.
+  const lost = node.broken ? Array.from(known.forgotten.values(), ({ dot }) => dot) : []
+  const onlyOnDisk = groupRangesByActor(lost.map(dotToRange))
   const added = groupRangesByActor(read.items.map(dotToRange))
   const deleted = groupRangesByActor(read.deletes.map(dotToRange))
   const records = new Map(read.context)
   for (const actor of new Set([...records.keys(), ...added.keys()])) {
-    const before = intervalsOfActor(account.context, actor)
-    const held = intervalsOfActor(live.replica.heldDotsOf(new Map([[actor, before]])), actor)
+    const before = intervalsOfActor(known.account(node).context, actor)
+    const held = intervals.union(
+      intervalsOfActor(node.live.replica.heldDotsOf(new Map([[actor, before]])), actor),
+      intervals.intersect(before, intervalsOfActor(onlyOnDisk, actor)),
+    )
     const kept = intervals.subtract(held, intervalsOfActor(deleted, actor))
     const stored = intervals.union(kept, intervalsOfActor(added, actor))
     records.set(actor, intervals.union(records.get(actor) ?? before, stored))

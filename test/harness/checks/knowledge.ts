@@ -42,6 +42,7 @@ export interface Account {
  * - where its time was up, with an alarm, or a new value of its key came in the place of it.
  */
 interface Forgotten {
+  dot: Dot
   /** It was said to be removed, and somebody believed it. */
   gone: boolean
 }
@@ -64,7 +65,7 @@ export class Knowledge {
 
   /** A replica lost these from its memory and keeps reporting that it has seen them. */
   forgot(items: readonly Item[]): void {
-    for (const item of items) this.forgotten.set(dotToLookupKey(item), { gone: false })
+    for (const item of items) this.forgotten.set(dotToLookupKey(item), { dot: item, gone: false })
   }
 
   fact(node: SimNode, dot: Dot): Fact {

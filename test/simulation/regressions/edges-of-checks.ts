@@ -1,4 +1,5 @@
 /** Histories at the edge of what a checker knows or excuses. */
+import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import { put, puts, remove, removes } from '../scenario.ts'
 import { formedScenario, write } from './history.ts'
 import type { Regression } from './history.ts'
@@ -305,6 +306,54 @@ export const EDGES_OF_CHECKS: Regression[] = [
         [7, 1_712, { do: 'command', node: 0, line: 'ZADD window * c; PEXPIRE window 2000' }],
         [11, 1_725, { do: 'putBack', node: 0, downMs: 3_000 }],
         [10, 7_501, { do: 'putBack', node: 0, downMs: 1 }],
+      ],
+    ),
+  ],
+  [
+    'a reader whose slow commit holds a write that all members have lost is resynced (L8)',
+    formedScenario(
+      908_000_368,
+      {
+        nodes: 3,
+        readers: 1,
+        isFormed: false,
+        endMs: 52_633,
+        kinds: ['fleet restored', 'slow disk'],
+        faults: { linkDelay: [1, 60], commitTime: [0, 3_000] },
+        repair: { interval: 30_000 },
+      },
+      [
+        [24, 7, { do: 'crash', node: 0, downMs: 10_687 }],
+        [2, 2_086, { do: 'command', node: 1, line: 'SET sensor * KEEPTTL' }],
+        [8, 35_171, { do: 'command', node: 0, line: 'SET session * PX 7000' }],
+        [11, 41_775, { do: 'command', node: 2, line: 'SET session * PX 8000' }],
+        [18, 50_100, { do: 'copyDisk', node: 0 }],
+        [20, 50_100, { do: 'copyDisk', node: 1 }],
+        [22, 50_100, { do: 'copyDisk', node: 2 }],
+        [17, 50_104, { do: 'command', node: 2, line: 'PEXPIRE session 6000' }],
+        [19, 52_633, { do: 'restoreDisk', node: 0, copy: 18, downMs: 3_000 }],
+        [21, 52_633, { do: 'restoreDisk', node: 1, copy: 20, downMs: 1 }],
+        [23, 52_633, { do: 'restoreDisk', node: 2, copy: 22, downMs: 1 }],
+      ],
+    ),
+  ],
+  [
+    'a lagging record of the context does not shrink when broken memory loses an item that is on disk',
+    formedScenario(
+      910_000_226,
+      {
+        endMs: 10_000,
+        workload: 'large values',
+        sizes: { ...SIZES, exactIntervals: 0 },
+        faults: { bandwidth: 50_000 },
+      },
+      [
+        [8, 968, write(0, put(1, 0))],
+        [60, 1_121, write(0, remove(1))],
+        [9, 1_224, write(0, put(2, 70_000))],
+        [62, 1_292, write(1, put(2, 0))],
+        [75, 1_519, { do: 'loseItems', node: 1, ms: 25_991 }],
+        [64, 1_678, write(1, put(1, 0), put(1, 40))],
       ],
     ),
   ],
