@@ -2,7 +2,7 @@
  * What must be true of a fleet, checked from outside while it runs. The checks read commits, broadcasts and answers, and keep
  * their own account of every mutation ever made (`checks/knowledge.ts`). Each file in `checks/` says what it checks.
  *
- * Readers are left out: nobody pulls from them, and a resync shrinks their context.
+ * Of a reader only the commits are checked, until a resync shrinks its context or it loses data.
  *
  * At every start: the replica is the one that was in memory when the batch that is the last on disk had been applied.
  */
@@ -19,6 +19,10 @@ import { Knowledge } from './checks/knowledge.ts'
 import { Messages } from './checks/messages.ts'
 import { summaryOf } from './fleet-text.ts'
 import type { SimCluster, Observer, SimNode } from './fleet.ts'
+
+function isUnaccounted({ role, mayHaveResynced, lostDataAt }: SimNode): boolean {
+  return role === 'reader' && (mayHaveResynced || lostDataAt > -Infinity)
+}
 
 export class FleetChecks implements Observer {
   /** What must be true when all has healed. */
@@ -67,7 +71,7 @@ export class FleetChecks implements Observer {
   diskLost(node: SimNode): void {
     this.#known.lostDisks.add(node)
     this.#commits.settleUndurable(this.#known.account(node), node.disk.durable)
-    this.#known.twins.diskLost()
+    this.#known.twins.diskLost(node)
   }
 
   /** Another disk is in its place. */
@@ -118,7 +122,7 @@ export class FleetChecks implements Observer {
   }
 
   started(node: SimNode, batch: number): void {
-    if (node.role === 'reader') return
+    if (isUnaccounted(node)) return
     const account = this.#known.account(node)
     this.#commits.settleUndurable(account, batch)
     account.underWay = undefined
@@ -160,12 +164,13 @@ export class FleetChecks implements Observer {
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
-    if (node.role === 'reader') {
-      if (event.type === 'committed') this.#audit.skips('commits', { 'reader-commits': true })
+    if (isUnaccounted(node)) {
+      if (event.type === 'committed') this.#audit.skips('commits', { 'after-resync': true })
       return
     }
     if (event.type === 'committed') this.#commits.told(node)
     for (const effect of effects) {
+      if (node.role === 'reader' && effect.type !== 'commit') continue
       this.#known.twins.after(node, effect)
       if (effect.type === 'commit')
         this.#audit.judge('commits', () => this.#commits.begun(node, effect.batch))

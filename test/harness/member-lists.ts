@@ -7,7 +7,9 @@ import type { SimNetwork } from './sim-network.ts'
 import type { SimNode } from './sim-node.ts'
 import { quickHash } from './quick-hash.ts'
 
-export function listOptions(peer: string, forgetAfterMs = 14 * 24 * 3_600_000): MemberListOptions {
+export const FORGET_AFTER_MS = 14 * 24 * 3_600_000
+
+export function listOptions(peer: string, forgetAfterMs = FORGET_AFTER_MS): MemberListOptions {
   return { self: { peer, name: peer, release: '1.0.0' }, hash: quickHash, forgetAfterMs }
 }
 

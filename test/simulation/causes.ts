@@ -1,4 +1,5 @@
 /** What the faults of a run have done. Checkers excuse a loss or an alarm only by an entry here. */
+import { GARBAGE_HIGH_FRACTION } from '../../src/core/expiry/gc/deletion-rules.ts'
 import type { Observer } from '../harness/fleet-options.ts'
 import type { SimCluster } from '../harness/fleet.ts'
 import { holdTheSame } from '../harness/redis-fleet.ts'
@@ -36,6 +37,8 @@ export class Causes implements Observer {
   firstLeaseEnd = Infinity
   /** Nodes that have had a memory limit. What they began under it may end later. */
   readonly shortOfMemory = new Set<SimNode>()
+  /** Those of them whose map has been large enough for garbage to matter, or that have lacked room for something. */
+  readonly underPressure = new Set<SimNode>()
   /** Nodes that have stopped expecting a member that is not gone. */
   readonly forgetting = new Set<SimNode>()
   /** Members that an operator has told some node to forget. */
@@ -69,7 +72,22 @@ export class Causes implements Observer {
     return this.#incident
   }
 
-  after(): void {
+  before(node: SimNode): void {
+    this.#notePressure(node)
+  }
+
+  #notePressure(node: SimNode): void {
+    if (!this.shortOfMemory.has(node)) return
+    const { bytes, memory } = node.live.replica
+    if (
+      bytes >= GARBAGE_HIGH_FRACTION * memory.capacity ||
+      memory.itemsLeftOut + memory.writesRefused > 0
+    )
+      this.underPressure.add(node)
+  }
+
+  after(node: SimNode): void {
+    this.#notePressure(node)
     const { time } = this.#fleet
     const incident = this.#incident
     if (incident === undefined || time < this.#checkedAt + HEALTH_CHECK_MS) return

@@ -15,6 +15,7 @@ import { holdTheSame, RedisFleet, runOf } from '../harness/redis-fleet.ts'
 import { meshOf } from '../harness/sim-topologies.ts'
 import { Causes } from './causes.ts'
 import { AlarmChecker } from './checkers/alarms.ts'
+import { TimeoutChecker } from './checkers/timeouts.ts'
 import { DAY_MS, MINUTE_MS } from './scenario.ts'
 
 /** Each figure is the mean of so many events. */
@@ -70,7 +71,9 @@ class LargeFleet {
     })
     this.#fleet = fleet
     this.#checks = new FleetChecks(fleet)
-    fleet.observers.push(new AlarmChecker(fleet, new Causes(fleet)))
+    const causes = new Causes(fleet)
+    const timeouts = new TimeoutChecker(fleet, causes)
+    fleet.observers.push(timeouts, new AlarmChecker(fleet, causes, timeouts))
   }
 
   measure(): Omit<LargeResult, 'members' | 'healedMs'> {

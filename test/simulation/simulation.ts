@@ -6,11 +6,12 @@ import { RedisFleet } from '../harness/redis-fleet.ts'
 import type { SimNode } from '../harness/sim-node.ts'
 import { Causes } from './causes.ts'
 import { AlarmChecker } from './checkers/alarms.ts'
+import { CatchingUpChecker } from './checkers/catching-up.ts'
 import { CompletenessChecker } from './checkers/completeness.ts'
 import { FastClockChecker } from './checkers/fast-clock.ts'
 import { ReaderChecker } from './checkers/readers.ts'
 import { releaseChecker } from './checkers/releases.ts'
-import { timeoutChecker } from './checkers/timeouts.ts'
+import { TimeoutChecker } from './checkers/timeouts.ts'
 import { FaultInjector } from './faults.ts'
 import { DAY_MS } from './scenario.ts'
 import type { Scenario } from './scenario.ts'
@@ -57,15 +58,17 @@ export class Simulation {
     this.probes = new Probes(fleet)
     this.sessions = new Sessions(fleet, this.causes)
     this.faults = new FaultInjector(this)
+    const timeouts = new TimeoutChecker(fleet, this.causes)
     fleet.observers.push(
       this.causes,
       this.faults,
-      timeoutChecker(fleet, this.causes),
-      new AlarmChecker(fleet, this.causes),
+      timeouts,
+      new AlarmChecker(fleet, this.causes, timeouts),
+      new CatchingUpChecker(fleet, this.causes, world),
       this.completeness,
       new ReaderChecker(fleet),
       new FastClockChecker(fleet, this.causes),
-      releaseChecker(fleet),
+      releaseChecker(fleet, timeouts),
       this.commands,
       this.probes,
       this.sessions,

@@ -39,9 +39,8 @@ export class Answers {
           .filter((one) => one !== undefined && kills.includes(one)) ??
         kills.filter((kill) => kill.item?.key === key)
       for (const one of gone) {
-        const isForgotten =
-          node.broken && one !== undefined && this.#known.forgotten.has(dotToLookupKey(one))
-        if (one === undefined || one === fact || isForgotten) continue
+        if (one === undefined || one === fact) continue
+        if (this.#known.forgotten.has(dotToLookupKey(one)) && this.#known.excuses(node)) continue
         one.goneBy = [...(one.goneBy ?? []), { ...dot, content: one.item?.lane0 }]
       }
     }
@@ -49,7 +48,7 @@ export class Answers {
 
   #checkPut(node: SimNode, { key, value }: LocalMutation, fact: Fact): void {
     const { item } = fact
-    if (this.#known.twins.has(fact.actor)) return
+    if (this.#known.excuses(undefined, fact.actor)) return
     if (item === undefined) {
       const superseded = fact.counter < (this.#known.facts.heads.get(fact.actor) ?? 0)
       check(superseded, 'answer', () => `${node.id} made no item of the put ${short(fact)}`)

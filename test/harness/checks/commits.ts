@@ -74,12 +74,13 @@ export class Commits {
       account.context.get(stored.actor) ?? intervals.EMPTY,
       stored.counter,
     )
-    const replaces = this.#known.twins.has(stored.actor)
     check(!covered || this.#known.excuses(undefined, stored.actor), 'no return', () => {
       return `${node.id} stores ${short(stored)}, which it covers`
     })
     const fact = this.#known.fact(node, stored)
-    if (replaces) return this.#known.twins.stored(fact, stored)
+    if (this.#known.twins.has(stored.actor) && node.role !== 'reader')
+      this.#known.twins.stored(node, fact, stored)
+    if (this.#known.excuses(undefined, stored.actor)) return
     if (fact.item === undefined) {
       check(this.#known.originOf(stored.actor) === node && !fact.executed, 'one content', () => {
         return `${node.id} stores ${short(stored)}, which is no put`
@@ -173,7 +174,8 @@ export class Commits {
       if (replica.held(fact.actor, fact.counter) === undefined)
         this.#removals.checkSurvivors(node, fact)
     }
-    if (!node.broken && batch.number % SCANNED_EVERY === 0) assertReplicaInvariants(replica)
+    if (batch.number % SCANNED_EVERY === 0 && !this.#known.excuses(node))
+      assertReplicaInvariants(replica)
     for (const number of account.summaries.keys()) {
       if (number < node.disk.durable) account.summaries.delete(number)
     }

@@ -74,7 +74,7 @@ export const EXCUSES = {
   'lost-disk': {
     checkers: [...HAS_ALL, 'confirmations', 'alarms', 'recovery'],
     covers:
-      'a write of a node that has lost its disk, while the node under check lacks it; the alarm for a dot that had two contents then',
+      'a write of a node that has lost its disk, while the node under check lacks it; the alarm for a dot of whose two contents that disk had one',
     limit: 'a-disk-is-lost-before-its-writes-have-spread',
     mutant: 'R8',
   },
@@ -134,7 +134,8 @@ export const EXCUSES = {
 
   'may-catch-up': {
     checkers: ['recovery'],
-    covers: 'all nodes of a run with such a fault, until order must have returned after healing',
+    covers:
+      'one commit of one node, if a cause that the manual lists holds for it then; never a run within all bounds',
     limit: 'a-daemon-is-catching-up',
     mutant: 'O8 early',
   },
@@ -173,7 +174,8 @@ export const EXCUSES = {
 
   'silent-member': {
     checkers: ['alarms', 'format switch'],
-    covers: 'one member, while the list of one node lacks it or has given up on it',
+    covers:
+      'one member that one node has never listed, was told to forget, or has not heard for `members.forgetAfter`',
     limit: 'nobody-waits-for-an-unknown-or-long-silent-member',
     mutant: 'E13',
   },
@@ -280,7 +282,8 @@ export const EXCUSES = {
   },
   'extension-lost': {
     checkers: ['alarms', 'Redis replies'],
-    covers: 'one extended write that had expired on a member, and the alarm for it',
+    covers:
+      'one extended write that had expired on a member, and the alarm for its key, or for an extended key that a client has deleted or replaced',
     limit: 'an-extension-of-a-ttl-is-lost',
     mutant: 'E17',
   },
@@ -329,8 +332,9 @@ export const BLIND_SPOTS = {
   'after-amnesia': 'what a replica knows after it has lost data is unknown until it equals another',
   'unknown-outcome': 'a command may be durable although its client got no response',
   'unordered-scores': 'the timestamps of concurrent ZADDs are known only within bounds',
-  'reader-commits':
-    'a resync shrinks the context of a reader, so only its verdicts and reads are judged',
+  'after-resync':
+    'a resync shrinks the context of a reader, so from then on only its values are judged, not its dots and commits',
+  'aged-tombstones': 'after days, tombstones are purged without a dot while expired keys are freed',
   'timer-due': 'any event runs the timers that are due, so its effects may not be its own',
   'bulk-message': 'a request can be the occasion to send a peer the chunk that it waits for',
   'small-messages': 'most bytes of very small messages are not data',

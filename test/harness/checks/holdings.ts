@@ -88,7 +88,8 @@ export function checkHasAll(
   const hasResynced =
     node.role === 'reader' && (node.mayHaveResynced || node.lostDataAt > -Infinity)
   const isMissed = (one: Mutation): boolean =>
-    !hasResynced || (source.held.has(dotToLookupKey(one)) && !hasWrite(replica, one))
+    (source.held.has(dotToLookupKey(one)) && !hasWrite(replica, one)) ||
+    !audit.excuses({ 'after-resync': hasResynced })
   for (const [actor, set] of source.context) {
     const lacking = intervals.subtract(set, replica.context.get(actor))
     if (lacking.length === 0) continue

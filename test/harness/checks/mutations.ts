@@ -21,7 +21,8 @@ export interface Mutation extends Dot {
   endsWrite: boolean
   /** A delete by garbage collection or eviction, for which no client has asked. */
   isFreeing: boolean
-  /** The clock of its writer. */
+  /** The time of the simulation, and the clock of its writer. */
+  at: number
   wall: number
   supersedes: readonly Mutation[]
   supersededBy: Mutation[]
@@ -96,6 +97,7 @@ export class Mutations implements Observer {
         item: delta.item,
         endsWrite: delta === deltas.at(-1),
         isFreeing: delta.item === undefined && isUpkeep(deltas),
+        at: this.#fleet.time,
         wall,
         supersedes: delta.supersedes.flatMap((dot) => this.get(dot) ?? []),
         supersededBy: [],

@@ -17,8 +17,8 @@ export class Twins {
   readonly #fleet: SimCluster
   readonly #originOf: (actor: string) => SimNode | undefined
   readonly #actors = new Set<string>()
-  /** Dots that got two contents, with these. */
-  readonly #conflicts = new Map<Fact, Item[]>()
+  /** Dots that got two contents, with these, and the nodes that have stored one since. */
+  readonly #conflicts = new Map<Fact, { contents: Item[]; holders: Set<SimNode> }>()
   /** Those of which one content may have been lost with a disk since. */
   readonly #beforeLostDisk = new Set<Fact>()
   /** Dots that were reported, and nodes that reported all of theirs. */
@@ -45,8 +45,10 @@ export class Twins {
     this.#actors.add(actor)
   }
 
-  diskLost(): void {
-    for (const fact of this.#conflicts.keys()) this.#beforeLostDisk.add(fact)
+  /** Only a content that this node has had can be lost with its disk. */
+  diskLost(node: SimNode): void {
+    for (const [fact, { holders }] of this.#conflicts)
+      if (holders.has(node)) this.#beforeLostDisk.add(fact)
   }
 
   stopped(node: SimNode): void {
@@ -90,12 +92,18 @@ export class Twins {
   }
 
   /** A content of a dot of such an actor will be stored now. */
-  stored(fact: Fact, stored: StoredItem): void {
+  stored(node: SimNode, fact: Fact, stored: StoredItem): void {
     const { item, dead } = fact
+    this.#conflicts.get(fact)?.holders.add(node)
     if (item === undefined || dead) fact.item = decoded(stored)
-    else if (this.#fleet.peers.some((node) => holdsOther(node, stored))) {
+    else if (this.#fleet.peers.some((one) => holdsOther(one, stored))) {
       this.#beforeLostDisk.delete(fact)
-      this.#conflicts.set(fact, [...(this.#conflicts.get(fact) ?? [item]), decoded(stored)])
+      const { contents = [item], holders = [] } = this.#conflicts.get(fact) ?? {}
+      const others = this.#fleet.peers.filter((one) => isHeld(one, fact))
+      this.#conflicts.set(fact, {
+        contents: [...contents, decoded(stored)],
+        holders: new Set([node, ...holders, ...others]),
+      })
     }
   }
 
@@ -104,7 +112,7 @@ export class Twins {
    * before two of them met, nobody could notice.
    */
   checkTold(node: SimNode, nowWall: number): void {
-    for (const [fact, contents] of this.#conflicts) {
+    for (const [fact, { contents }] of this.#conflicts) {
       const isGone = fact.dead || contents.every((item) => isPast(item, node, nowWall))
       const excuses = { 'conflict-unreported': isGone, 'lost-disk': this.#beforeLostDisk.has(fact) }
       const isFine = this.isTold(fact) || this.#fleet.audit.excuses(excuses)

@@ -15,14 +15,17 @@ import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
+import type { TimeoutChecker } from './timeouts.ts'
 
 export class AlarmChecker implements Observer {
   readonly #fleet: SimCluster
   readonly #causes: Causes
+  readonly #timeouts: TimeoutChecker
 
-  constructor(fleet: SimCluster, causes: Causes) {
+  constructor(fleet: SimCluster, causes: Causes, timeouts: TimeoutChecker) {
     this.#fleet = fleet
     this.#causes = causes
+    this.#timeouts = timeouts
   }
 
   after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
@@ -80,15 +83,14 @@ export class AlarmChecker implements Observer {
 
   /** The writes that it names must be of a writer that a fault has struck. */
   #causesOfBrokenOrder(node: SimNode, { actor: hex, from, to }: Record<string, unknown>): Excuses {
-    const { mutations, peers, roster } = this.#fleet
+    const { mutations, peers } = this.#fleet
     const writer = peers.find((one) => String(hex).endsWith(toHex(this.#fleet.peerHashOf(one))))
     const actor = this.#actorOf(hex)
-    const entry = writer && roster.lists.of(node).get(writer.id)
     const named = mutations.of(actor).slice(Number(from), Number(to) + 1)
     return {
       'lost-disk': writer !== undefined && this.#causes.lostDisks.has(writer),
       'silent-member':
-        writer !== node && (entry === undefined || entry.isOverdue || entry.isForgotten),
+        writer !== undefined && writer !== node && this.#timeouts.hasGivenUp(node, writer),
       ...mutations.excusesOfActor(actor),
       ...mutations.excusesOf(...named),
     }

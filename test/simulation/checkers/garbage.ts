@@ -69,9 +69,11 @@ export class GarbageChecker {
     for (const node of this.#fleet.running) this.#fleet.dispatch(node, { type: 'tick' })
     const isQuiet =
       commands.isExact &&
-      !causes.hasAmnesia &&
-      scenario.world.format === 'format 2' &&
-      this.#fleet.time < 5 * DAY_MS
+      !this.#fleet.audit.excuses({
+        'after-amnesia': causes.hasAmnesia,
+        'format-1': scenario.world.format !== 'format 2',
+        'aged-tombstones': this.#fleet.time >= 5 * DAY_MS,
+      })
     commands.watchers.isQuiet = isQuiet
     this.#freed('expired items', (node) => this.#expired(node))
     commands.watchers.isQuiet = false

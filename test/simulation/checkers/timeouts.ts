@@ -1,24 +1,69 @@
-/** A node stops expecting a member only after an absence of `members.forgetAfter`. That then excuses what the manual says. */
+/**
+ * A node stops waiting for a member only if it has never listed it, if an operator has said so, or after a silence of
+ * `members.forgetAfter`. That then excuses what the manual says.
+ */
+import type { CoreEvent } from '../../../src/core/contract/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
+import { FORGET_AFTER_MS } from '../../harness/member-lists.ts'
+import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
-export function timeoutChecker(fleet: SimCluster, causes: Causes): Observer {
-  return {
-    after(node) {
-      const { forgetAfterMs, isLegacy = false } = fleet.options
-      if (node.role === 'reader' || isLegacy || forgetAfterMs === undefined) return
-      const list = fleet.roster.lists.of(node)
-      const overdue = [...list.entries()].filter(({ isOverdue }) => isOverdue)
-      const timedOut = [...overdue, ...list.silent()].map(({ record }) => record.peer)
-      if (timedOut.length === 0) return
+interface Contacts {
+  /** The members that the node has ever listed. */
+  listed: Set<string>
+  /** When the latest message of each peer has arrived. */
+  heardAt: Map<string, number>
+}
+
+export class TimeoutChecker implements Observer {
+  readonly #fleet: SimCluster
+  readonly #causes: Causes
+  readonly #contacts: ReadonlyMap<SimNode, Contacts>
+
+  constructor(fleet: SimCluster, causes: Causes) {
+    this.#fleet = fleet
+    this.#causes = causes
+    this.#contacts = new Map(
+      fleet.peers.map((node) => [node, { listed: new Set(), heardAt: new Map() }]),
+    )
+  }
+
+  after(node: SimNode, event: CoreEvent): void {
+    const { options, peers, roster, time } = this.#fleet
+    const contacts = this.#contacts.get(node)
+    if (contacts === undefined || options.isLegacy === true) return
+    const list = roster.lists.of(node)
+    if (event.type === 'message' && node.live.isGreeted(event.peer))
+      contacts.heardAt.set(event.peer, time)
+    if (contacts.listed.size < peers.length)
+      for (const { record } of list.entries()) contacts.listed.add(record.peer)
+    if (options.forgetAfterMs === undefined) return
+    const overdue = [...list.entries()].filter(({ isOverdue }) => isOverdue)
+    for (const { record } of [...overdue, ...list.silent()]) {
       check(
-        fleet.time + causes.clockErrorMs >= forgetAfterMs,
+        time + this.#causes.clockErrorMs >= options.forgetAfterMs,
         'timed out early',
-        () => `${node.id} no longer expects ${timedOut.join()}`,
+        () => `${node.id} no longer expects ${record.peer}`,
       )
-      causes.forgetting.add(node)
-    },
+      this.#causes.forgetting.add(node)
+    }
+  }
+
+  /** Whether the node does not wait for that member, and has a cause that the simulator knows of. */
+  hasGivenUp(node: SimNode, member: SimNode): boolean {
+    const { options, roster, time } = this.#fleet
+    const entry = roster.lists.of(node).get(member.id)
+    if (entry !== undefined && !entry.isOverdue && !entry.isForgotten) return false
+    const { listed, heardAt } = this.#contacts.get(node)!
+    const { forgetting, forgotten, clockErrorMs } = this.#causes
+    const silentMs = time - (heardAt.get(member.id) ?? 0)
+    return (
+      !listed.has(member.id) ||
+      roster.removed.has(member) ||
+      (forgetting.has(node) && forgotten.has(member)) ||
+      silentMs + 2 * clockErrorMs >= (options.forgetAfterMs ?? FORGET_AFTER_MS)
+    )
   }
 }

@@ -8,7 +8,7 @@ import type { CoreEffect, CoreEvent, CommandOutcome } from '../../../src/core/co
 import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { isVisible } from '../../../src/core/data-types/read/reading.ts'
-import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
+import { isExpiryRecordSubkey, userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
@@ -315,20 +315,36 @@ export class CommandClients implements Observer {
 
   #alarm(node: SimNode, keys: readonly string[]): void {
     this.allowCollection()
-    const all = [...this.#keys.values()]
-    const hasCause = this.#fleet.audit.excuses({
-      // The mark of forced collections is one for all keys (E17).
+    for (const name of keys) {
+      const key = this.#key(name)
+      const isExtended = key.mutations.some(({ item }) => item && isExpiryRecordSubkey(item.key))
+      // The mark of forced collections is one for all keys, so a client's delete can look like a loss (E17).
+      const isDeleted = key.mutations.some((one) => !one.isFreeing && one.supersedes.length > 0)
+      const collected = isDeleted ? [...this.#keys.values()] : [key]
+      const leaseEnd = isDeleted ? this.#causes.firstLeaseEnd : Infinity
+      const hasCause =
+        isExtended && this.#fleet.audit.excuses(this.#causesOfLoss(node, collected, leaseEnd))
+      check(hasCause, 'false EXTENSION_LOST', () => `${node.id} names ${name}`)
+      key.oracle.hasAlarm = true
+    }
+  }
+
+  /** Why one of these keys, or a register whose TTL ends at `leaseEnd`, may have been freed without some member. */
+  #causesOfLoss(node: SimNode, keys: readonly Key[], leaseEnd: number): Excuses {
+    const { roster } = this.#fleet
+    const { forgetting, hasAmnesia, hadWrongClock } = this.#causes
+    const hasExpired =
+      Math.min(leaseEnd, ...keys.map(({ firstDeadline }) => firstDeadline)) <= this.#latestWall
+    return {
       'extension-lost':
-        all.some(({ oracle }) => oracle.mayBeForced) ||
-        this.#causes.firstLeaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
-        this.#fleet.roster.removed.size + this.#causes.forgetting.size > 0,
-      'format-1': keys.some((key) => this.#key(key).isOld),
-      'unknown-outcome': all.some(({ isInDoubt }) => isInDoubt),
-      'after-amnesia': this.#causes.hasAmnesia,
-      'wrong-clock': this.#causes.hadWrongClock,
-    })
-    check(hasCause, 'false EXTENSION_LOST', () => `${node.id} names ${keys.join(' ')}`)
-    for (const key of keys) this.#key(key).oracle.hasAlarm = true
+        keys.some(({ oracle }) => oracle.mayBeForced) ||
+        leaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
+        (hasExpired && roster.removed.size + forgetting.size > 0),
+      'format-1': hasExpired && keys.some(({ isOld }) => isOld),
+      'unknown-outcome': keys.some(({ isInDoubt }) => isInDoubt),
+      'after-amnesia': hasExpired && hasAmnesia,
+      'wrong-clock': hasExpired && hadWrongClock,
+    }
   }
 
   /** The commands of the node's client are durable, and the client has their answers. */
@@ -410,9 +426,9 @@ export class CommandClients implements Observer {
     }
   }
 
-  /** A quorum does not wait while a member is full. */
+  /** A quorum does not wait while memory is short. */
   get #holdMs(): number {
-    return this.#causes.shortOfMemory.size > 0 ? 0 : this.#fleet.settings.expiry.hold!
+    return this.#causes.underPressure.size > 0 ? 0 : this.#fleet.settings.expiry.hold!
   }
 
   /** `walls`: the clocks of all nodes. */
@@ -422,7 +438,7 @@ export class CommandClients implements Observer {
     const latest = Math.max(...walls.with(node.index, 0))
     const confirmed = Math.max(this.#confirmed.get(node) ?? 0, Math.min(wall, latest))
     this.#confirmed.set(node, confirmed)
-    const mayForce = this.#causes.shortOfMemory.has(node) || this.#causes.forgetting.has(node)
+    const mayForce = this.#causes.underPressure.has(node) || this.#causes.forgetting.has(node)
     return { name: node.id, known: this.#knowledge.of(node), wall, confirmed, mayForce }
   }
 
