@@ -10,13 +10,15 @@ import { pathToFileURL } from 'node:url'
 import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import type * as Batch from '../../simulation/batch.ts'
+import { generate } from '../../simulation/generator/generate.ts'
 import { withCopy } from '../mutations/mutant.ts'
 import { constantsOf, Crossings, instrument, PROBE } from './instrument.ts'
-import { LOW_VALUES } from './low-values.ts'
+import { DRAWN_AS_OPTIONS, ENDS_ORDER, LOW_VALUES } from './low-values.ts'
 
 /** By their names, limits and times. Other constants are sizes of fields, tags and estimates. */
 const LIMIT = /_(MAX|MIN|MS|LIMITS?|SHARE|FRACTION)(_|$)|^(LIMITS|SPARE_GAPS|ATOMIC)$/
 const LOWERED_SHARE = 0.25
+const SHORT_LOG_BYTES = 4_000
 
 /** By full name. Each sets its constant to a value, or back. */
 const setters = new Map<string, (value: number | undefined) => void>()
@@ -72,7 +74,7 @@ await withCopy(path.join(import.meta.dirname, '../../..'), async (build) => {
     LIMIT.test(name.split(' ')[1]!),
   )
   const batch = pathToFileURL(path.join(build, 'test/simulation/batch.js'))
-  const { runSeed } = (await import(batch.href)) as typeof Batch
+  const { runScenario } = (await import(batch.href)) as typeof Batch
   console.log(`--from ${from} --seeds ${seeds}`)
   for (let seed = from; seed < from + seeds; seed++) {
     const random = new Seeded(seed, 'thresholds')
@@ -81,7 +83,10 @@ await withCopy(path.join(import.meta.dirname, '../../..'), async (build) => {
       const set = setters.get(name) ?? assert.fail(`the core has no constant ${name}`)
       set(lowered.includes(name) ? value : undefined)
     }
-    const result = runSeed(seed)
+    const scenario = generate(seed)
+    if (lowered.some((name) => ENDS_ORDER.includes(name)))
+      scenario.world.logBytes ??= SHORT_LOG_BYTES
+    const result = runScenario(scenario)
     if (!('failure' in result)) continue
     console.log(
       [`seed ${seed} fails with these lowered: ${result.message}`, ...lowered].join('\n  '),
@@ -90,7 +95,8 @@ await withCopy(path.join(import.meta.dirname, '../../..'), async (build) => {
   }
   const { byThreshold } = crossings
   const withState = (state: boolean | undefined): string[] =>
-    limits.filter((name) => byThreshold.get(name) === state)
+    limits.filter((name) => byThreshold.get(name) === state && !DRAWN_AS_OPTIONS.includes(name))
+  print('are drawn as options', DRAWN_AS_OPTIONS)
   print('thresholds were crossed', withState(true))
   print(
     'are used only through a variable or as a delay, and were not watched',
