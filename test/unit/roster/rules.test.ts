@@ -1,4 +1,4 @@
-/** The rules of the roster that need no daemon. F7 and F8 are in `test/integration/roster/roster.slow.test.ts`. */
+/** The rules of the roster that need no daemon. F7 and F8 are in `test/integration/roster/`. */
 import assert from 'node:assert/strict'
 import { HearsayError } from '../../../src/errors.ts'
 import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
