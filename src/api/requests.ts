@@ -36,7 +36,7 @@ export const InviteRequest = z.strictObject({
   bytesMax: count.describe('The size of each own map. By default 1 MiB.').exactOptional(),
   refused: text
     .describe(
-      'The id of a peer or a ticket that this member has refused. It is let in on these terms.',
+      'The id of a peer or a ticket that this member has refused, or a whole ticket. It is let in on these terms.',
     )
     .exactOptional(),
 })

@@ -80,7 +80,7 @@ export class RosterExchanger {
   ): Promise<Exchanged & { roster: Roster }> {
     const result = await this.#exchangeAndAdopt(own, peer, channel, since)
     const roster = this.#host.roster()!
-    const isListed = ['member', 'leaf'].includes(roster.membershipOf(peer))
+    const isListed = roster.lists(peer)
     if (result.lost.length > 0 && result.admin === roster.label && isListed && this.#isMember)
       this.#host.onReport(result.lost, peer)
     return result
@@ -109,12 +109,13 @@ export class RosterExchanger {
       const successor = await this.#swapLineages(own, peer, channel, certificate)
       result = await run(successor?.roster ?? own, since === 'no receipts' ? since : 0)
       if (successor !== undefined) {
-        const isLeftOut = result.standing === 'removed' || result.standing === 'unlisted'
+        const { standing } = result
         const removedSigner = removedSignerOf(own, successor.lineage, successor.roster)
         this.#adoptIfWhole(successor.roster, successor.lineage, peer)
-        if (isLeftOut || removedSigner !== undefined)
+        if (standing === 'removed' || standing === 'unlisted' || removedSigner !== undefined)
           this.#laterKey = { own: own.label, shownBy: peer, removedSigner }
-        result.wasRemoved ||= isLeftOut && own.membershipOf(peer) === 'member'
+        // A signer that has never heard of this daemon has not removed it.
+        result.wasRemoved ||= standing === 'removed' && own.membershipOf(peer) === 'member'
         result.wasRemoved &&= removedSigner === undefined
         // Without an adoption, the peer has had all of `own` that it takes.
         const revision = since === 'no receipts' ? 0 : own.revision

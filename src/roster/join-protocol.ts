@@ -7,7 +7,7 @@
  * 3. The inviter sends a refusal, or the key file and the admin public key. A leaf gets a key file without secrets.
  *    Then both run `exchange.ts`.
  * 4. Every device of a batch knows the secret. So the new daemon accepts the answer only if the
- *    roster of the ticket's admin key, or a planned successor, names the other side as the redeemer, and lists the daemon.
+ *    roster of the ticket's admin key, or a successor, names the other side as the redeemer, and lists the daemon.
  */
 import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
@@ -135,7 +135,7 @@ const FOREIGN =
 
 /** The handshake of a join proves the secret of the ticket, not the network key. */
 const OTHER_SECRET =
-  'the handshake failed. The daemon there knows the ticket, but may have another secret for it, as after a change of the admin key. If this repeats, ask for a new ticket.'
+  'the handshake failed. The daemon there knows the ticket, but may have another secret for it, as after a change of the admin key. If this repeats, run "hearsay fleet invite NAME --refused TICKET" there with the whole ticket, or ask for a new ticket.'
 
 const NO_REDEEMER =
   'the daemon at the address of the ticket knows its secret, but is not the member that may redeem it'
@@ -172,8 +172,7 @@ async function sendJoinRequest(
   const roster = new Roster(keyFromText(answer.admin))
   await exchangeRoster(roster, peer, channel)
   const { lineage } = roster
-  if (lineage.admin !== answer.admin || !lineage.isPlannedFrom(ticket.admin))
-    throw new Error(FOREIGN)
+  if (lineage.admin !== answer.admin || !lineage.hasKey(ticket.admin)) throw new Error(FOREIGN)
   await lineage.verify()
   const isListed = roster.membershipOf(components.peerId.toString()) === (ticket.role ?? 'member')
   if (!isListed || !roster.mayRedeem(peer, ticket.id)) throw new Error(NO_REDEEMER)

@@ -137,6 +137,18 @@ export class Lineage {
     }
   }
 
+  /** Whether a recovery has made the last key. */
+  get endsWithRecovery(): boolean {
+    return this.#steps.at(-1)?.recovery !== undefined
+  }
+
+  /** Whether the key with this label is the last one, or has led to it. A recovery forgets some keys (A3 recovery-truncates). */
+  hasKey(label: string): boolean {
+    return [this.admin, ...this.#steps.map(({ from }) => from)].some(
+      (key) => labelOf(key) === label,
+    )
+  }
+
   /** Whether only planned changes lead from the key with this label to the last one. */
   isPlannedFrom(label: string): boolean {
     const planned = this.#steps.slice(this.#steps.findIndex(({ recovery }) => recovery) + 1)

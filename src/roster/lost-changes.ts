@@ -52,9 +52,6 @@ export function idOf(change: Loss & Pick<LostChange, 'from'>): string {
   return shortIdOf(`${subjectOf(change)} ${isRepeatable ? change.from : ''}`)
 }
 
-const isListed = (roster: Roster, peer: PeerId): boolean =>
-  ['member', 'leaf'].includes(roster.membershipOf(peer))
-
 const isSameGrant = (a: Grant, b: Grant): boolean =>
   a.pattern === b.pattern && a.map === b.map && a.access === b.access
 
@@ -91,8 +88,9 @@ export const isSettled = (roster: Roster, change: LostChange): boolean =>
 function makesDifference(roster: Roster, loss: Loss): boolean {
   // A full list of removals has forgotten the oldest on purpose.
   if (loss.kind === 'removal')
-    return isListed(roster, loss.peer) || roster.removals.size < TOMBSTONES_MAX
-  if (loss.kind === 'revocation') return roster.tickets.has(loss.ticket)
+    return roster.lists(loss.peer) || roster.removals.size < TOMBSTONES_MAX
+  // A ticket without its invitation admits nobody.
+  if (loss.kind === 'revocation') return roster.tickets.get(loss.ticket)?.invite !== undefined
   return loss.kind !== 'ungrant' || roster.maps.grantsById().has(loss.id)
 }
 
@@ -116,7 +114,7 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
   for (const change of saved)
     if (change.kind === 'revocation' && !isSettled(roster, change))
       late.push(...(roster.tickets.get(change.ticket)?.usedSinceChangeBy ?? []))
-  for (const peer of late) if (isListed(roster, peer)) yield { kind: 'lateJoin', ...named(peer) }
+  for (const peer of late) if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer) }
   // A grant that was accepted again has two records, and its undoing may have named only one.
   for (const id of roster.maps.undoneGrants.keys())
     if (roster.maps.grantsById().has(id)) yield { kind: 'ungrant', id, from: ANY_ROSTER }
@@ -125,7 +123,7 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
     const { removed, dropped } = receipt.losses!
     const knownBy = roster.nameOf(receipt.peer)
     for (const peer of removed)
-      if (isListed(roster, peer)) yield { kind: 'removal', ...named(peer), knownBy }
+      if (roster.lists(peer)) yield { kind: 'removal', ...named(peer), knownBy }
     for (const map of dropped) if (roster.maps.has(map)) yield { kind: 'drop', map, from, knownBy }
   }
 }
@@ -150,7 +148,7 @@ export function changesLostTo(known: Known, successor: Roster, self: PeerId): Lo
 /** A daemon that knows of a revocation knows every use before it, so a user that it does not list has come later. */
 function lateJoinsOf(ticket: string, roster: Roster, successor: Roster): Loss[] {
   return [...(successor.tickets.get(ticket)?.usedBy ?? [])]
-    .filter((peer) => roster.membershipOf(peer) === 'unlisted' && isListed(successor, peer))
+    .filter((peer) => roster.membershipOf(peer) === 'unlisted' && successor.lists(peer))
     .map((peer) => ({ kind: 'lateJoin', peer, name: successor.nameOf(peer)! }))
 }
 
@@ -159,10 +157,8 @@ function* withdrawalsOf(roster: Roster, successor: Roster): Generator<Loss> {
   for (const map of roster.maps.droppedMaps) yield { kind: 'drop', map }
   for (const [ticket, state] of roster.tickets) {
     if (!roster.isRevoked(state)) continue
-    const there = successor.tickets.get(ticket)
     yield* lateJoinsOf(ticket, roster, successor)
-    // A ticket without its invitation admits nobody.
-    if (there === undefined || there.invite !== undefined) yield { kind: 'revocation', ticket }
+    yield { kind: 'revocation', ticket }
   }
   const hasIds = successor.lineage.namesSignersSince(roster.lineage)
   for (const [id, grant] of roster.maps.undoneGrants) {

@@ -11,6 +11,8 @@ import type { RosterState } from './files.ts'
 import { REFUSALS_MAX } from './limits.ts'
 import type { Reviewer } from './review.ts'
 import type { Roster } from './roster.ts'
+import { looksLikeTicket, parseTicket } from './ticket.ts'
+import type { Ticket } from './ticket.ts'
 import { admitPeerWithTicket, issueTicket, renewTicket } from './tickets.ts'
 
 type Entry = Pick<Refusal, 'kind' | 'id'>
@@ -37,7 +39,7 @@ export class Refusals {
     )
   }
 
-  /** Lets in the device that `request.refused` names, on the terms of the request. The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL. */
+  /** Lets in the device that `request.refused` names, on the terms of the request. The caller saves the state. Throws BAD_ARGUMENT, BAD_TICKET, ROSTER_FULL. */
   async admit(
     state: RosterState,
     admin: Reviewer,
@@ -45,12 +47,15 @@ export class Refusals {
   ): ReturnType<typeof issueTicket> {
     const { roster } = state
     const now = Date.now()
-    const entry = this.list(roster).find(({ id }) => id === request.refused)
+    const { refused = '' } = request
+    if (looksLikeTicket(refused))
+      return renewTicket(state, admin, request, now, parseRenewable(refused, roster, request))
+    const entry = this.list(roster).find(({ id }) => id === refused)
     if (entry === undefined) {
-      const message = `this member has not refused ${request.refused} since its start: "hearsay fleet review" lists what it has`
+      const message = `this member has not refused ${refused} since its start: "hearsay fleet review" lists what it has`
       throw new HearsayError('BAD_ARGUMENT', message)
     }
-    if (entry.kind === 'ticket') return renewTicket(state, admin, request, now, entry.id)
+    if (entry.kind === 'ticket') return renewTicket(state, admin, request, now, entry)
     const issued = await issueTicket(state, admin, { ...request, uses: 1 }, now)
     const host = { ...admin, adminKey: () => Promise.resolve(admin.key) }
     await admitPeerWithTicket(roster, host, { ticket: issued.ticket, peer: entry.id }, now)
@@ -66,6 +71,21 @@ export class Refusals {
         return { ...entry, ...(name !== undefined && { name }) }
       })
   }
+}
+
+/** A whole ticket has its secret, which an earlier admin key may have derived. Its device makes the same two checks when it joins. */
+function parseRenewable(text: string, roster: Roster, request: InviteRequest): Ticket {
+  const ticket = parseTicket(text)
+  if (!roster.lineage.hasKey(ticket.admin)) {
+    const message = `the device would refuse this roster: its ticket is of another fleet, or of an admin key (${ticket.admin}) that a recovery or a rival key has voided. It needs a new ticket`
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  const isForLeaf = ticket.role === 'leaf'
+  if (isForLeaf !== (request.leaf === true)) {
+    const message = `the ticket is for a ${isForLeaf ? 'leaf: give --leaf' : 'member: leave --leaf out'}`
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  return ticket
 }
 
 /** A revoked ticket and a removed peer are refused on purpose. */

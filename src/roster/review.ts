@@ -5,6 +5,7 @@
 import type { ReviewRequest } from '../api/requests.ts'
 import type { LostChangeView } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
+import type { PeerId } from '../net/transport.ts'
 import { describeGrant } from '../text/roster.ts'
 import { assertRemovalFitsRoster, assertRosterCanGrow } from './capacity.ts'
 import type { RosterState } from './files.ts'
@@ -104,6 +105,7 @@ export async function decideLostChanges(
     throw badArgumentError('a change cannot be both accepted and dismissed')
   const chosen = (ids: string[]): LostChange[] =>
     unsettled.filter((change) => ids.includes(viewIdOf(change)))
+  assertMayDismiss(roster, reviewer.peer, chosen(dismiss))
   assertRemovalFitsRoster(roster)
   for (const change of chosen(dismiss))
     await roster.append(reviewer.key, { type: 'dismiss', change: idOf(change) })
@@ -114,6 +116,19 @@ export async function decideLostChanges(
     for (const statement of await statementsToAccept(roster, reviewer, change, now))
       await roster.append(reviewer.key, statement)
   }
+}
+
+/**
+ * A removed daemon must not void its own removal (A16 removed-cannot-administer). After a recovery that may be a thief's. The only
+ * member has nobody to ask, and must be able to end the alarm of a leaf that lies.
+ */
+function assertMayDismiss(roster: Roster, self: PeerId, changes: readonly Loss[]): void {
+  if (roster.lineage.endsWithRecovery || roster.members().length === 1) return
+  const own = changes.find((one) => isWithdrawal(one) && 'peer' in one && one.peer === self)
+  if (own === undefined) return
+  throw badArgumentError(
+    `${describe(roster, own).text} is that of this daemon, so nothing was changed: decide it on another member. If a thief has signed it, run "hearsay fleet rotate-key --recovery-key FILE" first`,
+  )
 }
 
 /** One machine may report what another knows as withdrawn. */

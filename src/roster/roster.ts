@@ -121,6 +121,11 @@ export class Roster {
     return this.#names.has(peer) ? 'member' : 'unlisted'
   }
 
+  /** Whether the peer is a member or a leaf. */
+  lists(peer: PeerId): boolean {
+    return ['member', 'leaf'].includes(this.membershipOf(peer))
+  }
+
   /** Whether the peer is a leaf, or was one until its removal. */
   isOrWasLeaf(peer: PeerId): boolean {
     return this.#leaves.has(peer)
@@ -429,11 +434,12 @@ export class Roster {
 
   /**
    * Open tickets mean nothing to a leaf, nor do other leaves, unless they may write the same map. It gets a revocation at once,
-   * because it may have to bring that to a restored hub (A12 withdrawals-survive).
+   * because it may have to bring that to a restored hub (A12 withdrawals-survive). It gets a handover too, because that may renew a
+   * ticket which only the leaf knows as revoked.
    */
   #affectsLeafNodes(statement: Statement | undefined): boolean {
     if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)
-    return !['invite', 'inviteLeaf', 'handover'].includes(statement?.type ?? '')
+    return !['invite', 'inviteLeaf'].includes(statement?.type ?? '')
   }
 
   #getOrCreateTicket(id: string): TicketState {

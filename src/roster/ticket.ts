@@ -54,6 +54,9 @@ export function formatTicket(ticket: Ticket): string {
   )
 }
 
+/** Whether the text begins like a ticket of any release. */
+export const looksLikeTicket = (text: string): boolean => /^\s*hearsay\d+-/.test(text)
+
 /** White space is ignored, because mail and terminals wrap long lines. Throws BAD_TICKET. */
 export function parseTicket(given: string): Ticket {
   const text = given.replaceAll(/\s/g, '')
@@ -61,7 +64,7 @@ export function parseTicket(given: string): Ticket {
   if (!hasRole && !text.startsWith(PREFIX)) {
     throw new HearsayError(
       'BAD_TICKET',
-      /^hearsay\d+-/.test(text)
+      looksLikeTicket(text)
         ? 'the ticket was made by a later version of hearsay: upgrade this machine'
         : `this is not a ticket: a ticket begins with "${PREFIX}" or "${PREFIX_WITH_ROLE}", and "hearsay fleet invite NAME" prints one`,
     )

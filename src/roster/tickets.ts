@@ -135,12 +135,8 @@ export async function issueTicket(
     uses === 1 && !forListed ? rosterAdditionsForInvite(roster, leaf, name, ownMapBytes) : {},
   )
   makeRoomForTicketSecret(secrets, redeemableTickets(roster, now))
-  // A ticket that is renewed keeps its secret, which may come from an earlier admin key.
-  const derived = deriveSecret(key, ticket)
-  const secret =
-    secrets.get(ticket) ?? deriveSecret(key, ticket, roster.tickets.get(ticket)?.invite?.mask)
-  const mask = secret === derived ? undefined : deriveSecret(key, ticket, secret)
-  const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed, inviter, mask }
+  const secret = deriveSecret(key, ticket)
+  const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed, inviter }
   const invite: Invite = leaf
     ? { type: 'inviteLeaf', ...terms, ownMapBytes }
     : { type: 'invite', ...terms }
@@ -152,20 +148,43 @@ export async function issueTicket(
 /**
  * Makes `admin` the redeemer of a ticket that was made on a lost machine (A13 no-silent-lockout). `request` has its terms, if the roster lacks them.
  * The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL.
+ * @param lost without its secret, the ticket is taken for one of the present admin key
  */
 export async function renewTicket(
   state: RosterState,
   admin: Admin,
   request: InviteRequest,
   now: number,
-  ticket: string,
+  lost: { id: string; secret?: string },
 ): Promise<OpenTicket & { secret: string }> {
-  const known = validTickets(state.roster, now).find((one) => one.ticket === ticket)
-  const open = known ?? (await issueTicket(state, admin, request, now, ticket))
+  const { roster, secrets } = state
+  const { id } = lost
+  const before = roster.tickets.get(id)
+  if (before !== undefined && roster.isRevoked(before))
+    throw badArgumentError('the ticket was revoked, or ended by a change of the admin key')
+  const isDerived = before?.invite === undefined || before.invite.inviter !== undefined
+  const secret =
+    lost.secret ??
+    secrets.get(id) ??
+    (isDerived ? deriveSecret(admin.key, id, before?.invite?.mask) : undefined)
+  if (secret === undefined)
+    throw badArgumentError('the secret of this ticket was lost with its inviter: give all of it')
+  const known = validTickets(roster, now).find(({ ticket }) => ticket === id)
+  const used = before?.usedBy.size ?? 0
+  if (used >= Math.min(known?.uses ?? request.uses ?? 1, before?.invite?.uses ?? Infinity))
+    throw badArgumentError(
+      `the ticket has no use left: ${used} have joined with it. A shared ticket needs its --uses`,
+    )
+  const open = known ?? (await issueTicket(state, admin, request, now, id))
+  // With the mask, every later redeemer derives the secret too (A11 masked-tickets).
+  if (open.inviter !== undefined && secret !== deriveSecret(admin.key, id, open.mask)) {
+    const mask = deriveSecret(admin.key, id, secret)
+    await roster.append(admin.key, { ...roster.tickets.get(id)!.invite!, mask })
+  }
+  secrets.set(id, secret)
   // The handover outranks the first redeemer, also if its record arrives later.
-  if ((await takeOverJoinTickets(state, admin, [open])) === 0)
-    throw badArgumentError('the secret of this ticket was lost with its inviter: make a new one')
-  return { ...open, secret: state.secrets.get(ticket)! }
+  await takeOverJoinTickets(state, admin, [open])
+  return { ...open, usesLeft: open.uses - used, secret }
 }
 
 function resolveLeafMapSizeLimit(roster: Roster, request: InviteRequest): number | undefined {

@@ -93,7 +93,10 @@ function inviteCommand(): Command {
       'where the new machine reaches this one, if NAT hides that; repeatable',
       (value: string, before: string[] | undefined) => [...(before ?? []), value],
     )
-    .option('--refused <id>', 'make no new ticket: let in this peer or ticket of "fleet review"')
+    .option(
+      '--refused <id>',
+      'make no new ticket: let in this id of "fleet review", or this whole ticket',
+    )
     .action(async (name: string, _options: unknown, self: Command) =>
       runInvite(name, self.optsWithGlobals()),
     )
@@ -211,7 +214,7 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
       (one) => one.id === refused && one.kind === 'ticket' && one.name === undefined,
     )
     const condition = isUnknown
-      ? ', if its ticket was made with the present admin key. Otherwise it needs a new ticket'
+      ? ', if its ticket was made with the present admin key. Otherwise repeat this with the whole ticket in place of its id'
       : ''
     return printLine(`${made.name} is let in when it next connects${condition}`)
   }

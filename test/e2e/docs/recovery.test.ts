@@ -139,9 +139,13 @@ describe('the procedures for backups and the admin key:', () => {
     await sees(pump, 'orders', 'o1', 'tea')
   })
 
-  afterEach(async () => {
+  async function killStarted(): Promise<void> {
     for (const child of started.splice(0))
       if (child.kill('SIGKILL') && child.exitCode === null) await once(child, 'exit')
+  }
+
+  afterEach(async () => {
+    await killStarted()
     await fleet.end()
   })
 
@@ -280,6 +284,29 @@ describe('the procedures for backups and the admin key:', () => {
     await says('new', 'fleet review', /^(?=[^]*removal of valve)(?=[^]*drop of the map orders)/)
     await ok('new', 'fleet review --dismiss all')
     await says('new', '--map valve get k', /^1/)
+    await sees(pump, 'orders', 'o1', 'tea')
+    await assertFleetIsBack()
+  })
+
+  it('a second restore brings back a map that a leaf has dropped on a plain take-over', async () => {
+    await makeRecoveryKey()
+    await (await fleet.join({ name: 'hub2' }, LOOPBACK)).stop()
+    await backUp(' --with-secrets')
+    await fleet.admin.dropMap('orders')
+    await until('the drop', () => !pump.maps.names().includes('orders'))
+    await loseHub()
+    await type(withSecrets)
+    await until(
+      'the drop on the hub',
+      async () => (await at('new')('--map orders get o1')).code !== 0,
+    )
+    await ok('new', `fleet rotate-key --yes --recovery-key ${fleet.path('recovery.key')}`)
+    await until('the adoption', () => keyOf(pump) !== keyOf(hub))
+    await killStarted()
+    rmSync(fleet.path('new'), { recursive: true })
+    await type(undoing)
+    await says('new', 'fleet review', /drop of the map orders/)
+    await ok('new', 'fleet review --dismiss all')
     await sees(pump, 'orders', 'o1', 'tea')
     await assertFleetIsBack()
   })

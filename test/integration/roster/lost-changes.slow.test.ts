@@ -171,19 +171,68 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await says('new', 'fleet review', new RegExp(`another member called hub \\(${hub.peerId}\\)`))
   })
 
-  it('a ticket of an earlier key cannot be renewed, and both sides say so', async () => {
+  for (const isRecovery of [false, true]) {
+    it(`a lost ticket of the key before ${isRecovery ? 'a recovery' : 'a planned change'} is renewed by its whole text`, async () => {
+      await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+      await backUp()
+      await pump.stop()
+      const { ticket } = await fleet.admin.invite({ ...leaf('late'), uses: 2 })
+      const next = await replaceHub(...(isRecovery ? ['--recovery-key', recoveryKey()] : []))
+      if (!isRecovery) await rosterOf(next).changeKey()
+      const join = async (name: string) =>
+        fleet.restart(name, { ...(await anyPort()), join: ticket })
+      const renew = 'fleet invite late --leaf --own-map --uses 2 --refused'
+      await assert.rejects(join('late'), { code: 'TICKET_REFUSED' })
+      const { id } = rosterOf(next).view()!.refused![0]!
+      assert.match(await ok('new', `${renew} ${id}`), /present admin key.*the whole ticket/)
+      await assert.rejects(join('late'), /another secret for it.*whole ticket/)
+
+      await ok('new', `${renew} ${ticket}`)
+      const late = await join('late')
+      await late.map('own').put(bytes('k'), bytes('1'))
+      await sees(next, late.maps.own()!, 'k', '1')
+      await late.stop()
+      assert.equal((await join('late')).peerId, late.peerId)
+      await rosterOf(next).changeKey()
+      assert.equal(keyOf(await join('later')), keyOf(next))
+      assert.match((await type('new', `${renew} ${ticket}`)).err, /no use left/)
+    })
+  }
+
+  it('a renewed ticket is suspended if a connected leaf knows it as revoked', async () => {
     await ok('hub', `fleet recovery-key ${recoveryKey()}`)
     await backUp()
     const { ticket } = await fleet.admin.invite(leaf('late'))
-    const next = await replaceHub('--recovery-key', recoveryKey())
-    const join = async () => fleet.restart('late', { ...(await anyPort()), join: ticket })
-    await assert.rejects(join(), { code: 'TICKET_REFUSED' })
-    const { id } = rosterOf(next).view()!.refused![0]!
-    assert.match(
-      await ok('new', `fleet invite late --leaf --own-map --refused ${id}`),
-      /if its ticket was made with the present admin key/,
+    await fleet.admin.remove({ member: 'late', ticketsOnly: true })
+    await until('the revocation on the leaf', () =>
+      readFileSync(fleet.path('pump', 'roster.json'), 'utf8').includes('revoke'),
     )
-    await assert.rejects(join(), /another secret for it.*new ticket/)
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    await until('the leaf', () => next.leaves().connected === 1)
+    await ok('new', `fleet invite late --leaf --own-map --refused ${ticket}`)
+    await says('new', 'doctor', /!! admin key .*revocation of the ticket late \(says pump\)/)
+    await assert.rejects(fleet.restart('stranger', { join: ticket }), /suspended/)
+  })
+
+  it('a whole ticket is not renewed if it is damaged, revoked, for another role, or of a key that a recovery has voided', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    const { ticket: ended } = await fleet.admin.invite(leaf('ended'))
+    await backUp()
+    const { ticket: lost } = await fleet.admin.invite(leaf('lost'))
+    await fleet.admin.changeKey()
+    const { ticket: voided } = await fleet.admin.invite(leaf('voided'))
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    for (const [flags, ticket, reason] of [
+      ['--leaf', lost.slice(0, -4), /damaged/],
+      ['--leaf', ended, /revoked, or ended/],
+      ['--uses 1', lost, /for a leaf: give --leaf/],
+      ['--leaf', voided, /needs a new ticket/],
+    ] as const) {
+      const { err } = await type('new', `fleet invite x ${flags} --refused ${ticket}`)
+      assert.match(err, reason)
+      assert.ok(!err.includes(ticket))
+    }
+    assert.deepEqual(rosterOf(next).view()!.invited, [])
   })
 
   it('a removed hub changes nothing', async () => {

@@ -23,6 +23,7 @@ import { Seeded } from '../../harness/seeded.ts'
 import { Machine, MemoryChannel } from './machines.ts'
 
 const LEAF = { leaf: true, ownMap: true }
+const createMap = () => Promise.resolve()
 const newKey = () => generateKeyPair('Ed25519')
 
 function channels(breaksAfter = Infinity): [MemoryChannel, MemoryChannel] {
@@ -174,6 +175,59 @@ describe('a change of the admin key', () => {
     })
   }
 
+  it('lets no member dismiss its own removal, unless it is the only one or has a recovery (A16)', async () => {
+    const by = await makeRecoveryKey(hub)
+    for (const one of [second, pump]) await connect(hub, one)
+    await second.remove(hub)
+    await connect(second, pump)
+    await rotate(hub)
+    await connect(hub, pump)
+    const dismissOn = ({ state, peer, admin: key }: Machine): Promise<void> => {
+      const dismiss = lostChangeViews(state).map(({ id }) => id)
+      return decideLostChanges(state, { peer, key, createMap }, { dismiss }, 0)
+    }
+    await assert.rejects(dismissOn(hub), /removal of first is that of this daemon/)
+    assert.deepEqual(textsOf(hub), ['the removal of first'])
+    await rotate(hub, { by })
+    await dismissOn(hub)
+    assert.deepEqual(textsOf(hub), [])
+
+    const sole = await Machine.found()
+    const lie = { kind: 'removal', peer: sole.peer, name: 'first', from: hub.roster.label } as const
+    sole.state.lostChanges = [lie]
+    await dismissOn(sole)
+    assert.deepEqual(textsOf(sole), [])
+  })
+
+  it('does not tell a member that it was removed, if its signer has never heard of it (A13)', async () => {
+    const late = await hub.add('late')
+    await rotate(second)
+    const [ofLate] = await connect(late, second)
+    assert.deepEqual([ofLate.wasRemoved, late.exchanger.laterKey?.shownBy], [false, second.peer])
+    assert.deepEqual(textsOf(second), ['the member late'])
+  })
+
+  it('keeps a revocation across a roster that has only a user of the ticket (A12)', async () => {
+    const by = await makeRecoveryKey(hub)
+    const ticket = await hub.ticket('batch', { uses: 3 })
+    await hub.redeem(ticket, await hub.outsider())
+    const restored = await thiefOf(hub)
+    await connect(hub, second)
+    await hub.roster.append(hub.admin, { type: 'revoke', ticket })
+    await connect(hub, pump)
+    // This successor lists the first user, and has neither the invitation nor the revocation.
+    await rotate(second, {}, Number.MAX_SAFE_INTEGER)
+    await connect(second, pump)
+    assert.deepEqual([pump.roster.label, textsOf(second)], [second.roster.label, []])
+    await restored.redeem(ticket, await hub.outsider())
+    await rotate(restored, { by })
+    await connect(restored, pump)
+    assert.match(
+      textsOf(restored).join(),
+      /^the removal of batch-\w+, which has joined with a revoked ticket$/,
+    )
+  })
+
   it('by 0.7.0 loses no undoing of a grant in silence, and no grant that it has undone looks lost (A12)', async () => {
     const grant = (pattern: string) => ({ pattern, map: 'default', access: 'read' }) as const
     const undo = (on: Machine, pattern: string) =>
@@ -202,7 +256,7 @@ describe('a change of the admin key', () => {
       await second.roster.append(second.admin, { type: 'remove', ...one, at: 0 })
     await connect(second, pump)
     await rotate(hub)
-    const reviewer = { peer: hub.peer, key: hub.admin, createMap: () => Promise.resolve() }
+    const reviewer = { peer: hub.peer, key: hub.admin, createMap }
     const shares: number[] = []
     while (shares.at(-1) !== 0) {
       const before = hub.roster.maps.leafCount
@@ -244,7 +298,7 @@ describe('a change of the admin key', () => {
       refusals.note(hub.roster, { kind: 'peer', id: `p${count}` })
     refusals.note(hub.roster, { kind: 'peer', id: late.peer })
     assert.equal(refusals.list(hub.roster).length, 16)
-    const admin = { peer: hub.peer, key: hub.admin, createMap: () => Promise.resolve() }
+    const admin = { peer: hub.peer, key: hub.admin, createMap }
     const admit = (refused: string) =>
       refusals.admit(hub.state, admin, { name: 'late', ...LEAF, refused })
     await assert.rejects(admit('p0'), { code: 'BAD_ARGUMENT' })

@@ -202,6 +202,16 @@ describe('the signed membership roster', () => {
     assert.notEqual(first.roster.revisionForLeaves, before)
   })
 
+  it('announces no invitation to leaves, but its handover and its revocation (A12)', async () => {
+    const { roster, admin, peer } = first
+    const before = roster.revisionForLeaves
+    const ticket = await first.ticket('pump', OWN)
+    assert.equal(roster.revisionForLeaves, before)
+    await roster.append(admin, { type: 'handover', ticket, peer, epoch: 1 })
+    await roster.append(admin, { type: 'revoke', ticket })
+    assert.equal(roster.revisionForLeaves, before + 2)
+  })
+
   it('keeps the same state if its records are reordered, or are reissued for a new admin key', () => {
     const stateOf = (roster: Roster) => ({
       ...mapsViewOf(roster),

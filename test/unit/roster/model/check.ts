@@ -45,7 +45,9 @@ async function healAndCheck(history: History, random: Seeded): Promise<void> {
     hub.lostChanges().some((one) => one.peer === peer)
   // A daemon that has never heard of the recovery key takes a rival only from a member (A5). A removal by the thief stays if the hub has it.
   const isBeyondReach = ({ roster, peer }: ModelDaemon): boolean =>
-    (roster.recoveryKey === undefined && !hub.roster.lineage.continues(roster.lineage)) ||
+    (roster.recoveryKey === undefined &&
+      !hub.roster.lineage.continues(roster.lineage) &&
+      roster.membershipOf(hub.peer) !== 'member') ||
     (history.removed.byThief.has(peer) && hub.roster.membershipOf(peer) === 'removed')
   const stranded = (): ModelDaemon[] =>
     wanted().filter((one) => !obeysHub(one) && !isBeyondReach(one))
@@ -56,6 +58,7 @@ async function healAndCheck(history: History, random: Seeded): Promise<void> {
     hub.exchanger.laterKey !== undefined
 
   let recoveries = 0
+  let hasRenewed = false
   let isKeyStolen = history.thieves.size > 0
   for (let reviews = 0; ;) {
     await meetAll(history, hub, random)
@@ -83,7 +86,12 @@ async function healAndCheck(history: History, random: Seeded): Promise<void> {
           `${ruleOf(fact)}: the ${fact.kind} ${fact.subject} is lost in silence`,
         )
     }
-    if (shown.length === 0) break
+    if (shown.length === 0) {
+      if (hasRenewed) break
+      await history.renewLostTickets(hub)
+      hasRenewed = true
+      continue
+    }
     assert.ok(++reviews <= REVIEWS_MAX, 'the alarm does not end')
     await history.review(hub)
   }

@@ -1,7 +1,7 @@
 /** A daemon of the model: the real roster code, joined as `FleetRoster` joins it, without disk, network or timers. */
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import type { ReviewRequest } from '../../../../src/api/requests.ts'
+import type { InviteRequest, ReviewRequest } from '../../../../src/api/requests.ts'
 import type { LostChangeView } from '../../../../src/api/roster.ts'
 import { RosterExchanger, stateAfterAdoption } from '../../../../src/roster/adoption.ts'
 import type { RosterState } from '../../../../src/roster/files.ts'
@@ -16,7 +16,7 @@ import {
   signSuccessor,
   stateAfterSigning,
 } from '../../../../src/roster/successor.ts'
-import { admitPeerWithTicket } from '../../../../src/roster/tickets.ts'
+import { admitPeerWithTicket, renewTicket } from '../../../../src/roster/tickets.ts'
 import type { Admin } from '../../../../src/roster/tickets.ts'
 import { MemoryChannel } from '../machines.ts'
 import { newKey } from './cheap-keys.ts'
@@ -106,6 +106,15 @@ export class ModelDaemon {
     assertNotSuspended(this.state, ticket)
     const host = { adminKey: () => Promise.resolve(key), createMap }
     await admitPeerWithTicket(this.roster, host, { ticket, peer }, now)
+  }
+
+  /** `fleet invite --refused`. Throws if the ticket cannot be renewed. */
+  async renew(
+    ticket: { id: string; secret: string },
+    request: InviteRequest,
+    now: number,
+  ): Promise<void> {
+    await renewTicket(this.state, this.admin(), request, now, ticket)
   }
 
   /** `recoveryKey`: the text of its file. */

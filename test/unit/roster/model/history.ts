@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { PrivateKey } from '@libp2p/interface'
+import type { InviteRequest } from '../../../../src/api/requests.ts'
 import type { NamedPeer } from '../../../../src/api/roster.ts'
 import { HearsayError } from '../../../../src/errors.ts'
 import type { RosterState } from '../../../../src/roster/files.ts'
@@ -34,6 +35,8 @@ const DAEMONS_MAX = 8
 interface Ticket {
   id: string
   name: string
+  secret: string
+  request: InviteRequest
   isRevoked: boolean
   /** The peers that have used it after its revocation. */
   strangers: Set<string>
@@ -44,6 +47,7 @@ interface Change {
   key: PrivateKey
   lineage: Lineage
   by: ModelDaemon
+  isRecovery: boolean
 }
 
 const latestRecordOf = (roster: Roster): string => roster.recordsMissingFrom([]).at(-1)!.hash
@@ -176,9 +180,35 @@ export class History {
           this.removed.byOperator.add(change.peer!)
         const decision = isOwn(change) ? 'accept' : 'dismiss'
         this.log.push(`${on.name}: ${decision} ${change.text}`)
-        await on.review({ [decision]: [change.id] }, this.now(on))
+        const decide = () => on.review({ [decision]: [change.id] }, this.now(on))
+        if (change.peer !== on.peer) await decide()
+        else await this.#dismissOwnRemoval(on, decide)
       }
     }
+  }
+
+  /** The operator renews every ticket that the roster lacks and has not ended, also those that he has once revoked. */
+  async renewLostTickets(on: ModelDaemon): Promise<void> {
+    for (const ticket of this.tickets) {
+      const state = on.roster.tickets.get(ticket.id)
+      if (state && (state.invite || on.roster.isRevoked(state) || state.usedBy.size > 0)) continue
+      if (on.roster.maps.droppedMaps.has(ticket.name)) continue
+      this.log.push(`${on.name}: renew ${ticket.name}`)
+      await on.renew(ticket, ticket.request, this.now(on))
+      assert.equal(
+        on.state.secrets.get(ticket.id),
+        ticket.secret,
+        'A13: renewed with another secret',
+      )
+    }
+  }
+
+  /** Only the sole member, or a daemon whose key a recovery has made, may void its own removal. That is then the operator's decision. */
+  async #dismissOwnRemoval(on: ModelDaemon, dismiss: () => Promise<void>): Promise<void> {
+    if (on.roster.members().length > 1 && !this.#changes.get(on.roster.label)!.isRecovery)
+      return assert.rejects(dismiss, HearsayError, `A16: ${on.name} voids its own removal`)
+    await dismiss()
+    this.#forget('removal', on.peer)
   }
 
   /** Replaces the member that made a backup, with one of the keys that the operator has. The old one may go on running. */
@@ -245,7 +275,8 @@ export class History {
   }
 
   #noteKey(by: ModelDaemon, what: string): void {
-    this.#changes.set(by.roster.label, { key: by.key!, lineage: by.roster.lineage, by })
+    const isRecovery = what === 'a recovery'
+    this.#changes.set(by.roster.label, { key: by.key!, lineage: by.roster.lineage, by, isRecovery })
     this.log.push(`${by.name} ${by.peer.slice(-4)}: ${what}, ${by.roster.label}`)
   }
 
@@ -289,8 +320,8 @@ export class History {
     const leaf = this.#random.chance(0.65)
     const name = this.#name(leaf ? 'leaf' : 'site')
     const request = { name, leaf, ownMap: leaf, uses: this.#random.pick([1, 1, 3]), ttlMs: YEAR_MS }
-    const { ticket } = await issueTicket(on.state, on.admin(), request, this.now(on))
-    this.tickets.push({ id: ticket, name, isRevoked: false, strangers: new Set() })
+    const { ticket, secret } = await issueTicket(on.state, on.admin(), request, this.now(on))
+    this.tickets.push({ id: ticket, name, secret, request, isRevoked: false, strangers: new Set() })
     this.log.push(`${on.name}: invite ${name}`)
   }
 
