@@ -94,6 +94,16 @@ async function healAndCheck(history: History, random: Seeded): Promise<void> {
     }
     assert.ok(++reviews <= REVIEWS_MAX, 'the alarm does not end')
     await history.review(hub)
+    // The hub has refused to dismiss its own removal, and advises another member or a recovery.
+    if (isNamed(hub)) {
+      const other = wanted().find((one) => one !== hub && !one.isLeaf && obeysHub(one))
+      if (other === undefined) await history.changeKey(hub, history.recoveryFile)
+      else {
+        await history.meet(hub, other)
+        history.giveKey(other)
+        await history.review(other)
+      }
+    }
   }
   for (const one of wanted().filter(obeysHub)) {
     assert.deepEqual(one.lostChanges(), [], `${one.name} keeps an alarm`)
