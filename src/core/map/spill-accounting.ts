@@ -3,6 +3,7 @@
  *
  * Rules: docs/internals/store.md#values-on-disk
  */
+import { encodingLength } from 'uint8-varint'
 import { headLength } from './item-head.ts'
 import { KIND_REGISTER } from './item.ts'
 import type { Item } from './item.ts'
@@ -13,6 +14,7 @@ export interface DiskUsage {
   bytes: number
   spillableBytes: number
   roomBytes: number
+  freeBytes: number
   valueBytesMin: number
 }
 
@@ -26,11 +28,12 @@ export function canSpill(item: Item, valueBytesMin: number): boolean {
 
 /**
  * By how much the memory that a write needs exceeds its growth in size. Values that can leave memory
- * need none, and make no room for keys (V5 spillable-is-free). On a full disk, added values stay in
- * memory, and those removed from the disk make no room at all (V6 full-disk).
+ * need none, and make no room for keys (V5 spillable-is-free). If the file may not grow, an added
+ * value can only take the place of a removed one. On a full disk it stays in memory, and those
+ * removed from the disk make no room at all (V6 full-disk).
  */
 export function memoryBeyondSize(
-  { roomBytes, valueBytesMin }: DiskUsage,
+  { roomBytes, freeBytes, valueBytesMin }: DiskUsage,
   added: readonly Item[],
   removed: readonly Item[],
 ): number {
@@ -43,9 +46,24 @@ export function memoryBeyondSize(
     if (canSpill(item, valueBytesMin)) removedLarge += bytesBesideKey(item)
     removedOnDisk += item.bytesOnDisk
   }
-  if (addedLarge >= roomBytes) return removedOnDisk
   // A full map still takes a small value in the place of a large one.
-  return Math.max(0, removedLarge - addedSmall) - addedLarge
+  const ifSpilled = Math.max(0, removedLarge - addedSmall) - addedLarge
+  if (addedLarge < roomBytes) return ifSpilled
+  const takesTheirPlace =
+    addedLarge < freeBytes && addedLarge <= removedLarge + stampGrowth(added, removed)
+  return takesTheirPlace ? Math.min(ifSpilled, removedOnDisk) : removedOnDisk
+}
+
+/** By how much overwrites with values of the same size grow a map, through longer dots and timestamps. */
+export function stampGrowth(added: readonly Item[], removed: readonly Item[]): number {
+  if (added.length > removed.length) return 0
+  const stampBytes = (items: readonly Item[]): number =>
+    items.reduce(
+      (sum, { counter, tick }) =>
+        sum + encodingLength(counter) + (tick === 0 ? 0 : 1 + encodingLength(tick)),
+      0,
+    )
+  return Math.max(0, stampBytes(added) - stampBytes(removed))
 }
 
 function bytesBesideKey({ envelopeBytes, key }: Item): number {

@@ -9,6 +9,7 @@ export interface WriteRejection {
     | 'TOO_MANY_SIBLINGS'
     | 'BAD_TOKEN'
     | 'MEMORY_FULL'
+    | 'STORE_FAILED'
     | 'WRONG_KIND'
     | 'NOT_AN_INTEGER'
     | 'NOT_A_NUMBER'

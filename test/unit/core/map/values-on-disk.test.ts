@@ -237,6 +237,31 @@ describe('a replica with values on disk', () => {
     assert.ok(fill('b') > 1_000)
   })
 
+  it('can be overwritten again and again when memory is full and their file may not grow', () => {
+    limitMemory(MiB)
+    for (let at = 0; at < 1_000; at++) write(put(`a${at}`))
+    disk.roomBytes = 0
+    replica.spill(0)
+    assert.ok(fill() < 100)
+    const { diskBytes } = replica
+    for (let at = 0; at < 3_000; at++) assert.equal(write(put(`a${at % 1_000}`)), 'done')
+    assert.equal(write(put('a0', 40_000)), 'MEMORY_FULL')
+    assert.ok(replica.diskBytes < 1.05 * diskBytes)
+    assert.ok(replica.bytes - replica.memory.overcountBytes < 1.05 * MiB)
+  })
+
+  it('count against the room on the disk, at which only growth is refused', () => {
+    limitMemory(MiB)
+    replica.memory.setDiskLimits({ writes: 3 * MiB, peers: 3 * MiB, forecast: 3 * MiB })
+    const count = fill()
+    assert.ok(replica.bytes > 2.9 * MiB && replica.bytes <= 3 * MiB)
+    fill('small', 1)
+    assert.equal(write(put('new')), 'STORE_FAILED')
+    for (let at = 0; at < count; at++) assert.equal(write(put(`k${at}`)), 'done')
+    for (const key of ['k0', 'k1']) assert.equal(write({ op: 'delete', key }), 'done')
+    assert.equal(write(put('new')), 'done')
+  })
+
   for (const isDamaged of [false, true]) {
     it(`leave memory during the load of ${isDamaged ? 'a damaged' : 'an intact'} store, even into the room of the store`, () => {
       for (let at = 0; at < 2_000; at++)
