@@ -11,6 +11,7 @@ import { randomBytes } from 'node:crypto'
 import { constants, open, stat, statfs, truncate } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
+import { RESERVE_SHARE_MAX } from './disk-plan.ts'
 import { syncDirectory } from './durable-files.ts'
 
 const RESERVE_FILE = 'reserve'
@@ -18,8 +19,6 @@ const RESERVE_FILE = 'reserve'
 const STEP_BYTES = 256 * 1024
 /** Opening a store leaves a table and a longer manifest behind, each in blocks of its own. */
 const BYTES_PER_NAMED_MAP = 8 * 1024
-/** The reserve takes at most this share of a small file system. */
-const DISK_SHARE = 1 / 16
 const RETRY_MS = 10_000
 /** The unit of `Stats.blocks`. */
 const BLOCK_BYTES = 512
@@ -85,7 +84,10 @@ export class DiskReserve {
     const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW
     const file = await open(path.join(this.#data, RESERVE_FILE), flags, 0o600)
     try {
-      await allocate(file, Math.min(bytes, Math.max(DISK_SHARE * blocks * bsize, STEP_BYTES)))
+      await allocate(
+        file,
+        Math.min(bytes, Math.max(RESERVE_SHARE_MAX * blocks * bsize, STEP_BYTES)),
+      )
       await file.sync()
     } finally {
       await file.close()

@@ -7,6 +7,7 @@
 import { open, rename, rm, statfs } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
+import { FREE_IMAGES_MIN } from './disk-plan.ts'
 import { errorCodeOf } from './durable-files.ts'
 
 const IMAGE_FILE = 'image'
@@ -15,8 +16,6 @@ const UNFINISHED_FILE = 'image.tmp-0'
 const HEADER_BYTES = 8
 /** More than a block with the largest item has. */
 const BLOCK_BYTES_MAX = 32 * 1024 * 1024
-/** This many times the size of the image stays free, for the store's compactions and for other programs. */
-const FREE_IMAGES_MIN = 2
 
 export interface SnapshotFileLimits {
   /** How large the image will be at most. */

@@ -89,6 +89,11 @@ export function innermostErrorText(error: unknown): string {
   return innermostError(error).text
 }
 
+/** Whether this error, or its cause, says that the disk has no room. */
+export function isDiskFullError(error: unknown): boolean {
+  return FULL.test(innermostErrorText(error))
+}
+
 export function commitFailedError(directory: string, error: unknown): HearsayError {
   const { text } = innermostError(error)
   const advice = FULL.test(text)
@@ -106,6 +111,13 @@ export function storeFailedError(directory: string, failure: HearsayError): Hear
     'STORE_FAILED',
     `the store in ${directory} accepts no writes after a failed one, and must be opened again`,
     { cause: failure },
+  )
+}
+
+export function readerInterruptedError(directory: string): HearsayError {
+  return new HearsayError(
+    'STORE_FAILED',
+    `the reading of the store in ${directory} was ended, because the disk has no space to keep its old state beside the new writes: free some space, or try again while less is written`,
   )
 }
 

@@ -27,9 +27,22 @@ const EditTag = {
   previousLogNumber: 9,
 } as const
 
-/** The size of each table, by its number. Throws if the manifest is damaged. An incomplete edit at the end counts as not made. */
+/** A key in a table ends with its sequence number and type. */
+const KEY_TAG_BYTES = 8
+
+export interface Table {
+  size: number
+  firstKey: Uint8Array
+}
+
+/** The size of each table, by its number. Throws as `parseManifest` does. */
 export function parseManifestTables(manifest: Buffer): Map<number, number> {
-  const tables = new Map<number, number>()
+  return new Map(Array.from(parseManifest(manifest), ([number, { size }]) => [number, size]))
+}
+
+/** The tables by their numbers. Throws if the manifest is damaged. An incomplete edit at the end counts as not made. */
+export function parseManifest(manifest: Buffer): Map<number, Table> {
+  const tables = new Map<number, Table>()
   for (const edit of readLogRecords(manifest)) applyEdit(tables, new Cursor(edit))
   return tables
 }
@@ -59,7 +72,7 @@ function* readLogRecords(log: Buffer): Generator<Buffer> {
   }
 }
 
-function applyEdit(tables: Map<number, number>, edit: Cursor): void {
+function applyEdit(tables: Map<number, Table>, edit: Cursor): void {
   while (!edit.atEnd) {
     const tag = edit.readVarint()
     switch (tag) {
@@ -83,8 +96,9 @@ function applyEdit(tables: Map<number, number>, edit: Cursor): void {
       case EditTag.newFile: {
         edit.readVarint()
         const number = edit.readVarint()
-        tables.set(number, edit.readVarint())
-        skipLengthPrefixedBytes(edit)
+        const size = edit.readVarint()
+        const firstKey = edit.skip(edit.readVarint()).subarray(0, -KEY_TAG_BYTES)
+        tables.set(number, { size, firstKey })
         skipLengthPrefixedBytes(edit)
         break
       }

@@ -1,10 +1,10 @@
 /** LevelDB with the options of the durable store (`level-store.ts`). */
 import { ClassicLevel } from 'classic-level'
+import { measureVolume, MEMTABLE_BYTES_MAX, tableBytesOn } from './disk-plan.ts'
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>
 
 const KiB = 1024
-const MiB = 1024 * KiB
 
 export const LEVEL_OPTIONS = {
   /** Snappy: needs a third less disk, and a damaged block is noticed because it cannot be decompressed. */
@@ -13,9 +13,7 @@ export const LEVEL_OPTIONS = {
    * Writes in bulk are twice as fast as with the default, 4 MiB. Two of them may be in memory, and an opening reads at most
    * one again.
    */
-  writeBufferSize: 16 * MiB,
-  /** As large, so that a million records need some 20 files, not some 150. */
-  maxFileSize: 16 * MiB,
+  writeBufferSize: MEMTABLE_BYTES_MAX,
   /** Loads a tenth faster than 4 KiB. Smaller blocks only help when single records are read, which does not happen. */
   blockSize: 16 * KiB,
   /** Nothing is read twice. */
@@ -26,11 +24,13 @@ export async function openLevel(
   directory: string,
   writeBufferSize = LEVEL_OPTIONS.writeBufferSize,
 ): Promise<Level> {
+  const volume = await measureVolume(directory).catch(() => ({ totalBytes: Infinity }))
   const level: Level = new ClassicLevel<Uint8Array, Uint8Array>(directory, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     ...LEVEL_OPTIONS,
     writeBufferSize,
+    maxFileSize: tableBytesOn(volume),
   })
   await level.open()
   return level

@@ -46,6 +46,7 @@ import { readdir, stat } from 'node:fs/promises'
 import path from 'node:path'
 import type { ChainedBatch } from 'classic-level'
 import { HearsayError } from '../errors.ts'
+import { measureVolume } from './disk-plan.ts'
 import { errorCodeOf, makeDirectory, syncDirectory } from './durable-files.ts'
 import {
   storeClosedError,
@@ -53,8 +54,10 @@ import {
   storeDamagedError,
   storeFailedError,
   storeLockedError,
+  readerInterruptedError,
   openFailedError,
   innermostErrorText,
+  isDiskFullError,
 } from './level-errors.ts'
 import type { Level } from './level-open.ts'
 import {
@@ -73,10 +76,20 @@ import {
   openAndDetectLostCommits,
 } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
+import {
+  assertWritable,
+  BEHIND_RECORDS,
+  isCompactionDue,
+  removeOrphanTables,
+  sweepSteps,
+  tableBytes,
+  topLevelBytes,
+  waitForCompactions,
+} from './level-space.ts'
 import { scanFilesForDamage } from './plain-read.ts'
 import { UNSHARED } from './store-budget.ts'
 import type { StoreResourceShare } from './store-budget.ts'
-import type { KeyRange, LoadOptions, Store, StoreBatch, StoreRecord } from './store.ts'
+import type { KeyRange, LoadOptions, Store, StoreBatch, StoreRecord, StoreSpace } from './store.ts'
 
 interface Prepared {
   batch: ChainedBatch<Level, Uint8Array, Uint8Array>
@@ -86,6 +99,9 @@ interface Prepared {
 
 const KiB = 1024
 const MiB = 1024 * KiB
+
+/** What one compaction writes at most, also with the large tables of releases up to 0.7.0. */
+const COMPACTION_BYTES_MAX = 400 * MiB
 
 /** The most records in one slice of `load`. */
 const LOAD_SLICE_RECORDS_MAX = 1024
@@ -108,8 +124,8 @@ const TICK_MS = 50
  */
 const ENTRY_BYTES = 40
 
-/** After the key of every record. */
-const BEHIND_RECORDS = Uint8Array.of(0x02)
+/** A large store has thousands of tables. More at once would delay commits in the thread pool. */
+const STATS_AT_ONCE = 32
 
 /** Directories that are open in this process, by device and inode. LevelDB's own lock does not cover this. */
 const openDirectories = new Set<string>()
@@ -134,12 +150,28 @@ async function open(directory: string, share: StoreResourceShare): Promise<Store
   try {
     await discardUnfinishedStore(directory)
     const damage = await findStoreCorruption(directory)
-    const opened = await share.io(() => openAndDetectLostCommits(directory, share.writeBufferBytes))
+    const opened = await retryWithoutOrphans(directory, () =>
+      share.io(() => openAndDetectLostCommits(directory, share.writeBufferBytes)),
+    )
     opened.damage.push(...damage)
-    return new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
+    const store = new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
+    await store.awaitCompactionThatMayNotFit()
+    return store
   } catch (error) {
     openDirectories.delete(identity)
     throw error instanceof HearsayError ? error : openFailedError(directory, error)
+  }
+}
+
+/** An opening that fails for lack of space has had the lock, so no other process is using the store. */
+async function retryWithoutOrphans<T>(directory: string, open: () => Promise<T>): Promise<T> {
+  const startedAt = Date.now()
+  try {
+    return await open()
+  } catch (error) {
+    if (!isDiskFullError(error)) throw error
+    await removeOrphanTables(directory, startedAt).catch(() => undefined)
+    return open()
   }
 }
 
@@ -158,7 +190,7 @@ async function prepareDirectory(directory: string): Promise<string> {
   }
 }
 
-class LevelStore implements Store {
+class LevelStore implements Store, StoreSpace {
   readonly #directory: string
   readonly #level: Level
   readonly #damage: readonly string[]
@@ -170,6 +202,10 @@ class LevelStore implements Store {
   #tail: Promise<void> = Promise.resolve()
   /** Since the store was opened. */
   #committedBytes = 0
+  unflushedBytes = 0
+  /** The iterators of the loads in progress. */
+  readonly #readers = new Set<{ close(): Promise<void> }>()
+  #interruptions = 0
   #failure: HearsayError | undefined
   /** When the directory had last changed before its names were synced. Undefined if there may be a later change. */
   #syncedDirectoryMtime: number | undefined
@@ -198,6 +234,11 @@ class LevelStore implements Store {
     for (const what of this.#damage) onDamage(what)
     // Opening a damaged store again may begin a compaction that aborts the process.
     const slicesMax = isExclusive && this.#failure === undefined ? RELEASE_SLICES : Infinity
+    const interruptions = this.#interruptions
+    const assertReadable = (): void => {
+      this.#assertOpen()
+      if (this.#interruptions !== interruptions) throw readerInterruptedError(this.#directory)
+    }
     let last: Uint8Array | undefined
     for (;;) {
       let slices = 0
@@ -208,11 +249,13 @@ class LevelStore implements Store {
           if (++slices === slicesMax) break
         }
       } catch (error) {
-        this.#assertOpen()
+        assertReadable()
         onDamage(innermostErrorText(error))
         yield* this.#loadRemainingRecordsSingly(range, last, onDamage)
-        return
+        return assertReadable()
       }
+      // An iterator that was closed may end as if it had no more records.
+      assertReadable()
       if (slices < slicesMax) return
       await this.releaseMemory()
     }
@@ -247,6 +290,7 @@ class LevelStore implements Store {
       fillCache: false,
       highWaterMarkBytes: LOAD_SLICE_BYTES_MAX,
     })
+    this.#readers.add(iterator)
     let next = iterator.nextv(records)
     try {
       for (;;) {
@@ -258,6 +302,7 @@ class LevelStore implements Store {
         yield entries
       }
     } finally {
+      this.#readers.delete(iterator)
       await iterator.close()
     }
   }
@@ -279,7 +324,95 @@ class LevelStore implements Store {
   }
 
   /** Compacts a range without records: LevelDB begins every compaction by flushing its memtable. */
-  readonly #flush = (): Promise<void> => this.#level.compactRange(BEHIND_RECORDS, BEHIND_RECORDS)
+  readonly #flush = (): Promise<void> => this.#compact(BEHIND_RECORDS, BEHIND_RECORDS)
+
+  #compact(from: Uint8Array, to: Uint8Array): Promise<void> {
+    this.unflushedBytes = 0
+    return this.#level.compactRange(from, to)
+  }
+
+  get space(): StoreSpace | undefined {
+    const isUsable = this.#failure === undefined && this.#closing === undefined
+    return isUsable && this.#level.status === 'open' ? this : undefined
+  }
+
+  async settledBytes(): Promise<number> {
+    return (await tableBytes(this.#level)) + this.unflushedBytes
+  }
+
+  topLevelBytes(): number {
+    return topLevelBytes(this.#level)
+  }
+
+  get isBeingRead(): boolean {
+    return this.#readers.size > 0
+  }
+
+  async interruptReaders(): Promise<void> {
+    const readers = [...this.#readers]
+    this.#readers.clear()
+    this.#interruptions++
+    await Promise.all(readers.map((iterator) => iterator.close()))
+  }
+
+  flush(): Promise<void> {
+    return this.#share.io(this.#flush)
+  }
+
+  async settle(): Promise<void> {
+    await waitForCompactions(this.#level, () => this.#inTurn(() => assertWritable(this.#level)))
+  }
+
+  async sweep({ thorough }: { thorough: boolean }): Promise<boolean> {
+    await this.flush()
+    for (const { from, to, firstKeys } of await sweepSteps(this.#directory)) {
+      if (this.isBeingRead) return false
+      if (thorough) for (const key of firstKeys) await this.#inTurn(() => this.#writeAgain(key))
+      await this.#share.io(() => this.#compact(from, to))
+    }
+    await this.#inTurn(() => assertWritable(this.#level))
+    return true
+  }
+
+  /** LevelDB rewrites a table of its lowest level only if a newer table has a key in its range. */
+  async #writeAgain(key: Uint8Array): Promise<void> {
+    const value = await this.#level.get(key, { fillCache: false })
+    if (value === undefined) await this.#level.del(key, { sync: true })
+    else await this.#level.put(key, value, { sync: true })
+  }
+
+  /** Runs a write that changes no record between two commits. If it fails, so does the store (guarantee 4). */
+  #inTurn(write: () => Promise<void>): Promise<void> {
+    this.#assertOpen()
+    const turn = this.#tail.then(async () => {
+      if (this.#failure !== undefined) throw this.#failure
+      await this.#share.io(write).catch((error: unknown) => this.#fail(error))
+    })
+    this.#tail = turn.catch(() => undefined)
+    return turn
+  }
+
+  #fail(error: unknown): never {
+    this.#failure = commitFailedError(this.#directory, error)
+    throw this.#failure
+  }
+
+  /**
+   * LevelDB resumes a compaction when it is opened. One that does not fit takes all free space, which
+   * the rest of a start needs. So this waits until it has failed, and has given that space back.
+   */
+  async awaitCompactionThatMayNotFit(): Promise<void> {
+    try {
+      if (this.#failure !== undefined || !isCompactionDue(this.#level)) return
+      const { freeBytes } = await measureVolume(this.#directory)
+      if (freeBytes < Math.min(await this.settledBytes(), COMPACTION_BYTES_MAX)) await this.settle()
+    } catch (error) {
+      // The store can be read, and its first commit reports the failure. No memtable was flushed since
+      // the opening. So a table that did not fit has ended the compaction, and the manifest is whole.
+      if (isDiskFullError(error) && innermostErrorText(error).includes('.ldb'))
+        await removeOrphanTables(this.#directory).catch(() => undefined)
+    }
+  }
 
   async *inspect(reportDamage: (what: string) => void): AsyncIterable<number> {
     this.#assertOpen()
@@ -297,7 +430,8 @@ class LevelStore implements Store {
    */
   async releaseMemory(): Promise<void> {
     this.#assertOpen()
-    if ((await this.sizeBytes()) < RELEASE_BYTES_MIN) return
+    // A compaction that has failed for lack of space would begin again.
+    if (isDiskFullError(this.#failure) || (await this.sizeBytes()) < RELEASE_BYTES_MIN) return
     try {
       await this.#level.close()
       await this.#share.io(() => this.#level.open())
@@ -311,6 +445,7 @@ class LevelStore implements Store {
         'another process, which has changed it in the meantime',
       )
     }
+    await this.awaitCompactionThatMayNotFit()
   }
 
   /** Always synced: see the beginning of this file. */
@@ -333,7 +468,10 @@ class LevelStore implements Store {
     if (prepared === undefined) return
     this.#committedBytes += prepared.bytes
     const write = async (): Promise<void> => {
+      // LevelDB begins a new log by itself when its memtable is full.
+      if (this.unflushedBytes > this.#share.writeBufferBytes) this.unflushedBytes = 0
       await prepared.batch.write({ sync: true })
+      this.unflushedBytes += prepared.bytes
       await this.#syncDirectoryIfChanged()
       // The batch is durable. A store that cannot flush fails its next commit.
       if (flush) await this.#flush().catch(() => undefined)
@@ -341,8 +479,7 @@ class LevelStore implements Store {
     try {
       await this.#share.commit(write, prepared.bytes, this.#flush)
     } catch (error) {
-      this.#failure = commitFailedError(this.#directory, error)
-      throw this.#failure
+      this.#fail(error)
     }
   }
 
@@ -383,14 +520,17 @@ class LevelStore implements Store {
 
   async sizeBytes(): Promise<number> {
     let bytes = 0
-    for (const name of await readdir(this.#directory)) {
+    const names = await readdir(this.#directory)
+    const add = async (name: string): Promise<void> => {
       try {
-        bytes += (await stat(path.join(this.#directory, name))).size
+        const { size } = await stat(path.join(this.#directory, name))
+        bytes += size
       } catch (error) {
         // A compaction may remove files at any moment.
         if (errorCodeOf(error) !== 'ENOENT') throw error
       }
     }
+    while (names.length > 0) await Promise.all(names.splice(-STATS_AT_ONCE).map(add))
     return bytes
   }
 

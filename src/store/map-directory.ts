@@ -60,6 +60,11 @@ function listDirectories(maps: string): Promise<string[]> {
   })
 }
 
+export async function listMapDirectories(data: string): Promise<string[]> {
+  const maps = path.join(data, MAPS_DIRECTORY)
+  return (await listDirectories(maps)).map((name) => path.join(maps, name))
+}
+
 /** The maps in a data directory, except those with these ids. */
 export async function findStoredMaps(
   data: string,

@@ -75,6 +75,30 @@ describe('the value file', () => {
     assert.equal(fs.fstatSync(fd!).mode & 0o777, 0o600)
   })
 
+  it('shrinks to its used pages, step by step, and keeps the values that it moves', async () => {
+    const file = open()
+    const kept = file.createLog()
+    const fillWithGarbage = (): (() => void)[] => {
+      const dropped = file.createLog()
+      return Array.from({ length: 8 }, () => {
+        append(dropped, MiB)
+        return append(kept, 100_000)
+      })
+    }
+    const checks = fillWithGarbage()
+    await until('free pages', () => {
+      collectGarbage()
+      return file.usedBytes < MiB
+    })
+    const before = file.sizeBytes
+    file.shrink(100_000)
+    assert.ok(file.sizeBytes < before && file.sizeBytes > file.usedBytes)
+    file.shrink(Infinity)
+    assert.deepEqual([fs.fstatSync(fd!).size, file.sizeBytes], [file.usedBytes, file.usedBytes])
+    checks.push(append(kept, 100_000))
+    for (const check of checks) check()
+  })
+
   it('leaves the store 256 MiB, of which a load may take most, and has no room in a tmpfs', () => {
     const tight = open({}, { type: EXT4, bavail: 256 })
     assert.deepEqual([tight.roomBytes, tight.freeBytes], [0, 224 * MiB])

@@ -1,0 +1,86 @@
+/**
+ * How a daemon divides the disk of its data directory (D1 disk-bound). `daemon/disk/disk-budget.ts`
+ * applies the plan.
+ *
+ * Rules: docs/internals/store.md#the-disk
+ */
+import { statfs } from 'node:fs/promises'
+
+const KiB = 1024
+const MiB = 1024 * KiB
+
+export const MEMTABLE_BYTES_MAX = 16 * MiB
+/**
+ * LevelDB merges one table with at most about twelve of the next level, and may add a few. The old
+ * and the new tables then exist together.
+ */
+const TABLES_PER_COMPACTION = 16
+/** It merges the four tables of level 0, or one more, with all of level 1, which has this size. */
+export const LEVEL_0_TABLES_MAX = 4
+export const LEVEL_1_BYTES_MAX = 10 * MiB
+
+/**
+ * The space that the value file leaves to the stores. While maps grow, that is `bytes` and a `share`
+ * of the file's size. A load, an overwrite or a compaction of the logs leaves only `bytesMin`
+ * (V6 full-disk).
+ */
+export const BESIDE_VALUE_FILE = { bytes: 256 * MiB, share: 1 / 2, bytesMin: 32 * MiB }
+/** This many times the size of an image stays free, for compactions and for other programs. */
+export const FREE_IMAGES_MIN = 2
+/** The reserve takes at most this share of a small file system. */
+export const RESERVE_SHARE_MAX = 1 / 16
+
+export interface Volume {
+  totalBytes: number
+  /** What a process without privileges may still use. */
+  freeBytes: number
+  /** Not even a small commit fits. Root may use blocks that are kept from others. */
+  isExhausted: boolean
+}
+
+export async function measureVolume(directory: string): Promise<Volume> {
+  const { blocks, bavail, bfree, bsize } = await statfs(directory)
+  // Some file systems in user space report no sizes.
+  if (blocks === 0) return { totalBytes: Infinity, freeBytes: Infinity, isExhausted: false }
+  const usable = process.getuid?.() === 0 ? bfree : bavail
+  return {
+    totalBytes: blocks * bsize,
+    freeBytes: bavail * bsize,
+    isExhausted: usable * bsize < 64 * KiB,
+  }
+}
+
+/**
+ * The size of LevelDB's tables. Every commit touches both ends of the key space, so a compaction
+ * also rewrites the untouched tables in between, up to ten in a row. Small tables bound that work
+ * and its space.
+ */
+export function tableBytesOn({ totalBytes }: Pick<Volume, 'totalBytes'>): number {
+  return totalBytes < 1024 * MiB ? MiB : 2 * MiB
+}
+
+export interface DiskPlan {
+  /** A memtable is flushed at this size, which also bounds its log. */
+  memtableBytes: number
+  /** The most that one compaction below level 0 writes. */
+  compactionBytes: number
+  /** What stays free for the logs, a flush and one compaction. */
+  workingBytes: number
+  /** What overwrites and deletes may leave behind in a full store, before they wait for a compaction. */
+  garbageBytes: number
+}
+
+/** @param usableBytes the free space, and what the stores take */
+export function planDisk(volume: Pick<Volume, 'totalBytes'>, usableBytes: number): DiskPlan {
+  const memtableBytes = Math.min(Math.max(usableBytes / 64, 64 * KiB), MEMTABLE_BYTES_MAX)
+  const compactionBytes = TABLES_PER_COMPACTION * tableBytesOn(volume)
+  const ofLevel0 = (LEVEL_0_TABLES_MAX + 1) * memtableBytes + LEVEL_1_BYTES_MAX
+  // No compaction writes more than the store has.
+  const largest = Math.min(Math.max(compactionBytes, ofLevel0), 0.45 * usableBytes)
+  return {
+    memtableBytes,
+    compactionBytes,
+    workingBytes: largest + 2 * memtableBytes,
+    garbageBytes: Math.min(usableBytes / 10, 1024 * MiB),
+  }
+}
