@@ -386,8 +386,8 @@ export interface DaemonMap {
   completeness(): Completeness
   /** Whether the writes of other daemons show whole and in their order. */
   order(): OrderState
-  /** How many bytes local writes may still add. `size` is present if the size of a named map is the limit, not the daemon's memory. */
-  room(): { free: number; size?: number }
+  /** How many bytes local writes may still add. `size` is present if the size of a named map is the limit, and `isOnDisk` if the disk is. Otherwise it is the daemon's memory. */
+  room(): { free: number; size?: number; isOnDisk?: true }
   /** @internal The producer of a position has stored a batch, or has found nothing to store. */
   noteAppendProgress(producerId: string): void
   status(): Promise<Status>

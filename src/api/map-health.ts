@@ -28,6 +28,9 @@ export const RECENT_MS = 24 * 60 * MINUTE_MS
 /** The store needs this much in any case: for its journal, and one batch of the largest values. */
 const FREE_BYTES_MIN = 64 * 1024 * 1024
 
+/** The reason of a map that is `full`, if the disk is its limit. */
+export const DISK_NEARLY_FULL = 'the disk is nearly full'
+
 /**
  * After how many milliseconds a state counts. The daemon's verdicts raise alerts, so it waits until
  * a state lasts. `doctor` answers a person who asks now, and scripts rely on its exit code.
@@ -63,7 +66,7 @@ export interface MapHealth extends Pick<
 > {
   order?: Pick<NonNullable<Status['order']>, 'state' | 'forMs'>
   context: Pick<Status['context'], 'dotsLost'>
-  memory: Pick<Status['memory'], 'nearlyFull'>
+  memory: Pick<Status['memory'], 'nearlyFull' | 'boundBy'>
   store: Omit<Status['store'], 'sizeBytes' | 'freeBytes'>
 }
 
@@ -100,7 +103,9 @@ const RULES = {
   'not-held': {},
   diverged: { detect: ({ map }) => map?.divergence },
   'readers-diverged': { detect: ({ map }) => unlessEmpty(map?.readers?.diverged) },
-  full: { detect: ({ memory }) => memory.nearlyFull },
+  full: {
+    detect: ({ memory }) => memory.nearlyFull && (memory.boundBy !== 'disk' || DISK_NEARLY_FULL),
+  },
   'journal-gap': { detect: ({ appenders }) => describeRecentGaps(appenders) },
   'append-stalled': {
     detect: ({ appenders = [] }) =>

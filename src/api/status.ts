@@ -194,14 +194,14 @@ export const MapRoom = z.strictObject({
   ),
   nearlyFull: flag.describe('Writes that make the map larger are refused, or will be soon.'),
   boundBy: z
-    .enum(['heap', 'limits.memory', 'machine', 'size'])
+    .enum(['heap', 'limits.memory', 'machine', 'size', 'disk'])
     .describe(
-      'What limits the map: the heap, the setting, the memory of the machine or container, or the size of a named map.',
+      'What limits the map: the heap, the setting, the memory of the machine or container, the size of a named map, or a disk that is nearly full.',
     ),
   valuesOnDisk: z
     .strictObject({
       bytes: count.describe('The values of this map that have left memory.'),
-      fileBytes: count.describe('What the file for the values of all maps has in use.'),
+      fileBytes: count.describe('The size of the file for the values of all maps.'),
       roomBytes: count.describe('By how much that file may still grow.'),
     })
     .describe('Absent if store.valuesOnDisk is false.')
@@ -405,6 +405,11 @@ export const Status = z.strictObject({
   store: z.strictObject({
     sizeBytes: count,
     freeBytes: count.describe('Of the file system with the data directory.'),
+    roomBytes: count
+      .describe(
+        'By how much the stores of all maps may still grow. The rest of the free space is for deletes and compaction.',
+      )
+      .exactOptional(),
     failing: text.exactOptional(),
     commitMs: ms
       .describe('How long the disk has been writing the current commit. Milliseconds.')

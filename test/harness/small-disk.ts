@@ -7,17 +7,43 @@ import type { ProcessCluster } from './daemons.ts'
 const DISK_MIB = 48
 const MIB = 1024 * 1024
 
-/** A file system of its own; absent where that is not permitted, with the reason. */
-export function smallDisk(fleet: ProcessCluster): { dir: string } | { reason: string } {
+type Disk = { dir: string } | { reason: string }
+
+/** A file system of its own, in memory; absent where that is not permitted, with the reason. */
+export function smallDisk(fleet: ProcessCluster, mib = DISK_MIB): Disk {
+  return mount(fleet, ['-t', 'tmpfs', '-o', `size=${mib}m`, 'hearsay-test'])
+}
+
+/** Like `smallDisk`, but values can leave memory for it. It needs a loop device, and has no blocks for root. */
+export function ext4Disk(fleet: ProcessCluster, mib: number): Disk {
+  const image = path.join(fleet.dir, 'disk.img')
+  const reason = failureOf('/sbin/mkfs.ext4', [
+    '-q',
+    '-F',
+    '-m',
+    '0',
+    '-b',
+    '4096',
+    image,
+    `${mib}m`,
+  ])
+  return reason === undefined ? mount(fleet, ['-o', 'loop', image]) : { reason }
+}
+
+function mount(fleet: ProcessCluster, args: string[]): Disk {
   const dir = path.join(fleet.dir, 'disk')
-  mkdirSync(dir)
-  const args = ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'hearsay-test', dir]
-  const { status, stderr, error } = spawnSync('mount', args, { encoding: 'utf8' })
-  if (status !== 0) return { reason: error?.message ?? stderr.trim() }
+  mkdirSync(dir, { recursive: true })
+  const reason = failureOf('mount', [...args, dir])
+  if (reason !== undefined) return { reason }
   fleet.onClose(() => {
     spawnSync('umount', ['-l', dir])
   })
   return { dir }
+}
+
+function failureOf(command: string, args: string[]): string | undefined {
+  const { status, stderr, error } = spawnSync(command, args, { encoding: 'utf8' })
+  return status === 0 ? undefined : (error?.message ?? stderr.trim())
 }
 
 /** Takes all the room that is left. */

@@ -66,7 +66,8 @@ export const heap: Check = {
     const { memory } = status
     const { heapUsedBytes, heapLimitBytes, mapBytes = 0, mapBytesMax = 0 } = memory
     const refused = 'Writes that make the map larger are refused, or will be soon.'
-    if (detectInStatus('full', status, now)) {
+    // The check of the disk space reports a map that the disk bounds.
+    if (detectInStatus('full', status, now) && memory.boundBy !== 'disk') {
       const skipped =
         (status.counters['itemsLeftOut'] ?? 0) > 0
           ? ' Values of peers were skipped. If they are large, each needs eight times its size while it is written.'
@@ -90,10 +91,10 @@ export const heap: Check = {
     const { memory, counters } = status
     const refused = counters['writesRefusedForMemory'] ?? 0
     const leftOut = counters['itemsLeftOut'] ?? 0
-    if (refused + leftOut === 0) return undefined
+    if (refused + leftOut === 0 || memory.boundBy === 'disk') return undefined
     return (
       `Since its start the daemon has refused ${formatCount(refused, 'write')} and left out ${formatCount(leftOut, 'value')} of peers, ` +
-      `because its memory was nearly full. ${suggestLowMemoryFix(status, memory.boundBy)}`
+      `because its memory${status.store.roomBytes === undefined ? '' : ' or its disk'} was nearly full. ${suggestLowMemoryFix(status, memory.boundBy)}`
     )
   },
   fine({ memory }) {
@@ -154,6 +155,7 @@ function suggestLowMemoryFix(
     heap: `Restart the daemon with more memory (NODE_OPTIONS=--max-old-space-size=${Math.ceil((2 * heapLimitBytes) / MiB)})`,
     'limits.memory': 'Raise limits.memory and restart the daemon',
     machine: 'Give the machine or container more memory',
+    disk: 'Free some space on the disk',
     size: `Give the map a larger size with "hearsay map create ${map?.name} --size SIZE" on the member with the admin key`,
   }
   const { items = 0, bytes = 0 } = tombstones ?? {}

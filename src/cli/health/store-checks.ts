@@ -79,7 +79,13 @@ export const rollback: Check = {
 
 export const space: Check = {
   name: 'disk space',
-  problem({ store: { freeBytes, sizeBytes }, dataDir }) {
+  problem({ store: { freeBytes, sizeBytes }, memory, dataDir }) {
+    if (memory.boundBy === 'disk') {
+      return (
+        `The disk of ${dataDir} is nearly full: the ${formatByteSize(freeBytes)} that are free are kept for deletes and compaction. ` +
+        'Writes that make a map larger are refused, or will be soon, and new values of peers are skipped. Delete keys or other data (df -h), or use a larger disk.'
+      )
+    }
     const wanted = freeBytesNeeded(sizeBytes)
     if (freeBytes >= wanted) return undefined
     return (
@@ -87,5 +93,6 @@ export const space: Check = {
       'Make room before it fails: delete old logs or other data (df -h), or use a larger disk.'
     )
   },
-  fine: ({ store: { freeBytes } }) => `${formatByteSize(freeBytes)} free`,
+  fine: ({ store: { freeBytes, roomBytes } }) =>
+    `${formatByteSize(freeBytes)} free${roomBytes === undefined ? '' : `, of which the maps may take ${formatByteSize(Math.min(roomBytes, freeBytes))}`}`,
 }

@@ -65,7 +65,7 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The daemon is too busy, and nothing was done. Try again after a moment. The message names the limit.',
   STOPPING: 'The daemon is being stopped. Try again when it is back.',
   STORE_FAILED:
-    'The disk refused a write. This write may or may not be on disk: read the key after the daemon has recovered. Is the disk full or broken? Reads still work. Writes resume soon after the disk works again, without a restart.',
+    'The disk is nearly full, and this write would make a map larger: nothing was written, and deletes still work. Or the disk refused a write. That write may or may not be on disk: read the key after the daemon has recovered. Is the disk full or broken? Reads still work. Writes resume soon after the disk works again, without a restart.',
   MEMORY_FULL:
     'The memory of the daemon is nearly full, and this write would make the map larger. Nothing was written. Delete keys, or restart the daemon with more memory: "hearsay doctor" says how. Reads, deletes and other writes still work. Or a request is too large for the free memory: send several smaller ones. From hearsayd: the map does not fit into its memory.',
   VIEW_ENDED:

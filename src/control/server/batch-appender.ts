@@ -144,7 +144,7 @@ export class BatchAppender {
     try {
       return await write([])
     } catch (error) {
-      if (!batch.dropsOldest || !isMemoryFullError(error)) throw error
+      if (!batch.dropsOldest || !isFullError(error, map)) throw error
       return await this.#dropsByMap.runSerially(mapName, () => writeEvictingOldest(batch, write))
     } finally {
       if (this.#reserved.get(lane) === end) this.#reserved.delete(lane)
@@ -219,7 +219,7 @@ async function writeEvictingOldest(
   )
   // If memory is the limit, a value on disk makes room for one other, however large it is.
   const onDiskBytesMax =
-    map.room().size === undefined
+    map.room().size === undefined && !map.room().isOnDisk
       ? values.reduce((bytes, { length }) => bytes + length, 0) / values.length
       : Infinity
   for (let slack = 0; ; slack = Math.max(2 * slack, SLACK_BYTES)) {
@@ -237,7 +237,7 @@ async function writeEvictingOldest(
       return await write(oldest)
     } catch (error) {
       // Beyond this slack, the cause is the memory for the request, and no drop helps.
-      if (!isMemoryFullError(error) || freed < wanted || slack > batchBytes + 2 * SLACK_BYTES)
+      if (!isFullError(error, map) || freed < wanted || slack > batchBytes + 2 * SLACK_BYTES)
         throw error
     }
   }
@@ -261,6 +261,7 @@ function isString({ siblings }: EntryView): boolean {
   return siblings.every(({ kind }) => kind === 'register')
 }
 
-function isMemoryFullError(error: unknown): boolean {
-  return error instanceof HearsayError && error.code === 'MEMORY_FULL'
+function isFullError(error: unknown, map: DaemonMap): boolean {
+  if (!(error instanceof HearsayError)) return false
+  return error.code === 'MEMORY_FULL' || (error.code === 'STORE_FAILED' && 'isOnDisk' in map.room())
 }

@@ -34,6 +34,7 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
   const disk = await health.diskSizes(data)
   const core = driver.status()
   const { digest } = core
+  const roomBytes = driver.diskRoomBytes
   const observed = health.runtimeStats()
   return {
     version: VERSION,
@@ -64,6 +65,7 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
     clock: core.clock,
     store: {
       ...disk,
+      ...(roomBytes === undefined ? {} : { roomBytes }),
       ...storeState(driver),
       ...dataLossStatus(driver.lastDataLoss, core.lossAt),
       ...(checker.latest === undefined ? {} : { check: checker.latest }),

@@ -1,6 +1,6 @@
 /** Reports the health of a leaf to its member. It sends only changes, so an idle link stays idle. */
 import type { LeafProblem, MapProblem } from '../../api/daemon.ts'
-import { freeBytesNeeded } from '../../api/map-health.ts'
+import { DISK_NEARLY_FULL, freeBytesNeeded } from '../../api/map-health.ts'
 import { REPORTED_MAP_PROBLEMS } from '../../api/problems.ts'
 import { formatByteSize } from '../../text/quantities.ts'
 import { VERSION } from '../../version.ts'
@@ -56,8 +56,8 @@ export class LeafHealthReporter {
   }
 
   #collectProblems(): LeafProblem[] {
-    const ofMaps = this.#host
-      .problems()
+    const problems = this.#host.problems()
+    const ofMaps = problems
       .filter(({ kind }) => REPORTED_MAP_PROBLEMS.some((reported) => reported === kind))
       .map(({ kind, names, reason }) => {
         return {
@@ -65,7 +65,9 @@ export class LeafHealthReporter {
           detail: truncateText(`map ${names.join(', ')}${reason ? `: ${reason}` : ''}`),
         }
       })
-    if (this.#freeBytes >= freeBytesNeeded(0)) return ofMaps
+    const isAtBound =
+      this.#freeBytes < Infinity && problems.some(({ reason }) => reason === DISK_NEARLY_FULL)
+    if (!isAtBound && this.#freeBytes >= freeBytesNeeded(0)) return ofMaps
     return [...ofMaps, { kind: 'disk-low', detail: `${formatByteSize(this.#freeBytes)} free` }]
   }
 }

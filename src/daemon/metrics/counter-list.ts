@@ -21,7 +21,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'hearsay_writes_refused_for_memory_total',
-    help: 'Writes refused because they would enlarge the map and the memory is nearly full (MEMORY_FULL).',
+    help: 'Writes refused because they would enlarge the map and the memory is nearly full (MEMORY_FULL), or the disk (STORE_FAILED).',
     from: 'counters.writesRefusedForMemory',
   },
   {

@@ -108,6 +108,11 @@ export const GAUGES = gauges([
     read: (s) => s.store.freeBytes,
   },
   {
+    name: 'hearsay_store_room_bytes',
+    help: 'By how much the stores of all maps may still grow; at 0, writes that enlarge a map are refused (STORE_FAILED).',
+    read: (s) => s.store.roomBytes ?? s.store.freeBytes,
+  },
+  {
     name: 'hearsay_store_failing',
     help: '1 while the store cannot be written.',
     read: (s) => +(s.store.failing !== undefined),
@@ -154,7 +159,7 @@ export const GAUGES = gauges([
   },
   {
     name: 'hearsay_map_limit_bytes',
-    help: 'Size up to which writes may enlarge the map, a forecast if values can move to the disk. Beyond it they are refused (MEMORY_FULL).',
+    help: 'Size up to which writes may enlarge the map, a forecast if values can move to the disk. Beyond it they are refused (MEMORY_FULL, or STORE_FAILED if the disk is the limit).',
     read: (s) => s.memory.mapBytesMax ?? 0,
   },
   {
@@ -164,7 +169,7 @@ export const GAUGES = gauges([
   },
   {
     name: 'hearsay_value_file_size_bytes',
-    help: 'What the file for such values has in use, for all maps.',
+    help: 'Size of the file for such values, for all maps.',
     read: (s) => s.memory.valuesOnDisk?.fileBytes ?? 0,
   },
   {
@@ -174,7 +179,7 @@ export const GAUGES = gauges([
   },
   {
     name: 'hearsay_memory_nearly_full',
-    help: '1 while writes that enlarge the map are refused, or will be soon, and for a minute after.',
+    help: '1 while writes that enlarge the map are refused for lack of memory or disk, or will be soon, and for up to a minute after.',
     read: (s) => +(s.memory.nearlyFull === true),
   },
   {

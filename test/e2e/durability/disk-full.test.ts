@@ -60,6 +60,8 @@ describe('a full disk', () => {
         fill(filler)
         return undefined
       } catch (error) {
+        // A daemon that measures the disk while it fills first refuses only growth.
+        if ((error as Error).message.includes('nearly full')) return undefined
         return error as Error & { code: string }
       }
     })
@@ -101,10 +103,11 @@ describe('a full disk', () => {
     for (let i = 0; i < LARGE; i++) {
       await a.client.put(bytes(`large-${i}`), randomBytes(LARGE_BYTES))
     }
+    await a.client.put(bytes('small'), bytes('is there'))
     await a.restart()
     const filler = path.join(disk.dir, 'filler')
     fill(filler)
-    // Enough space to continue, but too little for a second store.
+    // Enough space for overwrites, but too little for a second store.
     truncateSync(filler, statSync(filler).size - (LARGE * LARGE_BYTES) / 3)
     for (const table of tables(path.join(a.data, 'store'))) flipInPlace(table)
     const check = await a.client.verify()

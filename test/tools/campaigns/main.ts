@@ -8,6 +8,7 @@ const IN_THIS_FOLDER = [
   'admin-key',
   'costs',
   'damage',
+  'disk',
   'dissemination',
   'edge',
   'forward',

@@ -50,7 +50,7 @@ const LAYERS: Record<string, string[][]> = {
     ['health'],
     ['data'],
     ['engine'],
-    ['memory'],
+    ['memory', 'disk'],
     ['base'],
   ],
   net: [

@@ -1,0 +1,358 @@
+/**
+ * The owner of a daemon's disk: it applies `store/disk-plan.ts` to the stores of all maps, the value
+ * file and the reserve. Maps stop growing while there is room to delete, to compact and to start
+ * (D1 disk-bound). Commits wait while garbage is in that room (D2 stall), and stores give back what
+ * was deleted (D3 space-returns).
+ *
+ * Rules: docs/internals/store.md#the-disk
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { RawBatch } from '../../core/map/records/raw-batch.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+import { measureVolume, MEMTABLE_BYTES_MAX, planDisk, tableBytesOn } from '../../store/disk-plan.ts'
+import type { Volume } from '../../store/disk-plan.ts'
+import { DiskReserve } from '../../store/disk-reserve.ts'
+import type { Store } from '../../store/store.ts'
+import type { ValueFile } from '../../store/value-file.ts'
+import { runEverySecond } from '../base/every-second.ts'
+import { liveBytesOf, StoreAccount, storedBytesOf } from './store-account.ts'
+
+const MiB = 1024 * 1024
+/** What each writer may take of the room for garbage, or must leave beyond it. `default` stays writable longest (N4 map-isolation). */
+const MARGINS = { default: { writes: 0, peers: 1 / 4 }, named: { writes: -1 / 4, peers: -1 / 8 } }
+/** A store is measured for this long after its latest commit, because compactions follow that. */
+const ACTIVE_MS = 60_000
+const SWEEP_RETRY_MS = 30_000
+const DIP_MS = 3_000
+const STALL_POLL_MS = 50
+/** The value file shrinks by at most this much in a second, which takes about 20 ms. */
+const SHRINK_BYTES_MAX = 16 * MiB
+const UNMEASURED: Volume = { totalBytes: Infinity, freeBytes: Infinity, isExhausted: false }
+
+export interface DiskUser {
+  isNamed: boolean
+  /** Undefined while the store is being opened again. */
+  store(): Store | undefined
+  replica(): Pick<Replica, 'bytes' | 'size' | 'memory'>
+  /** A compaction has failed, so the store takes no commit until it is opened again. */
+  onCompactionFailed(): void
+}
+
+export interface DiskShare {
+  /** Returns a promise if the batch must wait for room. That rejects with STORE_FAILED if none can be made. */
+  admit(batch: RawBatch): Promise<void> | undefined
+  /** Call it when the map has this batch. */
+  onCommitted(batch: RawBatch): void
+  /** By how much all stores together may still grow. */
+  roomBytes(): number
+  stop(): void
+}
+
+interface Tenant {
+  user: DiskUser
+  account: StoreAccount
+  flushing: Promise<void> | undefined
+  /** What commits have written since a `load` began that has not ended. */
+  writtenBesideReader: number
+  /** Monotonic times. */
+  activeUntil: number
+  sweepNotBefore: number
+}
+
+export class DiskBudget {
+  readonly reserve: DiskReserve
+  readonly #directory: string
+  readonly #log: Log
+  readonly #valueFile: ValueFile | undefined
+  readonly #tenants = new Set<Tenant>()
+  #volume = UNMEASURED
+  #plan = planDisk(UNMEASURED, Infinity)
+  /** By how much the live data may grow. Negative beyond the bound. */
+  #roomBytes = Infinity
+  /** What commits may write before the disk is measured again. */
+  #creditBytes = Infinity
+  #usablePeak = { bytes: 0, at: -Infinity }
+  #largestBatchBytes = 0
+  #usedValueBytes = 0
+  #measuring: Promise<void> | undefined
+  #sweeping: Promise<void> | undefined
+  #stopPolling: (() => void) | undefined
+
+  constructor(directory: string, log: Log, valueFile?: ValueFile) {
+    this.#directory = directory
+    this.#log = log
+    this.#valueFile = valueFile
+    this.reserve = new DiskReserve(directory)
+  }
+
+  /** Begins the upkeep. Call it when the maps of the start are open, which may need the space of the reserve. */
+  start(): void {
+    const upkeep = (): void => void this.measure().then(() => this.#giveSpaceBack())
+    this.#stopPolling = runEverySecond(upkeep)
+    upkeep()
+  }
+
+  async stop(): Promise<void> {
+    this.#stopPolling?.()
+    this.#stopPolling = undefined
+    await this.reserve.waitForPendingWrite()
+  }
+
+  register(user: DiskUser): DiskShare {
+    const now = performance.now()
+    const tenant: Tenant = {
+      user,
+      account: new StoreAccount(liveBytesOf(user.replica()), now),
+      flushing: undefined,
+      writtenBesideReader: 0,
+      activeUntil: now + ACTIVE_MS,
+      sweepNotBefore: now,
+    }
+    this.#tenants.add(tenant)
+    this.#setLimits(user)
+    return {
+      admit: (batch) => this.#admit(tenant, storedBytesOf(batch)),
+      onCommitted: (batch) => this.#onCommitted(tenant, storedBytesOf(batch)),
+      roomBytes: () => Math.max(0, Math.floor(this.#roomBytes)),
+      stop: () => void this.#tenants.delete(tenant),
+    }
+  }
+
+  /** Updates the plan and the limits of all maps. If the disk does not tell, they stay. Never rejects. */
+  measure(): Promise<void> {
+    return (this.#measuring ??= this.#measure()
+      .catch(() => undefined)
+      .finally(() => (this.#measuring = undefined)))
+  }
+
+  async #measure(): Promise<void> {
+    const before = await measureVolume(this.#directory)
+    // Listing thousands of tables is worth it only if a compaction's files can decide anything.
+    const isAmple = before.freeBytes > 4 * (this.#plan.workingBytes + this.#plan.garbageBytes)
+    const now = performance.now()
+    const active = [...this.#tenants].filter(({ activeUntil }) => now < activeUntil)
+    for (const tenant of active) await measureStore(tenant, !isAmple)
+    const after = isAmple || active.length === 0 ? before : await measureVolume(this.#directory)
+    this.#volume = after
+
+    const freeBytes = Math.min(before.freeBytes, after.freeBytes)
+    const usableBytes = this.#smoothed(freeBytes + this.#sum((account) => account.fileBytes), now)
+    const plan = (this.#plan = planDisk(after, usableBytes))
+    const keptBytes = this.#sum((account) => account.settledBytes - account.garbageBytesMin)
+    this.#roomBytes = usableBytes - plan.workingBytes - plan.garbageBytes - keptBytes
+    this.#creditBytes = Math.max(this.#spareBytes, plan.memtableBytes) / 4
+    if (this.#valueFile) this.#valueFile.storeWorkingBytes = plan.workingBytes
+    for (const { user } of this.#tenants) this.#setLimits(user)
+    if (this.#stopPolling !== undefined) this.#maintainReserve()
+  }
+
+  /**
+   * The file system frees a deleted table with a delay, and a compaction changes files between two
+   * looks. So a brief and small dip of the usable space does not count.
+   */
+  #smoothed(usableBytes: number, now: number): number {
+    const { bytes, at } = this.#usablePeak
+    if (usableBytes >= bytes || now > at + DIP_MS)
+      this.#usablePeak = { bytes: usableBytes, at: now }
+    return Math.min(this.#usablePeak.bytes, usableBytes + this.#plan.workingBytes / 2)
+  }
+
+  /** The free space beyond what the plan keeps free. Garbage takes from it. */
+  get #spareBytes(): number {
+    return this.#volume.freeBytes - this.#plan.workingBytes - this.#plan.garbageBytes
+  }
+
+  #sum(of: (account: StoreAccount) => number): number {
+    let total = 0
+    for (const { account } of this.#tenants) total += of(account)
+    return total
+  }
+
+  #setLimits(user: DiskUser): void {
+    const { bytes, memory } = user.replica()
+    const { garbageBytes } = this.#plan
+    const margins = user.isNamed ? MARGINS.named : MARGINS.default
+    // A disk that takes no delete either has failed. The next commit reports that, to probes and peers too.
+    const room = this.#volume.isExhausted ? Infinity : this.#roomBytes
+    // A write is in the log and in a table at once, so it gets half of a large room.
+    const granted = Math.min(room, (room + garbageBytes) / 2)
+    const sizeAt = (growth: number, margin: number): number =>
+      bytes + Math.max(0, Math.floor(growth + margin * garbageBytes))
+    memory.setDiskLimits({
+      writes: sizeAt(granted, margins.writes),
+      peers: sizeAt(granted, margins.peers),
+      forecast: sizeAt(room, margins.writes),
+    })
+  }
+
+  #maintainReserve(): void {
+    let logBytes = 0
+    for (const { user } of this.#tenants)
+      logBytes = Math.max(logBytes, user.store()?.logBytesMax ?? 0)
+    const planned = 2 * this.#plan.memtableBytes + this.#largestBatchBytes
+    void this.reserve.ensureCapacity(Math.min(logBytes, planned), this.#tenants.size - 1)
+  }
+
+  #admit(tenant: Tenant, bytes: number): Promise<void> | undefined {
+    tenant.activeUntil = performance.now() + ACTIVE_MS
+    const isRead = tenant.user.store()?.space?.isBeingRead === true
+    tenant.writtenBesideReader = isRead ? tenant.writtenBesideReader + bytes : 0
+    this.#creditBytes -= bytes
+    const mustWait = this.#creditBytes < 0 || this.#isBehindFlush(tenant, bytes)
+    return mustWait ? this.#waitForRoom(tenant, bytes) : undefined
+  }
+
+  #isBehindFlush({ flushing, user }: Tenant, bytes: number): boolean {
+    if (flushing === undefined) return false
+    return (user.store()?.space?.unflushedBytes ?? 0) + bytes > this.#plan.memtableBytes
+  }
+
+  async #waitForRoom(tenant: Tenant, bytes: number): Promise<void> {
+    if (this.#isBehindFlush(tenant, bytes)) await tenant.flushing
+    await this.measure()
+    await this.#interruptCostlyReaders()
+    if (this.#lacksRoom(tenant, bytes)) {
+      await tenant.user.store()?.space?.settle()
+      await this.measure()
+    }
+    while (this.#lacksRoom(tenant, bytes) && this.#sweepIfDue(true)) {
+      await Promise.race([this.#sweeping, sleep(STALL_POLL_MS)])
+      await this.measure()
+    }
+    this.#creditBytes -= bytes
+    // A store cannot be opened while its log does not fit into a table, and the reserve covers only usual logs.
+    if (bytes <= this.#plan.memtableBytes || this.#volume.freeBytes >= 2 * bytes) return
+    const message = `the disk of ${this.#directory} has no space for a write of ${Math.ceil(bytes / 1024)} KiB, which takes twice that for a moment: free some space, or write less at once`
+    throw new HearsayError('STORE_FAILED', message)
+  }
+
+  /** Whether the next compaction might not fit after this write. */
+  #lacksRoom({ user }: Tenant, bytes: number): boolean {
+    const { compactionBytes, memtableBytes } = this.#plan
+    const storeBytes = this.#sum((account) => account.settledBytes)
+    const left = this.#volume.freeBytes - 2 * (memtableBytes + bytes)
+    if (left >= storeBytes) return false
+    const topBytes = user.store()?.space?.topLevelBytes() ?? 0
+    return left < Math.min(storeBytes, Math.max(compactionBytes, topBytes + memtableBytes + bytes))
+  }
+
+  /** A reader keeps every table that compactions replace, and several may follow each other between two measurements. */
+  async #interruptCostlyReaders(): Promise<void> {
+    const { compactionBytes, memtableBytes, workingBytes } = this.#plan
+    for (const tenant of this.#tenants) {
+      const space = tenant.user.store()?.space
+      if (space?.isBeingRead !== true || tenant.writtenBesideReader < memtableBytes) continue
+      const atRisk = Math.min(tenant.account.settledBytes, 2 * compactionBytes)
+      if (this.#volume.freeBytes >= workingBytes + atRisk) continue
+      await space.interruptReaders()
+      // LevelDB deletes those tables after its next flush.
+      await space.flush().catch(() => undefined)
+      await this.measure()
+    }
+  }
+
+  #onCommitted(tenant: Tenant, bytes: number): void {
+    const { user, account } = tenant
+    account.onCommitted(bytes, liveBytesOf(user.replica()), performance.now())
+    this.#largestBatchBytes = Math.max(this.#largestBatchBytes, bytes)
+    const { memtableBytes } = this.#plan
+    // LevelDB fixes the size of a memtable when it opens a store, and the plan can change.
+    if (memtableBytes === MEMTABLE_BYTES_MAX || tenant.flushing !== undefined) return
+    const space = user.store()?.space
+    if (space === undefined || space.unflushedBytes <= memtableBytes) return
+    tenant.flushing = space
+      .flush()
+      // A store that cannot flush fails its next commit.
+      .catch(() => undefined)
+      .finally(() => (tenant.flushing = undefined))
+  }
+
+  #giveSpaceBack(): void {
+    if (this.#stopPolling === undefined) return
+    this.#sweepIfDue(false)
+    const file = this.#valueFile
+    if (file === undefined) return
+    // Pages that a busy file frees are soon used again, and moving others there would only wear the disk.
+    const isSteady = file.usedBytes === this.#usedValueBytes
+    this.#usedValueBytes = file.usedBytes
+    const holeBytesMax = isSteady || this.#spareBytes < 0 ? file.usedBytes / 16 : file.usedBytes
+    if (file.sizeBytes - file.usedBytes > holeBytesMax + MiB) file.shrink(SHRINK_BYTES_MAX)
+  }
+
+  /** Returns whether a sweep is running. There is one at a time, because LevelDB has one background thread. */
+  #sweepIfDue(isStalled: boolean): boolean {
+    if (this.#sweeping !== undefined) return true
+    const now = performance.now()
+    const { garbageBytes } = this.#plan
+    const isTight = isStalled || this.#spareBytes < garbageBytes / 4
+    const hasMuch =
+      this.#sum((account) => account.garbageBytesMax) >= garbageBytes / (isStalled ? 4 : 2)
+    let chosen: Tenant | undefined
+    for (const tenant of this.#tenants) {
+      const { account } = tenant
+      const isNeeded =
+        isTight &&
+        (hasMuch || account.isQuiet(now)) &&
+        account.garbageBytesMax > Math.max(account.settledBytes / 64, this.#plan.memtableBytes / 16)
+      if (!(account.isSweepDue(now) || isNeeded) || !this.#canSweep(tenant, now)) continue
+      if (account.garbageBytesMax > (chosen?.account.garbageBytesMax ?? 0)) chosen = tenant
+    }
+    if (chosen === undefined) return false
+    this.#sweeping = this.#sweep(chosen).finally(() => {
+      this.#sweeping = undefined
+      if (this.#stopPolling !== undefined) this.#sweepIfDue(false)
+    })
+    return true
+  }
+
+  #canSweep({ user, sweepNotBefore }: Tenant, now: number): boolean {
+    const space = user.store()?.space
+    if (space === undefined || space.isBeingRead || now < sweepNotBefore) return false
+    return this.#volume.freeBytes > space.unflushedBytes + tableBytesOn(this.#volume)
+  }
+
+  /** Never rejects. */
+  async #sweep(tenant: Tenant): Promise<void> {
+    const { user, account } = tenant
+    const store = user.store()!
+    const space = store.space!
+    const bytesBefore = account.settledBytes
+    const undo = account.onSweepBegun()
+    const run = async (thorough: boolean): Promise<boolean> => {
+      tenant.activeUntil = Infinity
+      const isDone = await space.sweep({ thorough })
+      account.settledBytes = await space.settledBytes()
+      return isDone
+    }
+    try {
+      if ((await run(false)) && (!account.hasHiddenGarbage || (await run(true)))) {
+        account.onSwept()
+        this.#log.debug({ bytesBefore, bytes: account.settledBytes }, 'a store was compacted')
+      } else undo()
+    } catch (err) {
+      undo()
+      tenant.sweepNotBefore = performance.now() + SWEEP_RETRY_MS
+      // Otherwise the store was closed meanwhile.
+      if (this.#tenants.has(tenant) && user.store() === store) {
+        this.#log.warn({ err }, 'a store could not be compacted, which is tried again')
+        user.onCompactionFailed()
+      }
+    }
+    tenant.activeUntil = performance.now() + ACTIVE_MS
+    // A measurement in progress may have seen the old tables.
+    await this.#measuring
+    await this.measure()
+  }
+}
+
+/** A store that is closed meanwhile keeps its figures. */
+async function measureStore({ user, account }: Tenant, listsFiles: boolean): Promise<void> {
+  const store = user.store()
+  try {
+    const settledBytes = (await store?.space?.settledBytes()) ?? account.settledBytes
+    account.fileBytes = listsFiles && store ? await store.sizeBytes() : settledBytes
+    account.settledBytes = settledBytes
+  } catch {}
+}

@@ -1,0 +1,121 @@
+/**
+ * How much of a store is garbage: records that were deleted or overwritten, and that no compaction
+ * has dropped yet. LevelDB does not know, so the account bounds it from both sides.
+ *
+ * Rules: docs/internals/store.md#the-disk
+ */
+import { ITEM_OVERHEAD_BYTES } from '../../core/map/item.ts'
+import type { RawBatch } from '../../core/map/records/raw-batch.ts'
+
+const MiB = 1024 * 1024
+/** What the store adds to a record: a prefix, a checksum, LevelDB's tag and lengths. */
+const RECORD_OVERHEAD_BYTES = 16
+/** The record of an item has its dot as the key, and its hash. */
+const ITEM_RECORD_BYTES = 25 + 16 + RECORD_OVERHEAD_BYTES
+
+/** Less is not worth a compaction on a disk with room. */
+const GARBAGE_BYTES_MIN = MiB
+/** The share of garbage at which a store is swept, and for how long it must have been so (D3 space-returns). */
+const SWEEP = { quiet: { share: 1 / 5, ms: 10_000 }, busy: { share: 1 / 2, ms: 60_000 } }
+
+export function storedBytesOf({ puts, deletes }: RawBatch): number {
+  let bytes = RECORD_OVERHEAD_BYTES * (puts.length + deletes.length)
+  for (const { key, value } of puts) bytes += key.length + value.length
+  for (const key of deletes) bytes += key.length
+  return bytes
+}
+
+/** The records of a map's items before compression. It errs upward, by the lengths of the keys. */
+export function liveBytesOf({ bytes, size }: { bytes: number; size: number }): number {
+  return bytes - size * (ITEM_OVERHEAD_BYTES - ITEM_RECORD_BYTES)
+}
+
+export class StoreAccount {
+  /** The tables and the log, by the latest measurement. */
+  settledBytes = 0
+  /** All files, also those of a compaction in progress and those that a reader keeps. */
+  fileBytes = 0
+  #liveBytes: number
+  /** The most that `#liveBytes` has been since the latest sweep. */
+  #peakLiveBytes: number
+  /** What commits have made obsolete since the latest sweep began. Earlier runs may have left any amount. */
+  #obsoleteBytes = Infinity
+  /** What the latest sweep has left beside the items, such as the change log. */
+  #otherBytes = 0
+  /** Monotonic times: when garbage last grew notably, and since when it has been above the busy share. */
+  #churn: { at: number; bytes: number }
+  #wastefulSince = Infinity
+
+  constructor(liveBytes: number, now: number) {
+    this.#liveBytes = this.#peakLiveBytes = liveBytes
+    this.#churn = { at: now, bytes: 0 }
+  }
+
+  onCommitted(writtenBytes: number, liveBytes: number, now: number): void {
+    const obsolete = Math.max(0, writtenBytes - (liveBytes - this.#liveBytes))
+    this.#obsoleteBytes += obsolete
+    this.#liveBytes = liveBytes
+    this.#peakLiveBytes = Math.max(this.#peakLiveBytes, liveBytes)
+    this.#churn.bytes += obsolete
+    if (this.#churn.bytes > Math.max(this.settledBytes / 64, GARBAGE_BYTES_MIN / 4))
+      this.#churn = { at: now, bytes: 0 }
+  }
+
+  /** LevelDB may have dropped some or all of this by itself. */
+  get garbageBytesMax(): number {
+    return Math.min(this.#obsoleteBytes, this.settledBytes)
+  }
+
+  /** A sweep frees at least this much, however well the values compress. */
+  get garbageBytesMin(): number {
+    const excess = this.settledBytes - this.#liveBytes - this.#otherBytes
+    return Math.max(0, Math.min(excess, this.#obsoleteBytes))
+  }
+
+  isQuiet(now: number): boolean {
+    return now >= this.#churn.at + SWEEP.quiet.ms
+  }
+
+  /** Whether a sweep is worth its writes on a disk with room. Call it after each measurement. */
+  isSweepDue(now: number): boolean {
+    // Compression can hide garbage from `garbageBytesMin`, but not that the map has shrunk.
+    const shrunkShare = 1 - this.#liveBytes / Math.max(1, this.#peakLiveBytes)
+    const garbage = Math.max(
+      this.garbageBytesMin,
+      this.#peakLiveBytes > this.settledBytes ? shrunkShare * this.garbageBytesMax : 0,
+    )
+    const exceeds = ({ share }: { share: number }): boolean =>
+      garbage > Math.max(share * this.settledBytes, GARBAGE_BYTES_MIN)
+    this.#wastefulSince = exceeds(SWEEP.busy) ? Math.min(this.#wastefulSince, now) : Infinity
+    return (exceeds(SWEEP.quiet) && this.isQuiet(now)) || now >= this.#wastefulSince + SWEEP.busy.ms
+  }
+
+  /** Returns a function for a sweep that did not finish, which puts the garbage back on the account. */
+  onSweepBegun(): () => void {
+    const [obsolete, peak] = [this.#obsoleteBytes, this.#peakLiveBytes]
+    this.#obsoleteBytes = 0
+    this.#peakLiveBytes = this.#liveBytes
+    this.#wastefulSince = Infinity
+    return () => {
+      this.#obsoleteBytes += obsolete
+      this.#peakLiveBytes = Math.max(this.#peakLiveBytes, peak)
+    }
+  }
+
+  /**
+   * Whether a sweep has left much that nothing explains. While a store is read, a compaction can put
+   * a record and its deletion into one table of the lowest level, where only a thorough sweep finds them.
+   */
+  get hasHiddenGarbage(): boolean {
+    const hidden = this.#unexplainedBytes - this.#otherBytes
+    return hidden > Math.max(this.settledBytes / 8, GARBAGE_BYTES_MIN)
+  }
+
+  onSwept(): void {
+    this.#otherBytes = this.#unexplainedBytes
+  }
+
+  get #unexplainedBytes(): number {
+    return Math.max(0, this.settledBytes - this.#liveBytes - this.#obsoleteBytes)
+  }
+}

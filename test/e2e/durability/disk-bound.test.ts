@@ -1,0 +1,127 @@
+/** A daemon stops growing while its disk has room to delete, to compact and to start, and gives space back. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { statSync } from 'node:fs'
+import path from 'node:path'
+import { converged, skipBecause, until, useFleet, WAIT_MS } from '../../harness/daemons.ts'
+import { SCALE } from '../../harness/scale.ts'
+import { SEED } from '../../harness/seed.ts'
+import { Seeded } from '../../harness/seeded.ts'
+import { ext4Disk, smallDisk } from '../../harness/small-disk.ts'
+import { typingAt } from '../../harness/typing.ts'
+import { Account } from '../../tools/campaigns/disk/account.ts'
+import { runTrial } from '../../tools/campaigns/disk/trial.ts'
+
+const MiB = 1024 * 1024
+const LARGE = { valueBytes: 64 * 1024 }
+const LONG_WAIT = { waitMs: 4 * WAIT_MS }
+
+describe('the disk as a bound', function () {
+  this.timeout(20 * WAIT_MS * SCALE)
+  const fleet = useFleet()
+  const random = new Seeded(SEED, 'values')
+
+  it('refuses growth, says so, skips values of peers, and fetches them after deletes', async function () {
+    const disk = smallDisk(fleet())
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const a = await fleet().start({ data: path.join(disk.dir, 'data') })
+    const b = await fleet().start({ settings: { bootstrap: [a.bootstrap] } })
+    const [own, ofPeer] = [new Account(a.client, 'a', random), new Account(b.client, 'b', random)]
+    assert.equal((await a.client.status()).memory.nearlyFull, false)
+
+    const [refusal] = await own.load(48 * MiB, LARGE)
+    assert.equal(refusal?.code, 'STORE_FAILED')
+    assert.match(refusal.message, /disk .* nearly full.* deletes/)
+    assert.deepEqual(await ofPeer.load(8 * MiB, LARGE), [])
+    const { memory, store } = await until('skipped values', async () => {
+      const status = await a.client.status()
+      return status.counters['itemsLeftOut']! > 0 && status.store.roomBytes === 0 && status
+    })
+    assert.deepEqual([memory.nearlyFull, memory.boundBy, store.failing], [true, 'disk', undefined])
+    assert.ok(memory.mapBytes! > 16 * MiB, `it holds only ${memory.mapBytes} bytes`)
+    const doctor = await typingAt(a.socket)('doctor')
+    assert.match(doctor.out, /The disk of .* is nearly full/)
+    assert.doesNotMatch(doctor.out, /memory is nearly full/)
+    assert.match(await a.client.metrics(), /^hearsay_store_room_bytes\b/m)
+
+    assert.deepEqual(await own.delete([...own.shapes.keys()]), [])
+    await converged([a, b])
+    await ofPeer.check(a.client)
+    await until('a write', async () => (await own.load(MiB, LARGE)).length === 0)
+    assert.deepEqual(a.logged('the store failed'), [])
+  })
+
+  it('is reported by a leaf to its hub, and makes an append drop the oldest values if asked to', async function () {
+    const disk = smallDisk(fleet(), 24)
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const hub = await fleet().start({ settings: { networkKey: fleet().networkKey().file } })
+    await hub.client.initRoster()
+    const { ticket: join } = await hub.client.invite({ name: 'pump', leaf: true, ownMap: true })
+    await hub.client.createMap({ name: 'pump', bytesMax: 64 * MiB })
+    const leaf = await fleet().start({ data: path.join(disk.dir, 'data'), settings: { join } })
+    const outbox = leaf.client.map('own')
+    const append = (dropOldest: boolean) =>
+      outbox.append(Buffer.from('r/'), [randomBytes(256 * 1024)], { dropOldest })
+    await assert.rejects(
+      async () => {
+        for (let count = 0; count < 96; count++) await append(false)
+      },
+      { code: 'STORE_FAILED', message: /nearly full/ },
+    )
+    for (let count = 0; count < 40; count++) await append(true)
+    await until('its report', async () => {
+      const { problems } = (await hub.client.leaves()).leaves[0]!
+      return problems.some(({ kind, detail }) => kind === 'full' && /disk/.test(detail ?? ''))
+    })
+  })
+
+  it('takes overwrites for ever on twice the size of the data, also beside a backup that nobody reads', async function () {
+    const disk = smallDisk(fleet(), 64)
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const a = await fleet().embed({ data: path.join(disk.dir, 'data') })
+    const own = new Account(a.client, 'k', random)
+    assert.deepEqual(await own.load(30 * MiB, LARGE), [])
+    const backup = (await a.client.snapshot())[Symbol.asyncIterator]()
+    await backup.next()
+    for (let round = 0; round < 2; round++)
+      assert.deepEqual(await own.overwrite([...own.shapes.keys()]), [])
+    await assert.rejects(
+      async () => {
+        while ((await backup.next()).done !== true) continue
+      },
+      { code: 'STORE_FAILED', message: /no space/ },
+    )
+    await own.check()
+  })
+
+  it('gives the space of deleted values back, from the store and from the value file', async () => {
+    const a = await fleet().start({ settings: { limits: { memory: '64MiB' } } })
+    const own = new Account(a.client, 'k', random)
+    for (let mib = 0; mib < 48; mib += 2)
+      await until('room in memory', async () => (await own.load(2 * MiB, LARGE)).length === 0)
+    const fileBytes = (): number =>
+      statSync(path.join(a.data, 'values.tmp-0'), { throwIfNoEntry: false })?.size ?? 0
+    await until('values on disk', () => fileBytes() > 24 * MiB)
+    assert.deepEqual(await own.delete([...own.shapes.keys()].slice(0, -192)), [])
+    await until(
+      'a directory of at most twice the data',
+      async () => {
+        const { store, memory } = await a.client.status()
+        const isShown = memory.valuesOnDisk?.fileBytes === fileBytes()
+        return isShown && store.sizeBytes + fileBytes() <= 2 * own.valueBytes + 4 * MiB
+      },
+      LONG_WAIT,
+    )
+    await own.check()
+    await a.restart()
+    await own.check()
+  })
+
+  it('keeps every write, starts and recovers through the steps of the campaign', async function () {
+    const ext4 = ext4Disk(fleet(), 64)
+    const disk = 'dir' in ext4 ? ext4 : smallDisk(fleet(), 64)
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const steps = SCALE > 1 ? 3 * SCALE : (['fill', 'overwrite', 'foreign'] as const)
+    await runTrial(fleet(), { seed: SEED, steps, volume: disk.dir, volumeBytes: 64 * MiB })
+  })
+})

@@ -1,0 +1,46 @@
+/** `npm run campaign -- disk`: a daemon on a small ext4 volume keeps every write, starts, and gets out of a full disk. */
+import { ProcessCluster } from '../../harness/daemons.ts'
+import { program, seedOption, wholeNumber, wholeNumbers } from '../../harness/program.ts'
+import { Seeded } from '../../harness/seeded.ts'
+import { ext4Disk } from '../../harness/small-disk.ts'
+import { runTrial } from './disk/trial.ts'
+
+const options = program(
+  'npm run campaign -- disk',
+  'Fills a small ext4 volume in drawn ways, and restarts the daemon after each. Needs root.',
+)
+  .addOption(seedOption('--seed <s>', 'the first seed'))
+  .option('--seeds <n>', 'how many', wholeNumber(1), 5)
+  .option('--steps <n>', 'for each seed', wholeNumber(1), 12)
+  .option(
+    '--mib <sizes>',
+    'of the volume; one is drawn',
+    wholeNumbers(64),
+    [64, 128, 256, 512, 1024],
+  )
+  .option('--program <file>', 'the hearsayd of another build')
+  .parse()
+  .opts<{ seed: number; seeds: number; steps: number; mib: number[]; program?: string }>()
+
+for (let seed = options.seed; seed < options.seed + options.seeds; seed++) {
+  const mib = new Seeded(seed, 'volume').pick(options.mib)
+  console.log(`seed ${seed}, ${mib} MiB`)
+  const fleet = new ProcessCluster()
+  try {
+    const disk = ext4Disk(fleet, mib)
+    if ('reason' in disk) throw new Error(`no ext4 volume can be mounted: ${disk.reason}`)
+    await runTrial(fleet, {
+      seed,
+      steps: options.steps,
+      volume: disk.dir,
+      volumeBytes: mib * 1024 * 1024,
+      program: options.program,
+      say: (line) => console.log(`  ${line}`),
+    })
+  } catch (error) {
+    console.error(`${await fleet.report()}\nseed ${seed} FAILED:`, error)
+    process.exitCode = 1
+  } finally {
+    await fleet.close()
+  }
+}

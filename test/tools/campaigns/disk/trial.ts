@@ -1,0 +1,229 @@
+/** One seed of the campaign `disk`: a daemon on a small volume, its peer on a large one, and drawn steps. */
+import assert from 'node:assert/strict'
+import { rmSync, statSync, truncateSync } from 'node:fs'
+import path from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { HearsayError } from '../../../../src/errors.ts'
+import { converged, until, WAIT_MS } from '../../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+import { fill } from '../../../harness/small-disk.ts'
+import { Account } from './account.ts'
+import type { Shape } from './account.ts'
+
+const KiB = 1024
+const MiB = 1024 * KiB
+const MEMORY_LIMITS = ['96MiB', '128MiB', '256MiB', '1GiB']
+const LONG_WAIT = { waitMs: 4 * WAIT_MS }
+/** More small values in one step only take time. */
+const KEYS_PER_LOAD_MAX = 30_000
+const STEPS = ['load', 'fill', 'overwrite', 'delete', 'ttl', 'peer', 'foreign', 'kill'] as const
+type Step = (typeof STEPS)[number]
+
+export interface TrialOptions {
+  seed: number
+  /** How many are drawn, or which are taken. */
+  steps: number | readonly Step[]
+  /** The mount point of an empty file system. */
+  volume: string
+  volumeBytes: number
+  /** Another build's hearsayd. */
+  program?: string | undefined
+  say?(line: string): void
+}
+
+export async function runTrial(fleet: ProcessCluster, options: TrialOptions): Promise<void> {
+  const random = new Seeded(options.seed, 'disk')
+  const common = {
+    ...(options.program && { program: options.program }),
+    clientTimeoutMs: LONG_WAIT.waitMs,
+  }
+  const networkKey = fleet.networkKey().file
+  const daemon = await fleet.start({
+    ...common,
+    data: path.join(options.volume, 'data'),
+    settings: { networkKey, first: true, limits: { memory: random.pick(MEMORY_LIMITS) } },
+  })
+  await daemon.client.initRoster()
+  await daemon.client.createMap({ name: 'named', bytesMax: options.volumeBytes })
+  const { ticket: join } = await daemon.client.invite({ name: 'peer' })
+  const peer = await fleet.start({ ...common, name: 'peer', settings: { join } })
+  await new Trial(daemon, peer, random, options).run()
+}
+
+class Trial {
+  readonly #daemon: TestDaemon
+  readonly #peer: TestDaemon
+  readonly #random: Seeded
+  readonly #options: TrialOptions
+  /** What the daemon writes to `default` and to the named map. */
+  readonly #own: Account[]
+  readonly #ofPeer: Account
+
+  constructor(daemon: TestDaemon, peer: TestDaemon, random: Seeded, options: TrialOptions) {
+    this.#daemon = daemon
+    this.#peer = peer
+    this.#random = random
+    this.#options = options
+    this.#own = [daemon.client, daemon.client.map('named')].map(
+      (to) => new Account(to, 'k', random),
+    )
+    this.#ofPeer = new Account(peer.client, 'p', random)
+  }
+
+  async run(): Promise<void> {
+    const { steps, say } = this.#options
+    const drawn =
+      typeof steps === 'number'
+        ? Array.from({ length: steps }, () => this.#random.pick(STEPS))
+        : steps
+    for (const step of drawn) {
+      const failures = this.#failedCommits
+      const outcome = await this.#take(step, this.#own[+this.#random.chance(0.3)]!)
+      const { store, memory } = await this.#restartAndCheck()
+      const sizes = [store.sizeBytes, memory.valuesOnDisk?.fileBytes ?? 0, store.freeBytes]
+      say?.(
+        `${step}: ${outcome}; store, value file, free: ${sizes.map((n) => Math.round(n / MiB)).join(', ')} MiB`,
+      )
+      if (step === 'foreign') await this.#removeForeignFile()
+      if (this.#random.chance(0.4) && (await this.#probe()).length > 0)
+        await this.#deleteHalfAndWrite()
+      if (step !== 'foreign')
+        assert.equal(this.#failedCommits, failures, 'the daemon has filled its own disk')
+    }
+    await this.#deleteHalfAndWrite()
+    await converged([this.#daemon, this.#peer])
+    await this.#ofPeer.check(this.#daemon.client)
+  }
+
+  get #failedCommits(): number {
+    return this.#daemon.logged('the store failed;').length
+  }
+
+  get #foreignFile(): string {
+    return path.join(this.#options.volume, 'foreign')
+  }
+
+  async #take(step: Step, account: Account): Promise<string> {
+    const random = this.#random
+    switch (step) {
+      case 'load':
+        return describe(await this.#load(account, random.float() / 2))
+      case 'fill':
+        return describe(await this.#load(account, 1, { valueBytes: random.pick([32, 256]) * KiB }))
+      case 'ttl':
+        return describe(await this.#load(account, 1 / 4, { ...this.#shape(), ttlMs: 2_000 }))
+      case 'overwrite':
+        assert.deepEqual(await this.#overwriteAll(), [], 'overwrites are refused')
+        return 'done'
+      case 'delete':
+        assert.deepEqual(await account.delete(this.#someKeys(account, random.float())), [])
+        return 'done'
+      case 'peer':
+        // What the daemon has skipped takes the room that its deletes make, so it must stay a small part.
+        assert.deepEqual(await this.#ofPeer.delete([...this.#ofPeer.shapes.keys()]), [])
+        return describe(await this.#load(this.#ofPeer, 1 / 16))
+      case 'foreign': {
+        const writing = this.#overwriteAll()
+        await sleep(random.int(0, 1_000))
+        fill(this.#foreignFile)
+        const left = random.pick([0, 0, 200 * KiB, 3 * MiB])
+        truncateSync(this.#foreignFile, Math.max(0, statSync(this.#foreignFile).size - left))
+        return `${left} bytes left, ${describe([...(await writing), ...(await this.#load(account, 1 / 8))])}`
+      }
+      case 'kill': {
+        const writing = random.chance(0.5) ? this.#overwriteAll() : this.#load(account, 1 / 2)
+        await sleep(random.int(0, 2_000))
+        await this.#daemon.kill()
+        await writing
+        return 'done'
+      }
+    }
+  }
+
+  #shape(): Shape {
+    const valueBytes = this.#random.pick([100, KiB, 4 * KiB, 64 * KiB, MiB])
+    return { valueBytes, compresses: this.#random.chance(0.25) }
+  }
+
+  #load(account: Account, share: number, shape = this.#shape()): Promise<HearsayError[]> {
+    const bytes = Math.min(share * this.#options.volumeBytes, KEYS_PER_LOAD_MAX * shape.valueBytes)
+    return account.load(bytes, shape)
+  }
+
+  /** The oldest keys, or scattered ones. */
+  #someKeys({ shapes }: Account, share: number): string[] {
+    const keys = [...shapes.keys()]
+    if (this.#random.chance(0.5)) return keys.slice(0, Math.ceil(share * keys.length))
+    return keys.filter((_, at) => Math.ceil((at + 1) * share) > Math.ceil(at * share))
+  }
+
+  async #overwriteAll(): Promise<HearsayError[]> {
+    const rounds = this.#own.map((account) => {
+      const keys = this.#someKeys(account, 1 / 2)
+      return account.overwrite([...keys, ...account.shapes.keys()])
+    })
+    return (await Promise.all(rounds)).flat()
+  }
+
+  async #restartAndCheck() {
+    const daemon = this.#daemon
+    const random = this.#random
+    const [kills, changesLimits] = [random.chance(0.5), random.chance(0.3)]
+    const limits = { memory: random.pick(MEMORY_LIMITS) }
+    if (daemon.running) await (kills ? daemon.kill() : daemon.stop())
+    await daemon.start(changesLimits ? { limits } : {})
+    for (const account of this.#own) await account.check()
+    const status = await daemon.client.status()
+    assert.equal(status.store.loss, undefined)
+    return status
+  }
+
+  async #removeForeignFile(): Promise<void> {
+    rmSync(this.#foreignFile)
+    for (const client of [this.#daemon.client, this.#daemon.client.map('named')]) {
+      const key = Buffer.from('recovered')
+      await until(
+        'a store that takes commits',
+        async () => {
+          const written = await client.put(key, key).catch((error: HearsayError) => {
+            if (!error.message.includes('would make')) throw error
+          })
+          if (written === undefined) return (await client.verify()).damage.length === 0
+          return (await client.delete(key)) !== undefined
+        },
+        LONG_WAIT,
+      )
+    }
+  }
+
+  async #probe(): Promise<HearsayError[]> {
+    const refusals: HearsayError[] = []
+    for (const account of this.#own)
+      refusals.push(...(await account.load(256 * KiB, { valueBytes: 32 * KiB })))
+    return refusals
+  }
+
+  async #deleteHalfAndWrite(): Promise<void> {
+    for (const account of this.#own) {
+      // Every other key, because the oldest half may be the small ones.
+      const keys = [...account.shapes.keys()].filter((_, at) => at % 2 === 0)
+      assert.deepEqual(await account.delete(keys), [], 'deletes are refused')
+    }
+    await until(
+      'room after half of the keys were deleted',
+      async () => {
+        const [refusal] = await this.#probe()
+        if (refusal !== undefined) throw refusal
+        return true
+      },
+      LONG_WAIT,
+    )
+    this.#options.say?.('half of the keys are deleted, and writes work')
+  }
+}
+
+function describe(refusals: HearsayError[]): string {
+  const [first] = refusals
+  return first === undefined ? 'done' : `${first.code} (${first.message.slice(0, 50)})`
+}

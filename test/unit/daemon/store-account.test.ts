@@ -1,0 +1,58 @@
+/** When a store is swept on a disk with room. */
+import assert from 'node:assert/strict'
+import { StoreAccount } from '../../../src/daemon/disk/store-account.ts'
+
+const MiB = 1024 * 1024
+const SECOND = 1_000
+
+function accountOf(liveBytes: number, settledBytes: number): StoreAccount {
+  return Object.assign(new StoreAccount(liveBytes, 0), { settledBytes })
+}
+
+describe('the account of a store', () => {
+  it('never sweeps one that has only grown, by commits with much overhead too', () => {
+    const account = accountOf(0, 0)
+    for (let mib = 1; mib <= 100; mib++) {
+      account.onCommitted(3 * MiB, mib * MiB, mib * SECOND)
+      account.settledBytes = 1.05 * mib * MiB
+      assert.equal(account.isSweepDue(mib * SECOND), false)
+    }
+    assert.equal(account.isSweepDue(1_000 * SECOND), false)
+  })
+
+  for (const [what, ratio] of Object.entries({ random: 1, compressible: 1 / 8 })) {
+    it(`sweeps once when deletes of ${what} values have ended`, () => {
+      const account = accountOf(100 * MiB, ratio * 100 * MiB)
+      account.onCommitted(0, 60 * MiB, 100 * SECOND)
+      assert.deepEqual(
+        [account.isSweepDue(101 * SECOND), account.isSweepDue(120 * SECOND)],
+        [false, true],
+      )
+      account.onSweepBegun()
+      account.settledBytes = ratio * 60 * MiB
+      assert.equal(account.hasHiddenGarbage, false)
+      account.onSwept()
+      assert.equal(account.isSweepDue(1_000 * SECOND), false)
+    })
+  }
+
+  it('finds the garbage of an earlier run, and keeps it after a sweep that did not finish', () => {
+    const account = accountOf(10 * MiB, 100 * MiB)
+    assert.equal(account.isSweepDue(20 * SECOND), true)
+    account.onSweepBegun()()
+    assert.equal(account.garbageBytesMin, 90 * MiB)
+    account.onSweepBegun()
+    assert.equal(account.hasHiddenGarbage, true)
+  })
+
+  it('sweeps a busy store only when half of it has been garbage for a minute', () => {
+    const account = accountOf(100 * MiB, 150 * MiB)
+    const dueAt = (second: number): boolean => {
+      account.onCommitted(10 * MiB, 100 * MiB, second * SECOND)
+      return account.isSweepDue(second * SECOND)
+    }
+    assert.deepEqual([0, 100].map(dueAt), [false, false])
+    account.settledBytes = 250 * MiB
+    assert.deepEqual([200, 250, 261].map(dueAt), [false, false, true])
+  })
+})
