@@ -31,6 +31,14 @@ function tableSizes(level: Level): number[][] {
   return levels.map((text) => Array.from(text.matchAll(/^ \d+:(\d+)\[/gm), ([, n]) => Number(n)))
 }
 
+/** The sizes of the tables, by the names of their files. */
+export function listedTableSizes(level: Level): Map<string, number> {
+  const tables = level.getProperty('leveldb.sstables').matchAll(/^ (\d+):(\d+)\[/gm)
+  return new Map(
+    Array.from(tables, ([, number, size]) => [`${number!.padStart(6, '0')}.ldb`, Number(size)]),
+  )
+}
+
 const sum = (sizes: readonly number[]): number => sizes.reduce((total, size) => total + size, 0)
 
 /** The most that the next compaction of level 0 writes. */

@@ -80,6 +80,7 @@ import {
   assertWritable,
   BEHIND_RECORDS,
   isCompactionDue,
+  listedTableSizes,
   removeOrphanTables,
   sweepSteps,
   tableBytes,
@@ -124,8 +125,8 @@ const TICK_MS = 50
  */
 const ENTRY_BYTES = 40
 
-/** A large store has thousands of tables. More at once would delay commits in the thread pool. */
-const STATS_AT_ONCE = 32
+/** A large store has thousands of tables. Beyond this many files, their sizes come from LevelDB. */
+const STATS_MAX = 16
 
 /** Directories that are open in this process, by device and inode. LevelDB's own lock does not cover this. */
 const openDirectories = new Set<string>()
@@ -252,7 +253,8 @@ class LevelStore implements Store, StoreSpace {
         assertReadable()
         onDamage(innermostErrorText(error))
         yield* this.#loadRemainingRecordsSingly(range, last, onDamage)
-        return assertReadable()
+        assertReadable()
+        return
       }
       // An iterator that was closed may end as if it had no more records.
       assertReadable()
@@ -521,16 +523,16 @@ class LevelStore implements Store, StoreSpace {
   async sizeBytes(): Promise<number> {
     let bytes = 0
     const names = await readdir(this.#directory)
-    const add = async (name: string): Promise<void> => {
+    const isLarge = names.length > STATS_MAX && this.#level.status === 'open'
+    const listed = isLarge ? listedTableSizes(this.#level) : undefined
+    for (const name of names) {
       try {
-        const { size } = await stat(path.join(this.#directory, name))
-        bytes += size
+        bytes += listed?.get(name) ?? (await stat(path.join(this.#directory, name))).size
       } catch (error) {
         // A compaction may remove files at any moment.
         if (errorCodeOf(error) !== 'ENOENT') throw error
       }
     }
-    while (names.length > 0) await Promise.all(names.splice(-STATS_AT_ONCE).map(add))
     return bytes
   }
 

@@ -29,7 +29,7 @@ export interface TrialOptions {
   volumeBytes: number
   /** Another build's hearsayd. */
   program?: string | undefined
-  say?(line: string): void
+  say?: (line: string) => void
 }
 
 export async function runTrial(fleet: ProcessCluster, options: TrialOptions): Promise<void> {
@@ -131,7 +131,8 @@ class Trial {
         truncateSync(this.#foreignFile, Math.max(0, statSync(this.#foreignFile).size - left))
         return `${left} bytes left, ${describe([...(await writing), ...(await this.#load(account, 1 / 8))])}`
       }
-      case 'kill': {
+      default: {
+        step satisfies 'kill'
         const writing = random.chance(0.5) ? this.#overwriteAll() : this.#load(account, 1 / 2)
         await sleep(random.int(0, 2_000))
         await this.#daemon.kill()
