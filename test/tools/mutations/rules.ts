@@ -384,6 +384,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     replace: `false ? 0`,
   },
   {
+    name: 'R14 stored',
+    test: 'anti-entropy/two-contents',
+    what: 'a start forgets the hashes of removed items',
+    file: 'map/removed-item-hashes.js',
+    find: `itemHash !== CANCELLED`,
+    replace: `false`,
+  },
+  {
     name: 'R14',
     features: ['process put back'],
     what: 'each replica keeps the content of a dot that it saw first',
@@ -463,6 +471,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     file: 'commits/unsynced-commits.js',
     find: `if (sync && this.#hasUnsyncedCommits)`,
     replace: `if (false)`,
+  },
+  {
+    name: 'R19 gaps',
+    test: 'anti-entropy/full-map',
+    what: 'an item that was skipped for its gap is not listed',
+    file: 'map/change.js',
+    find: `memory.skipItemForItsGap(item);`,
+    replace: `memory.itemsLeftOut++;`,
   },
   {
     name: 'R19',

@@ -84,8 +84,11 @@ await withCopy(path.join(import.meta.dirname, '../../..'), async (build) => {
       set(lowered.includes(name) ? value : undefined)
     }
     const scenario = generate(seed)
-    if (lowered.some((name) => ENDS_ORDER.includes(name)))
-      scenario.world.logBytes ??= SHORT_LOG_BYTES
+    const { world } = scenario
+    if (world.logBytes === undefined && lowered.some((name) => ENDS_ORDER.includes(name))) {
+      world.logBytes = SHORT_LOG_BYTES
+      world.kinds = [...world.kinds, 'short logs']
+    }
     const result = runScenario(scenario)
     if (!('failure' in result)) continue
     console.log(
