@@ -294,13 +294,14 @@ connections:
   # Largest number of leaves that a member serves at one time. They do not count towards max. Further ones go to another member.
   # From 0 to 10000.
   leaves: 2000
-  # If a peer does not answer, the daemon tries again after 1s, 2s, 4s and so on, up to this time, for as long as it runs.
-  # Bootstrap names are resolved again at least this often.
+  # If a dial fails, the daemon tries again after 1s, 2s, 4s and so on, up to this time, for as long as it runs. It does not wait
+  # when a probe shows that the peer is back. Bootstrap names are resolved again at least this often.
   dialBackoffMax: 1m
   # A silent connection is pinged after this time, and closed if nothing arrives for as long again. Of the two ends of a
   # connection, the longer time counts. From 1s to 1h.
   pingAfter: 15s
-  # true: this daemon is on a metered link. Its peers then compare with it no more often than its own repair.interval says.
+  # true: this daemon is on a metered link. Its peers then compare with it no more often than its own repair.interval says,
+  # and it probes lost peers only after a change of its own network.
   metered: false
   # Pulls are compressed on each link whose two ends allow it. false: no link of this daemon is compressed, in either direction.
   # Choose that if the size of the encrypted traffic must reveal nothing about the contents (docs/operating/networks.md).

@@ -30,5 +30,5 @@ expiry:
   skew: 10s
 
 connections:
-  # An attempt to connect costs nothing here, and a machine that is back is found sooner.
+  # An attempt to connect costs nothing here, and a machine that has refused is tried again sooner.
   dialBackoffMax: 15s

@@ -2,7 +2,7 @@
 #
 # The price is slow failure detection. If the line breaks silently, both ends notice it after up to 11 minutes. Until then writes
 # stay on their side. A change that gossip lost arrives within about 6 minutes. A hub that was down for long is found again within
-# 15 minutes.
+# 15 minutes. Only a change of the device's own network, such as a new address, is noticed at once.
 #
 # Copy it to /etc/hearsay/hearsay.yaml, and put the key file next to it. Under bootstrap, write the hubs. This file has only
 # settings that differ from the defaults, with the reason. "hearsay help config" has all.

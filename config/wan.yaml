@@ -43,5 +43,5 @@ connections:
   # A change that is written here is sent once over each connection. With few connections the slow uplink carries less, but
   # changes need one or two hops more.
   wanted: 8
-  # A site may be down for a long time, so it need not be tried every minute.
+  # A site may be down for a long time, so it need not be dialled every minute. Probes find it when it is back.
   dialBackoffMax: 5m

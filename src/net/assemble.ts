@@ -4,8 +4,10 @@ import type { Connection, Stream } from '@libp2p/interface'
 import { AddressBook } from './address/address-book.ts'
 import { CHANNELS_PROTOCOL, MemberStreams } from './channels/member-streams.ts'
 import { Bootstrap } from './dial/bootstrap.ts'
-import { Dialler } from './dial/dialler.ts'
-import type { DiallerDeps } from './dial/dialler.ts'
+import { Dialler, REAL_ENVIRONMENT } from './dial/dialler.ts'
+import { watchMemberLinks } from './watched-links.ts'
+import { MemberTargets } from './policy/member-targets.ts'
+import type { MemberTargetsDeps } from './policy/member-targets.ts'
 import { fallbackAddresses } from './dial/fallback.ts'
 import type { FallbackHost } from './dial/fallback.ts'
 import { createMdnsDiscovery } from './discovery/mdns.ts'
@@ -47,7 +49,10 @@ export async function assembleTransport(
     allows: (peer) => gate.allows(peer),
     guard: (name, call) => host.guard(name, call),
     heard: (peer) => links.recordPeerActivity(peer),
-    published: () => links.probeLivenessAfterPublish(),
+    published: () => {
+      links.probeLivenessAfterPublish()
+      dialler.onWrite()
+    },
     log,
   })
   const changes = new LinkEventHandler(host, handlers)
@@ -65,15 +70,16 @@ export async function assembleTransport(
   const linkedPeers = (): PeerId[] => [...links.entries()].map(([peer]) => peer)
   const { members, needsAllBootstrap = () => false } = options
   const bootstrap = new Bootstrap(options.bootstrap, {
-    listed: (endpoints) => dialler.setBootstrap(endpoints),
+    listed: (endpoints) => targets.setBootstrap(endpoints),
     isOwn: (address) => own.isOwnAddress(address),
     isUrgent: needsAllBootstrap,
     tuning,
     log,
   })
-  const dialler: Dialler = new Dialler(bootstrap.addresses(), {
+  const targets: MemberTargets = new MemberTargets(bootstrap.addresses(), {
+    ...REAL_ENVIRONMENT,
     self,
-    dial: (to) => host.dial(to),
+    changed: () => dialler.onTargetsChanged(),
     linked: () => new Set(linkedPeers()),
     allows: (peer) => gate.mayDial(peer),
     isOwn: (address) => own.isOwnAddress(address),
@@ -86,6 +92,11 @@ export async function assembleTransport(
     tuning,
     log,
   })
+  const dialler: Dialler = new Dialler(targets, tuning, {
+    dial: (to, control) => host.dial(to, control),
+    links: watchMemberLinks(links, book, host.channels),
+    networkChanged: () => bootstrap.onNetworkChanged(),
+  })
   const exchange = new PeerExchange({
     self,
     neighbours: linkedPeers,
@@ -95,7 +106,7 @@ export async function assembleTransport(
     allows: (peer) => gate.allows(peer),
     nameAndRelease: (peer) => members?.getNameAndRelease(peer) ?? {},
     members,
-    learned: (peers) => dialler.onAddressesLearned(peers),
+    learned: (peers) => targets.onAddressesLearned(peers),
     leaving: (peer) => drainLink(host, peer),
   })
   const exchangeSchedule = new ExchangeSchedule({
@@ -116,12 +127,13 @@ export async function assembleTransport(
     exchangeSchedule,
     keepAlive,
   }
-  const lan = createLanDiscovery(host, node, dialler)
+  const lan = createLanDiscovery(host, node, targets)
   return {
     node,
     book,
     gossip,
     payloads,
+    targets,
     dialler,
     bootstrap,
     ...overLinks,
@@ -134,7 +146,7 @@ function createFallbackAddressProvider(
   host: TransportHost,
   node: Node,
   book: AddressBook,
-): DiallerDeps['fallback'] {
+): MemberTargetsDeps['fallback'] {
   const { self, gate, own } = host
   const { roster, members } = host.options
   if (roster === undefined) return undefined
@@ -156,12 +168,12 @@ function createFallbackAddressProvider(
 function createLanDiscovery(
   host: TransportHost,
   node: Node,
-  dialler: Dialler,
+  targets: MemberTargets,
 ): Discovery | undefined {
   const { self, options, tuning, gate, log } = host
   if (options.discovery === undefined) return undefined
   const found = (peer: PeerId, addresses: string[]): void => {
-    if (peer !== self && gate.mayDial(peer)) dialler.onPeerDiscovered(peer, addresses)
+    if (peer !== self && gate.mayDial(peer)) targets.onPeerDiscovered(peer, addresses)
   }
   return createMdnsDiscovery(node, options.discovery, tuning.discoveryIntervalMs, found, log)
 }

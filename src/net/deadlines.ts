@@ -30,22 +30,22 @@ export function setPauseAwareTimeout(ms: number, expired: () => void): () => voi
 }
 
 /**
- * A signal that aborts with a TimeoutError after `ms` awake milliseconds, or when `until` aborts. The caller must call
+ * A signal that aborts with a TimeoutError after `ms` awake milliseconds, or when one of `until` aborts. The caller must call
  * `clear`.
  */
 export function timeoutSignal(
   ms: number,
-  until?: AbortSignal,
+  ...until: (AbortSignal | undefined)[]
 ): { signal: AbortSignal; clear: () => void } {
   const controller = new AbortController()
   const cancel = setPauseAwareTimeout(ms, () =>
     controller.abort(new DOMException('no answer in time', 'TimeoutError')),
   )
-  const end = (): void => controller.abort(until?.reason)
-  until?.addEventListener('abort', end)
+  const end = ({ target }: Event): void => controller.abort((target as AbortSignal).reason)
+  for (const one of until) one?.addEventListener('abort', end)
   const clear = (): void => {
     cancel()
-    until?.removeEventListener('abort', end)
+    for (const one of until) one?.removeEventListener('abort', end)
   }
   return { signal: controller.signal, clear }
 }

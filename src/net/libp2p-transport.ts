@@ -38,6 +38,7 @@ import type { Endpoint } from './dial/bootstrap.ts'
 import { connectFailedError, listenFailedError } from './connect/connect-errors.ts'
 import { DialFailures } from './dial/dial-failures.ts'
 import type { Failure } from './dial/dial-failures.ts'
+import type { DialControl } from './dial/dialler.ts'
 import { dialLink } from './dial/dial-link.ts'
 import type { FleetTransport, Libp2pTransportOptions } from './fleet-transport.ts'
 import type { ReportedLiveness } from './member-view.ts'
@@ -98,6 +99,7 @@ class Libp2pTransport implements FleetTransport {
       mayWrite: (author, map) =>
         leaves?.grants.accessOf(author, map) === 'write' || this.#host.gate.allows(author),
       started: () => this.#running?.memberStreams.openMissingStreams(),
+      wrote: () => this.#running?.dialler.onWrite(),
       reopenMs: tuning.reopenMs,
       log,
     })
@@ -126,7 +128,7 @@ class Libp2pTransport implements FleetTransport {
       leaves: leaves && new LeafServer({ channels, allows, tuning, counters, log }, leaves),
       log,
       running: () => this.#running,
-      dial: (addresses) => this.#dial(addresses),
+      dial: (addresses, control) => this.#dial(addresses, control),
       guard: (name, call) => callCatchingErrors(log, name, call),
     }
     this.#readers = channels.transportOf(DEFAULT_MAP, counters)
@@ -185,7 +187,7 @@ class Libp2pTransport implements FleetTransport {
     const running = this.#running
     if (running === undefined) throw connectFailedError(text, stoppingError())
     if (peer !== undefined) {
-      running.dialler.resume(peer)
+      running.targets.resume(peer)
       if (running.links.isUp(peer)) return peer
     }
     try {
@@ -198,7 +200,7 @@ class Libp2pTransport implements FleetTransport {
   disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
     if (this.#isLeaf(peer)) return this.#readers.disconnect(peer, reason, retryAfterMs)
     this.#host.dialFailures.recordRefusal(peer, reason)
-    this.#running?.dialler.pause(peer, retryAfterMs)
+    this.#running?.targets.pause(peer, retryAfterMs)
     this.#running?.links.disconnect(peer, reason)
   }
 
@@ -242,7 +244,7 @@ class Libp2pTransport implements FleetTransport {
   replaceSecrets(secrets: AdmissionSecret[]): PeerId[] {
     const ended = this.#host.gate.replaceSecrets(secrets)
     this.#running?.exchangeSchedule.broadcastPeerList()
-    this.#running?.dialler.resetBackoff()
+    this.#running?.targets.resetBackoff()
     return ended
   }
 
@@ -259,7 +261,7 @@ class Libp2pTransport implements FleetTransport {
       ...this.#host.gate.disconnectDisallowedPeers(),
       ...this.#enforceLeafPermissions(),
     ]
-    this.#running?.dialler.resetBackoff()
+    this.#running?.targets.resetBackoff()
     return ended
   }
 
@@ -344,7 +346,7 @@ class Libp2pTransport implements FleetTransport {
     return ended
   }
 
-  async #dial(addresses: string[]): Promise<PeerId> {
+  async #dial(addresses: string[], control?: DialControl): Promise<PeerId> {
     try {
       if (this.#running === undefined) throw new Error('the transport is closed')
       const reached = await dialLink(
@@ -355,11 +357,13 @@ class Libp2pTransport implements FleetTransport {
         addresses,
         this.#host.tuning.dialTimeoutMs,
         this.#closing.signal,
+        control,
       )
       this.#host.dialFailures.recordSuccess(addresses, reached)
       this.#running?.bootstrap.recordSuccess(addresses[0] ?? '', reached)
       return reached
     } catch (error) {
+      if (control?.cancelled.aborted === true) throw error
       this.#host.counters.dialsFailed++
       this.#host.dialFailures.recordFailure(addresses, error)
       this.#running?.bootstrap.recordFailure(addresses[0] ?? '', error)

@@ -35,6 +35,7 @@ export class LinkEventHandler implements LinksEvents {
     running.book.markSeen(peer, [])
     this.#host.dialFailures.recordSuccess([], peer)
     running.exchange.linkUp(peer)
+    running.dialler.onLinkUp()
     const address = String(connection.remoteAddr)
     this.#host.log.info({ peer, address }, 'peer connected')
     this.#host.guard('linkUp', () => this.#handlers.linkUp(peer, address))
@@ -45,7 +46,7 @@ export class LinkEventHandler implements LinksEvents {
   onLinkDown(peer: PeerId, reason: string, stable: boolean, silentMs: number): void {
     const running = this.#host.running()
     running?.memberStreams.linkDown(peer, reason, silentMs)
-    running?.dialler.linkDown(peer, stable)
+    running?.targets.linkDown(peer, stable)
     running?.bootstrap.linkDown(peer)
     running?.exchange.linkDown(peer, !this.#host.dialFailures.hasFailure(peer))
     running?.exchangeSchedule.broadcastPeerListSoon()

@@ -12,6 +12,7 @@ import { gossipService } from './gossip/gossip.ts'
 import type { GossipService, GossipTuning } from './gossip/gossip.ts'
 import { webSockets } from './websocket/transport.ts'
 import type { WebSocketTls } from './websocket/settings.ts'
+import { ACCEPT_BACKLOG } from './libp2p/probes.ts'
 import { letEncryptersTakeOverConnections } from './libp2p/hand-over.ts'
 import { identifyPeers } from './libp2p/identify.ts'
 import { withStableListenPorts } from './libp2p/patches/last-ports.ts'
@@ -40,7 +41,7 @@ export interface NodeTuning extends GossipTuning {
   addressDialTimeoutMs: number
 }
 
-/** Connections that wait to be accepted or are in their handshake. In a fleet that restarts, all dial at once. */
+/** Connections that are in their handshake. In a fleet that restarts, all dial at once. */
 const PENDING_CONNECTIONS_MAX = 128
 /** New connections per second from one address. A whole fleet may use the same address. */
 const CONNECTIONS_PER_SECOND_MAX = 100
@@ -94,7 +95,7 @@ export async function createNode(options: {
 }): Promise<Node> {
   const { listen, announce, ports, tls, leafSocketsMax = 0, tuning } = options
   const sockets = tcp({
-    backlog: PENDING_CONNECTIONS_MAX,
+    backlog: ACCEPT_BACKLOG,
     // `keep-alive.ts` decides about silent connections. This timer would blame the peer for a pause of this process.
     inboundSocketInactivityTimeout: 0,
     outboundSocketInactivityTimeout: 0,

@@ -4,7 +4,7 @@ import type { Bootstrap } from './dial/bootstrap.ts'
 import type { Channels } from './channels/channels.ts'
 import type { MemberStreams } from './channels/member-streams.ts'
 import type { DialFailures } from './dial/dial-failures.ts'
-import type { Dialler } from './dial/dialler.ts'
+import type { DialControl, Dialler } from './dial/dialler.ts'
 import type { Discovery } from './discovery/mdns.ts'
 import type { Libp2pTransportOptions } from './fleet-transport.ts'
 import type { FleetGate } from './admission/gate.ts'
@@ -18,6 +18,7 @@ import type { SelfConnectionDetector } from './admission/self-connection-detecto
 import type { GossipPayloadChannel } from './gossip/payloads.ts'
 import type { PeerExchange } from './discovery/peer-exchange.ts'
 import type { ExchangeSchedule } from './discovery/exchange-schedule.ts'
+import type { MemberTargets } from './policy/member-targets.ts'
 import type { PeerId, TransportCounters, TransportHandlers } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
 
@@ -27,6 +28,7 @@ export interface Running {
   memberStreams: MemberStreams
   gossip: Gossip
   payloads: GossipPayloadChannel
+  targets: MemberTargets
   dialler: Dialler
   bootstrap: Bootstrap
   book: AddressBook
@@ -51,7 +53,7 @@ export interface TransportHost {
   /** Undefined until the parts are connected, and from the moment of `close`. Then no handler is called. */
   running(): Running | undefined
   /** Dials and waits for the link. */
-  dial(addresses: string[]): Promise<PeerId>
+  dial(addresses: string[], control?: DialControl): Promise<PeerId>
   /** Calls a handler; undefined where it throws. */
   guard<T>(name: string, call: () => T): T | undefined
 }

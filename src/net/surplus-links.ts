@@ -35,8 +35,8 @@ export function pruneSurplusLinks(host: TransportHost, running: Running): void {
 export function drainLink(host: TransportHost, peer: PeerId): void {
   const running = host.running()
   if (running === undefined) return
-  const { links, dialler, handlers } = running
-  dialler.onLinkPruned(peer)
+  const { links, targets, handlers } = running
+  targets.onLinkPruned(peer)
   host.dialFailures.recordSurplusLinkClosed(peer)
   const link = links.linkTo(peer)
   if (link === undefined || link.isDraining) return

@@ -1,10 +1,13 @@
 /** Times and limits of the libp2p transport, with the values that a daemon uses. */
 import { FORGET_AFTER_MS } from './address/address-book.ts'
-import type { DialTuning } from './dial/dialler.ts'
 import type { LinksTuning } from './link/links.ts'
 import type { NodeTuning } from './node.ts'
+import type { PolicyTuning } from './policy/dial-policy.ts'
+import type { LeafDialTuning } from './policy/leaf-targets.ts'
+import type { MemberDialTuning } from './policy/member-targets.ts'
 
-export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuning {
+export interface Libp2pTransportTuning
+  extends NodeTuning, LinksTuning, PolicyTuning, MemberDialTuning, LeafDialTuning {
   /** Whether peer exchange is on. */
   exchangePeers: boolean
   /** How often peer exchange repeats on each link. */
@@ -29,8 +32,6 @@ export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuni
   leavesMax: number
   /** How much may wait for a leaf in each lane. More than the window of a pull. */
   leafBacklogBytes: number
-  /** A leaf looks for another member after this time at the latest. */
-  moveAfterMs: number
 }
 
 export const TUNING_DEFAULTS: Libp2pTransportTuning = {
@@ -48,6 +49,7 @@ export const TUNING_DEFAULTS: Libp2pTransportTuning = {
   reopenMs: 200,
   dialBackoffMinMs: 500,
   dialBackoffMaxMs: 30_000,
+  isMetered: false,
   linksWanted: 24,
   linksMax: 40,
   linkGraceMs: 30_000,

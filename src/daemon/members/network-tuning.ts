@@ -23,6 +23,7 @@ type Settable =
   | 'linksWanted'
   | 'linksMax'
   | 'dialBackoffMaxMs'
+  | 'isMetered'
   | 'pingAfterMs'
   | 'compression'
   | 'forgetAfterMs'
@@ -41,6 +42,7 @@ export function networkTuning({
     dialBackoffMax,
     pingAfter = PING_AFTER_MS,
     compression = true,
+    metered = false,
   },
 }: Pick<DaemonConfig, 'gossip' | 'limits' | 'members' | 'connections' | 'repair'>): Pick<
   Libp2pTransportTuning,
@@ -57,6 +59,7 @@ export function networkTuning({
     // Leaves room for new peers, below the limit at which connections are refused.
     linksMax: Math.min(max, Math.ceil(linksWanted * LINKS_MAX_FACTOR)),
     dialBackoffMaxMs: dialBackoffMax,
+    isMetered: metered,
     pingAfterMs: pingAfter,
     compression,
     // The member list removes addresses earlier, if the setting says so.

@@ -145,6 +145,11 @@ export class AddressBook {
     return (this.#entries.get(peer)?.met.length ?? 0) > 0
   }
 
+  /** The address of the peer that has worked last. */
+  lastMetAddress(peer: PeerId): string | undefined {
+    return this.#entries.get(peer)?.met[0]
+  }
+
   /** Notes that a peer was met, the addresses that worked, and others that it reports. All without peer id. */
   markSeen(
     peer: PeerId,

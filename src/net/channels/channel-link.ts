@@ -12,7 +12,7 @@ import type { MessageStream } from '@libp2p/interface'
 import type { MapRole } from '../../api/maps.ts'
 import { protocolViolationError } from '../link/frames.ts'
 import { Link, MEMBER_LIMITS } from '../link/link.ts'
-import type { LinkLimits, LinkTuning } from '../link/link.ts'
+import type { LinkLimits, LinkProgress, LinkTuning } from '../link/link.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane, Neighbour, PeerId, TransportCounters } from '../transport.ts'
 import { LEAF_LIMITS, leafMessageBytesMax } from './leaf-limits.ts'
@@ -186,6 +186,14 @@ export class ChannelLink {
   /** Whether the peer answers a ping in time. */
   ping(withinMs: number): Promise<boolean> {
     return this.#link.ping(withinMs)
+  }
+
+  sendPing(): void {
+    this.#link.sendPing()
+  }
+
+  sampleProgress(): LinkProgress {
+    return this.#link.sampleProgress()
   }
 
   checkLiveness(stepMs: number): void {

@@ -25,6 +25,8 @@ export interface ChannelsOptions extends Pick<Transport, 'self' | 'addresses' | 
   mayWrite(author: PeerId, map: string): boolean
   /** A map has started. */
   started?(): void
+  /** A write of this daemon, or of one of its leaves, is on its way to the members. */
+  wrote?(): void
   reopenMs: number
   log: Log
 }
@@ -49,6 +51,7 @@ export class Channels implements ChannelHost {
       linkTo: (peer) => this.#links.get(peer),
       ownRole: (map) => (isLeaf ? (this.#roleOf(self, map) ?? 'reader') : 'member'),
       started: (map) => this.#onMapStarted(map),
+      wrote: () => options.wrote?.(),
       closed: (map) => this.#onMapClosed(map),
       // A copy needs a second way to get here.
       isCopy: (id) => this.#memberLinks > 1 && this.#seen.put(toBinaryString(id), undefined),
@@ -73,6 +76,10 @@ export class Channels implements ChannelHost {
     this.#links.set(link.peer, link)
     if (!link.isPeerLeaf) this.#memberLinks++
     this.#openWantedChannels(link)
+  }
+
+  linkTo(peer: PeerId): ChannelLink | undefined {
+    return this.#links.get(peer)
   }
 
   /** Call it when a link has ended. */

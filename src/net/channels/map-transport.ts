@@ -30,6 +30,7 @@ export interface SharedNetwork extends Pick<Transport, 'self' | 'addresses' | 'c
   /** What this daemon is to the map now. */
   ownRole(map: string): MapRole
   started(map: string): void
+  wrote(): void
   closed(map: string): void
   /** Whether the payload has passed this daemon before. From now on it has. */
   isCopy(id: Uint8Array): boolean
@@ -99,6 +100,7 @@ export class MapTransport implements Transport {
     this.#counters.gossipPublished++
     this.#counters.gossipBytesPublished += bytes.byteLength
     this.broadcast(this.self, bytes, kind)
+    this.#network.wrote()
   }
 
   /** Sends a payload on every channel that carries its kind. */
@@ -207,6 +209,7 @@ export class MapTransport implements Transport {
     } else if (verdict !== undefined) {
       const id = isPeerLeaf ? this.#createPayloadId() : received.id
       this.#forwardPayload({ kind, id, author, bytes }, from, verdict)
+      if (isPeerLeaf) this.#network.wrote()
     }
   }
 

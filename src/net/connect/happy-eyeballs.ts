@@ -106,11 +106,14 @@ export function dialAny(
   addresses: readonly string[],
   signal: AbortSignal,
   resolve = resolveName,
+  onConnected?: (address: string) => void,
 ): Promise<Reached> {
   const toAddress: Attempt<Reached> = async (address, until, answered) => {
     const to: Attempt<Connection> = (host, own, connected) => {
       const onProgress = ({ type }: { type: string }): void => {
-        if (type === CONNECTED) connected()
+        if (type !== CONNECTED) return
+        connected()
+        onConnected?.(address)
       }
       return dial(multiaddr(address), { signal: own, onProgress, host })
     }

@@ -10,10 +10,10 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { parseAddress } from '../address/addresses.ts'
 import { classifyDialError } from '../connect/connect-errors.ts'
 import type { Failure } from './dial-failures.ts'
-import type { DialTuning } from './dialler.ts'
 import type { Log } from '../../log.ts'
 import { resolveName } from '../connect/lookup.ts'
 import type { Resolve } from '../connect/lookup.ts'
+import type { BackoffTuning } from '../policy/targets.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Addresses of one name that are used. */
@@ -38,7 +38,7 @@ export interface BootstrapHost {
   listed(addresses: string[]): void
   isOwn(address: string): boolean
   isUrgent(): boolean
-  tuning: Pick<DialTuning, 'dialBackoffMinMs' | 'dialBackoffMaxMs'>
+  tuning: BackoffTuning
   log: Log
 }
 
@@ -134,6 +134,16 @@ export class Bootstrap {
       if (!this.#endpointsOf(source).some((one) => one.peer === peer)) continue
       source.lookups = 0
       this.#lookUpLater(source)
+    }
+  }
+
+  /** On another network a name may resolve, or resolve to other addresses. */
+  onNetworkChanged(): void {
+    for (const source of this.#sources) {
+      source.lookups = 0
+      if (source.timer === undefined) continue
+      clearTimeout(source.timer)
+      void this.#lookUp(source)
     }
   }
 

@@ -7,6 +7,8 @@ import type { Links } from '../link/links.ts'
 import type { Node } from '../node.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { dialAny } from '../connect/happy-eyeballs.ts'
+import { resolveName } from '../connect/lookup.ts'
+import type { DialControl } from './dialler.ts'
 import type { PeerId } from '../transport.ts'
 
 interface Parts {
@@ -22,9 +24,10 @@ export async function dialLink(
   addresses: readonly string[],
   timeoutMs: number,
   closing: AbortSignal,
+  control?: DialControl,
 ): Promise<PeerId> {
   const { links } = parts
-  const connection = await connect(parts, addresses, timeoutMs, closing)
+  const connection = await connect(parts, addresses, timeoutMs, closing, control)
   const peer = connection.remotePeer.toString()
   await parts.detectHandshakeStall(peer, links.whenUp(peer))
   const carrier = links.connectionTo(peer)
@@ -41,13 +44,20 @@ async function connect(
   addresses: readonly string[],
   timeoutMs: number,
   closing: AbortSignal,
+  control: DialControl | undefined,
 ): Promise<Connection> {
   const named = parseAddress(addresses[0] ?? '').peer
   const open = named === undefined ? undefined : findOpenConnection(node, named)
   if (open !== undefined) return open
-  const { signal, clear } = timeoutSignal(timeoutMs, closing)
+  const { signal, clear } = timeoutSignal(timeoutMs, closing, control?.cancelled)
   const dial = node.services.rawTransport.dial
-  const { address, connection } = await dialAny(dial, addresses, signal).finally(clear)
+  const { address, connection } = await dialAny(
+    dial,
+    addresses,
+    signal,
+    resolveName,
+    control?.connected,
+  ).finally(clear)
   book.markSeen(connection.remotePeer.toString(), [addressWithoutPeerId(address)])
   return connection
 }

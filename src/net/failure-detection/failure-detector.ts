@@ -6,13 +6,23 @@
  *
  * *Dead*: nothing at all has arrived for twice `pingAfterMs`, although the peer was pinged. Any frame or gossip counts
  * as a heartbeat, so a transfer of any length keeps its link.
+ *
+ * It also times every ping, for `policy/link-watch.ts`.
  */
 import { setPauseAwareTimeout } from '../deadlines.ts'
 
 /** Gossip goes around a broken path after twice this time at the latest. */
 const PROBE_MS = 3_000
+/** One ping at most doubles the round trip and adds this, so that one stall of the peer hardly counts. */
+const ROUND_TRIP_STEP_MS = 100
+/** Assumed until the first ping is answered. */
+const FIRST_ROUND_TRIP_MS = 3_000
+/** A peer that asks for fewer pings than this, and than this daemon does, is on a metered link. */
+const METERED_PING_AFTER_MS = 60_000
 
 export interface DetectorHost {
+  /** How long a slow line needs for what is sent and not confirmed. */
+  drainMs(): number
   /** Sends a ping, and returns the position that its answer will acknowledge. */
   ping(): number
   suspect(isSuspect: boolean): void
@@ -22,6 +32,11 @@ export interface DetectorHost {
 export class FailureDetector {
   readonly #host: DetectorHost
   #pingAfterMs: number
+  isPeerMetered = false
+  roundTripMs = FIRST_ROUND_TRIP_MS
+  /** While pings wait: since when no acknowledgement has come, and `drainMs` of that moment. */
+  unanswered: { since: number; drainMs: number } | undefined
+  #lastPingPosition = 0
   /** Monotonic times. */
   #pingedAt = -Infinity
   #probedAt = -Infinity
@@ -36,7 +51,14 @@ export class FailureDetector {
 
   /** Both ends use the longer of their times, so that a metered link is spared by its peer, too. */
   setPeerPingInterval(ms: number): void {
+    this.isPeerMetered ||= ms > Math.max(this.#pingAfterMs, METERED_PING_AFTER_MS)
     this.#pingAfterMs = Math.max(this.#pingAfterMs, ms)
+  }
+
+  /** Any ping of the link. Its answer will acknowledge `position`. */
+  onPingSent(position: number): void {
+    this.#lastPingPosition = position
+    this.unanswered ??= { since: performance.now(), drainMs: this.#host.drainMs() }
   }
 
   recordPeerActivity(): void {
@@ -73,7 +95,14 @@ export class FailureDetector {
     this.#probe = probe
   }
 
-  onAck(position: number): void {
+  /** The acknowledged position has advanced, `delayMs` after its last byte was sent. */
+  onAck(position: number, delayMs: number): void {
+    const now = performance.now()
+    // Only a ping is acknowledged at once. The delay of other frames can only lower the estimate.
+    const mostMs = this.unanswered ? 2 * this.roundTripMs + ROUND_TRIP_STEP_MS : this.roundTripMs
+    this.roundTripMs = Math.min(delayMs, mostMs)
+    const isWaiting = position < this.#lastPingPosition
+    this.unanswered = isWaiting ? { since: now, drainMs: this.#host.drainMs() } : undefined
     const probe = this.#probe
     if (probe === undefined || position < probe.position) return
     this.stop()

@@ -14,17 +14,25 @@ import { coalesceWrites } from '../libp2p/patches/write-coalescing.ts'
 
 const LEAF_SUFFIX = '/leaf/1'
 
+export function leafHandshakeOf(fingerprintKey: Uint8Array): {
+  protocol: string
+  prologue: Uint8Array
+} {
+  const secret = createHmac('sha256', fingerprintKey).update('hearsay/1 leaf secret').digest()
+  const { protocol, prologue } = handshakeParametersOf(secret)
+  return { protocol: protocol + LEAF_SUFFIX, prologue }
+}
+
 /** It negotiates no muxer: the frames of one link follow directly. */
 export function createLeafEncrypter(
   fingerprintKey: Uint8Array,
   components: NoiseComponents,
 ): ConnectionEncrypter {
-  const secret = createHmac('sha256', fingerprintKey).update('hearsay/1 leaf secret').digest()
-  const { protocol, prologue } = handshakeParametersOf(secret)
+  const { protocol, prologue } = leafHandshakeOf(fingerprintKey)
   const inner = noise({ prologueBytes: prologue })(components)
   const noMuxer = { skipStreamMuxerNegotiation: true }
   return {
-    protocol: protocol + LEAF_SUFFIX,
+    protocol,
     secureInbound: (connection, options) =>
       inner.secureInbound(coalesceWrites(connection), { ...options, ...noMuxer }),
     secureOutbound: (connection, options) =>

@@ -2,11 +2,11 @@
  * The network of a leaf: one link, to a member (L4 single-uplink). It listens nowhere, and has no
  * muxer, so no stream of libp2p can exist.
  *
- * It looks for a member when it has none, when its member is impaired, and once a day. It keeps its link while it looks, and gives
- * it up only for a healthy or less impaired member. So it does not flap when all are impaired.
+ * `policy/leaf-targets.ts` says when it searches for a member. It keeps its link meanwhile, and gives it up only for a healthy or
+ * less impaired member. So it does not flap when all are impaired.
  */
 import { randomBytes } from 'node:crypto'
-import type { ConnectionEncrypter, MessageStream, PrivateKey } from '@libp2p/interface'
+import type { Connection, ConnectionEncrypter, MessageStream, PrivateKey } from '@libp2p/interface'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { tcp } from '@libp2p/tcp'
@@ -14,7 +14,7 @@ import { createLibp2p } from 'libp2p'
 import type { Libp2p } from 'libp2p'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { isDialable, parseAddress } from '../address/addresses.ts'
+import { addressWithoutPeerId, isDialable, parseAddress } from '../address/addresses.ts'
 import { ChannelLink } from '../channels/channel-link.ts'
 import { Channels } from '../channels/channels.ts'
 import { impairmentSeverity, RUN_ID_BYTES } from '../channels/messages.ts'
@@ -22,6 +22,11 @@ import type { MemberImpairment } from '../channels/messages.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { classifyDialError } from '../connect/connect-errors.ts'
 import { dialAny } from '../connect/happy-eyeballs.ts'
+import { resolveName } from '../connect/lookup.ts'
+import { Dialler, REAL_ENVIRONMENT } from '../dial/dialler.ts'
+import type { DialControl, WatchedLink } from '../dial/dialler.ts'
+import { socketOf } from '../libp2p/patches/sockets.ts'
+import { LeafTargets } from '../policy/leaf-targets.ts'
 import { shuffled } from '../policy/neighbourhood.ts'
 import { CHECKS_PER_SILENCE } from '../failure-detection/keep-alive.ts'
 import { rawTransport } from '../libp2p/raw-transport.ts'
@@ -90,6 +95,8 @@ export function createLeafNetwork(options: LeafNetworkOptions): LeafNetwork {
 
 interface Uplink {
   link: ChannelLink
+  /** All but its progress. */
+  watched: Omit<WatchedLink, 'progress'>
   impairment: MemberImpairment | undefined
   /** Monotonic. */
   upAt: number
@@ -114,10 +121,12 @@ class Libp2pLeafNetwork implements LeafNetwork {
   #failure: string | undefined
   /** Once for each time without a member. */
   #hasWarned = false
-  /** Searches since a link was last stable. */
-  #attempts = 0
-  #search: Promise<void> | undefined
-  #searchTimer: NodeJS.Timeout | undefined
+  /** Why each candidate of the current search has failed. */
+  readonly #failures = new Map<string, string>()
+  readonly #targets: LeafTargets
+  readonly #dialler: Dialler
+  /** The dial in progress, or the last one. */
+  #dialling: Promise<unknown> | undefined
   #checkTimer: NodeJS.Timeout | undefined
 
   constructor(options: LeafNetworkOptions) {
@@ -136,8 +145,24 @@ class Libp2pLeafNetwork implements LeafNetwork {
       },
       // The member has checked the author, by a roster that may be newer.
       mayWrite: () => true,
+      wrote: () => this.#dialler.onWrite(),
       reopenMs: this.#tuning.reopenMs,
       log: options.log,
+    })
+    this.#targets = new LeafTargets({
+      ...REAL_ENVIRONMENT,
+      candidates: () => this.#candidateAddresses(),
+      uplink: () => this.#current && { isImpaired: this.#current.impairment !== undefined },
+      searchFailed: () => this.#reportFailedSearch(),
+      changed: () => this.#dialler.onTargetsChanged(),
+      tuning: this.#tuning,
+    })
+    this.#dialler = new Dialler(this.#targets, this.#tuning, {
+      dial: (addresses, control) => (this.#dialling = this.#dialAndAdopt(addresses, control)),
+      links: () => {
+        const uplink = this.#current
+        return uplink ? [{ ...uplink.watched, progress: uplink.link.sampleProgress() }] : []
+      },
     })
   }
 
@@ -160,7 +185,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
     this.#node = node
     const stepMs = pingAfterMs / CHECKS_PER_SILENCE
     this.#checkTimer = setInterval(() => this.#current?.link.checkLiveness(stepMs), stepMs)
-    this.#startUpstreamSearch()
+    this.#dialler.start()
   }
 
   transportOf(map: string): Transport {
@@ -194,11 +219,11 @@ class Libp2pLeafNetwork implements LeafNetwork {
 
   async close(): Promise<void> {
     this.#closing.abort(new Error('this daemon is stopping'))
-    clearTimeout(this.#searchTimer)
+    this.#dialler.stop()
     clearInterval(this.#checkTimer)
     await this.#channels.close()
     this.#current?.link.end('closing')
-    await this.#search
+    await this.#dialling?.catch(() => undefined)
     await this.#node?.stop()
   }
 
@@ -214,49 +239,31 @@ class Libp2pLeafNetwork implements LeafNetwork {
     }
   }
 
-  /** Sets the time of the next search. The jitter spreads the leaves of a member that has restarted. */
-  #scheduleUpstreamSearch(): void {
-    clearTimeout(this.#searchTimer)
-    if (this.#search !== undefined || this.#closing.signal.aborted) return
-    const { dialBackoffMinMs, dialBackoffMaxMs, moveAfterMs } = this.#tuning
-    const longestMs =
-      this.#current !== undefined && this.#current.impairment === undefined
-        ? moveAfterMs
-        : Math.min(dialBackoffMinMs * 2 ** ++this.#attempts, dialBackoffMaxMs)
-    this.#searchTimer = setTimeout(
-      () => this.#startUpstreamSearch(),
-      longestMs * (1 - Math.random() / 2),
-    )
-  }
-
-  #startUpstreamSearch(): void {
-    this.#search = this.#findUpstreamMember().finally(() => {
-      this.#search = undefined
-      this.#scheduleUpstreamSearch()
+  async #dialAndAdopt(addresses: string[], control: DialControl): Promise<PeerId> {
+    const found = await this.#connect(addresses, control).catch((error: unknown) => {
+      if (control.cancelled.aborted) throw error
+      this.#counters.dialsFailed++
+      this.#failures.set(addressWithoutPeerId(addresses[0]!), describeDialError(error))
+      throw error
     })
+    const current = this.#current
+    const isBetter =
+      current === undefined ||
+      found.impairment === undefined ||
+      impairmentSeverity(found.impairment) < impairmentSeverity(current.impairment)
+    if (!isBetter || !found.link.isUp || this.#closing.signal.aborted) {
+      found.link.end('it is no better')
+      throw new DialError('it is no better.')
+    }
+    this.#switchUplink(found)
+    return found.link.peer
   }
 
-  async #findUpstreamMember(): Promise<void> {
-    const failures = new Set<string>()
-    for (const addresses of this.#candidateAddresses()) {
-      if (this.#closing.signal.aborted) return
-      try {
-        const found = await this.#connect(addresses)
-        const current = this.#current
-        const isBetter =
-          current === undefined ||
-          found.impairment === undefined ||
-          impairmentSeverity(found.impairment) < impairmentSeverity(current.impairment)
-        if (isBetter && found.link.isUp && !this.#closing.signal.aborted)
-          return this.#switchUplink(found)
-        found.link.end('it is no better')
-      } catch (error) {
-        this.#counters.dialsFailed++
-        failures.add(`${String(parseAddress(addresses[0]!).endpoint)}: ${describeDialError(error)}`)
-      }
-    }
-    if (this.#current !== undefined || this.#closing.signal.aborted) return
-    const failure = [...failures].sort().join(' ') || 'no address of a member is known.'
+  #reportFailedSearch(): void {
+    const failures = Array.from(this.#failures, ([address, reason]) => `${address}: ${reason}`)
+    this.#failures.clear()
+    if (this.#current !== undefined) return
+    const failure = failures.sort().join(' ') || 'no address of a member is known.'
     this.#options.log[this.#hasWarned ? 'debug' : 'warn']({ failure }, 'no member is reached')
     this.#hasWarned = true
     this.#failure = failure
@@ -279,12 +286,16 @@ class Libp2pLeafNetwork implements LeafNetwork {
   }
 
   /** Resolves when the member has sent its status. The link has no channel until it is adopted. */
-  async #connect(addresses: string[]): Promise<Uplink> {
+  async #connect(addresses: string[], { cancelled, connected }: DialControl): Promise<Uplink> {
     const { roster } = this.#options
-    const { signal, clear } = timeoutSignal(this.#tuning.dialTimeoutMs, this.#closing.signal)
+    const { signal, clear } = timeoutSignal(
+      this.#tuning.dialTimeoutMs,
+      this.#closing.signal,
+      cancelled,
+    )
     try {
       const { dial } = this.#node!.services.rawTransport
-      const { connection } = await dialAny(dial, addresses, signal)
+      const { connection } = await dialAny(dial, addresses, signal, resolveName, connected)
       const stream = this.#streams.get(connection.remotePeer)!
       const peer = connection.remotePeer.toString()
       signal.addEventListener('abort', () => stream.abort(signal.reason as Error))
@@ -298,7 +309,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
             'it is no member of this fleet, or was restored from before a change of the admin key.',
           )
         }
-        return await this.#openUplink(peer, String(connection.remoteAddr), stream)
+        return await this.#openUplink(connection, stream)
       } catch (error) {
         stream.abort(error as Error)
         throw error
@@ -308,7 +319,9 @@ class Libp2pLeafNetwork implements LeafNetwork {
     }
   }
 
-  #openUplink(peer: PeerId, address: string, stream: MessageStream): Promise<Uplink> {
+  #openUplink(connection: Connection, stream: MessageStream): Promise<Uplink> {
+    const peer = connection.remotePeer.toString()
+    const address = String(connection.remoteAddr)
     return new Promise((resolve, reject) => {
       const roster = this.#options.roster.answerUpstreamLink(peer, {
         stream,
@@ -329,11 +342,12 @@ class Libp2pLeafNetwork implements LeafNetwork {
           if (isDuplicate === true) {
             // A member that does not know of the original would take the writes of this copy.
             this.#closing.abort(new Error('this daemon is a copy'))
+            this.#dialler.stop()
             link.end('another process has the identity of this leaf')
             return this.#handlers?.duplicateIdentity(peer)
           }
           uplink.impairment = impairment
-          if (this.#current === uplink) this.#onUplinkChanged(uplink)
+          if (this.#current === uplink) this.#targets.onUplinkChanged(isStable(uplink))
           resolve(uplink)
         },
         down: (reason, isViolation) => {
@@ -344,7 +358,15 @@ class Libp2pLeafNetwork implements LeafNetwork {
           reject(new DialError(REFUSED))
         },
       })
-      const uplink: Uplink = { link, impairment: undefined, upAt: performance.now() }
+      const watched = {
+        peer,
+        address: addressWithoutPeerId(address),
+        isOutbound: true,
+        socket: socketOf(connection),
+        ping: () => link.sendPing(),
+        abort: ({ message }: Error) => link.end(message),
+      }
+      const uplink: Uplink = { link, watched, impairment: undefined, upAt: performance.now() }
       link.sendLeafProcessInfo({
         id: this.#run.id,
         upMs: Math.round(uplink.upAt - this.#run.startedAt),
@@ -356,6 +378,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
     this.#current?.link.end('this leaf moves to another member')
     this.#current = found
     this.#hasWarned = false
+    this.#failures.clear()
     const { peer, address } = found.link.neighbour
     this.#options.log.info({ peer, address }, 'member connected')
     this.sendHealthReport()
@@ -366,13 +389,13 @@ class Libp2pLeafNetwork implements LeafNetwork {
     this.#current = undefined
     this.#failure = `the link to its member has ended: ${reason}`
     this.#options.log.info({ peer: uplink.link.peer, reason }, 'member disconnected')
-    this.#onUplinkChanged(uplink)
+    const { peer, address } = uplink.watched
+    this.#targets.onUplinkChanged(isStable(uplink), `${address}/p2p/${peer}`)
   }
+}
 
-  #onUplinkChanged({ upAt }: Uplink): void {
-    if (performance.now() - upAt >= LINK_STABLE_MS) this.#attempts = 0
-    this.#scheduleUpstreamSearch()
-  }
+function isStable({ upAt }: Uplink): boolean {
+  return performance.now() - upAt >= LINK_STABLE_MS
 }
 
 const REFUSED =

@@ -8,7 +8,7 @@ import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface'
 import type { Log } from '../../log.ts'
 import type { Channels } from '../channels/channels.ts'
 import type { MemberImpairment } from '../channels/messages.ts'
-import { timeoutSignal } from '../deadlines.ts'
+import { setPauseAwareTimeout, timeoutSignal } from '../deadlines.ts'
 import { markTakenOverAndCreateError } from '../libp2p/hand-over.ts'
 import { refuseEmptyPackets } from '../libp2p/patches/empty-packets.ts'
 import type { LeafObserver } from '../leaf-observer.ts'
@@ -20,8 +20,13 @@ import { createLeafEncrypter } from './handshake.ts'
 import { LeafConnection } from './leaf-connection.ts'
 import type { LeafConnectionHost } from './leaf-connection.ts'
 
-/** Handshakes of leaves at one time. They have this limit to themselves, so a member gets in while a thousand leaves return. */
+/**
+ * Handshakes of leaves at one time. They have this limit to themselves, so a member gets in while a thousand leaves return.
+ * Further leaves wait in the order of their arrival.
+ */
 export const LEAF_HANDSHAKES_MAX = 128
+/** What a leaf may send while it waits. The first message of Noise has 34 bytes. */
+const WAITING_BYTES_MAX = 1024
 
 /** What a member needs to serve leaves. */
 export interface LeavesOptions {
@@ -55,6 +60,8 @@ export class LeafServer {
   readonly #connectionHost: LeafConnectionHost
   readonly #connections = new Map<PeerId, LeafConnection>()
   readonly #handshakes = new Set<MessageStream>()
+  /** With the function that begins the handshake. */
+  readonly #waiting = new Map<MessageStream, () => void>()
   #hasLoggedFull = false
   #isClosed = false
 
@@ -78,10 +85,11 @@ export class LeafServer {
     return {
       protocol: encrypter.protocol,
       secureInbound: (connection) => {
-        if (this.#handshakes.size >= LEAF_HANDSHAKES_MAX || this.#isClosed) {
+        if (this.#waiting.size >= this.#host.tuning.leavesMax || this.#isClosed) {
           return Promise.reject(new Error('no leaf is accepted now'))
         }
-        void this.#admit(connection, encrypter)
+        if (this.#handshakes.size < LEAF_HANDSHAKES_MAX) void this.#admit(connection, encrypter)
+        else this.#enqueue(connection, encrypter)
         return Promise.reject(markTakenOverAndCreateError(connection))
       },
       // A member offers this last, to a peer that has none of its secrets.
@@ -117,8 +125,27 @@ export class LeafServer {
 
   close(): void {
     this.#isClosed = true
-    for (const connection of this.#handshakes) connection.abort(new Error('closing'))
+    for (const connection of [...this.#waiting.keys(), ...this.#handshakes])
+      connection.abort(new Error('closing'))
     for (const { link } of this.#connections.values()) link.end('closing')
+  }
+
+  /** The leaf gives up after the same time. */
+  #enqueue(connection: MessageStream, encrypter: ConnectionEncrypter): void {
+    const giveUp = (): void => connection.abort(new Error('no leaf is accepted now'))
+    const cancel = setPauseAwareTimeout(this.#host.tuning.dialTimeoutMs, giveUp)
+    const leave = (): void => {
+      cancel()
+      this.#waiting.delete(connection)
+    }
+    const { maxReadBufferLength } = connection
+    connection.maxReadBufferLength = WAITING_BYTES_MAX
+    connection.addEventListener('close', leave, { once: true })
+    this.#waiting.set(connection, () => {
+      leave()
+      connection.maxReadBufferLength = maxReadBufferLength
+      void this.#admit(connection, encrypter)
+    })
   }
 
   async #admit(connection: MessageStream, encrypter: ConnectionEncrypter): Promise<void> {
@@ -133,12 +160,13 @@ export class LeafServer {
       counters.handshakesInbound++
       const { roster, impairments } = this.#options
       const incumbent = this.#connections.get(peer)
-      const isContested = incumbent !== undefined && (await incumbent.ping())
+      const isContested = incumbent?.ping()
       const accepts = (): boolean => this.#checkAdmission(peer)
       const isAccepted = await roster.exchangeInHandshake(secured.connection, peer, accepts, signal)
       if (!isAccepted) throw new Error(`${peer} is refused`)
       const newcomer = new LeafConnection(this.#connectionHost, peer, address, secured.connection)
-      if (isContested) await this.#evictDuplicateProcess(incumbent, newcomer)
+      if (incumbent !== undefined)
+        await this.#evictDuplicateProcess(incumbent, newcomer, isContested)
       if (!newcomer.link.isUp || this.#isClosed || !accepts()) throw new Error(`${peer} is refused`)
       this.#connections.get(peer)?.link.end('the leaf connected again')
       this.#connections.set(peer, newcomer)
@@ -150,6 +178,8 @@ export class LeafServer {
     } finally {
       clear()
       this.#handshakes.delete(connection)
+      const [beginNext] = this.#waiting.values()
+      beginNext?.()
     }
   }
 
@@ -171,14 +201,19 @@ export class LeafServer {
   }
 
   /**
-   * Two processes have one identity. The younger one must stop; in doubt, the newcomer
-   * (L11 younger-leaf-stops).
+   * If the incumbent answers a ping and is another process, two have one identity. The younger one must stop; in doubt, the
+   * newcomer (L11 younger-leaf-stops). A process that has only replaced its link does not wait for that ping.
    */
-  async #evictDuplicateProcess(incumbent: LeafConnection, newcomer: LeafConnection): Promise<void> {
-    await newcomer.awaitProcessInfo()
+  async #evictDuplicateProcess(
+    incumbent: LeafConnection,
+    newcomer: LeafConnection,
+    isContested: Promise<boolean> | undefined,
+  ): Promise<void> {
+    // A leaf of 0.4.0 names no process.
+    if (incumbent.run !== undefined || (await isContested)) await newcomer.awaitProcessInfo()
     const [held, offered] = [incumbent.run, newcomer.run]
     const isSameProcess = held !== undefined && held.id === offered?.id
-    if (isSameProcess || !incumbent.link.isUp || !newcomer.link.isUp) return
+    if (isSameProcess || !(await isContested) || !incumbent.link.isUp || !newcomer.link.isUp) return
     const copy = held && offered && offered.startedAt < held.startedAt ? incumbent : newcomer
     this.#options.observer?.onDuplicateLeaf(copy.link.peer, copy.neighbour.address)
     await copy.evictAsDuplicate()

@@ -5,6 +5,7 @@
  * of its limits counts it. To the listener the upgrade has succeeded, so it leaves the socket open.
  */
 import type { MessageStream, Transport, Upgrader } from '@libp2p/interface'
+import { isProbe } from './probes.ts'
 
 const taken = new WeakSet<MessageStream>()
 
@@ -21,10 +22,12 @@ export function letEncryptersTakeOverConnections<Components>(
     const transport = createTransport(components)
     const create = transport.createListener.bind(transport)
     transport.createListener = ({ upgrader, ...options }) => {
-      const upgradeInbound: Upgrader['upgradeInbound'] = (connection, upgradeOptions) =>
-        upgrader.upgradeInbound(connection, upgradeOptions).catch((error: unknown) => {
+      const upgradeInbound: Upgrader['upgradeInbound'] = async (connection, upgradeOptions) => {
+        if (await isProbe(connection)) throw new Error('it was a probe')
+        await upgrader.upgradeInbound(connection, upgradeOptions).catch((error: unknown) => {
           if (!taken.has(connection)) throw error
         })
+      }
       const lenient = Object.assign(Object.create(upgrader) as Upgrader, { upgradeInbound })
       return create({ ...options, upgrader: lenient })
     }

@@ -25,6 +25,8 @@ const IDLE_MS = 30_000
 const MARKS_MAX = 4096
 
 export class FlowControl {
+  /** From the sending of the last acknowledged byte until its acknowledgement. */
+  lastAckDelayMs = 0
   #sentBytes = 0
   #ackedBytes = 0
   #receivedBytes = 0
@@ -64,9 +66,9 @@ export class FlowControl {
     if (position > this.#sentBytes) return false
     if (position <= this.#ackedBytes) return true
     const at = this.#marks.findIndex(({ end }) => end >= position)
-    const delayMs = now - this.#marks[at]!.at
+    this.lastAckDelayMs = now - this.#marks[at]!.at
     this.#marks.splice(0, at)
-    this.#adaptWindow(position - this.#ackedBytes, delayMs, now)
+    this.#adaptWindow(position - this.#ackedBytes, this.lastAckDelayMs, now)
     this.#ackedBytes = position
     return true
   }

@@ -96,6 +96,12 @@ export class GossipWindow {
     this.flushQueue()
   }
 
+  /** How long the unconfirmed gossip needs at the recent rate, or at `bytesPerSecondMin` if that is more. */
+  drainMs(bytesPerSecondMin: number): number {
+    const rate = Math.max(bytesPerSecondMin, this.#recent.addAndGetSum(0, performance.now()))
+    return ((this.#sent - this.#confirmed) / rate) * 1_000
+  }
+
   flushQueue(): void {
     if (this.#waiting.length > 0) this.#flushQueue(performance.now())
   }

@@ -33,6 +33,7 @@ import {
 import type { Ack } from './frames.ts'
 import { timeoutSignal, setPauseAwareTimeout } from '../deadlines.ts'
 import { pacedFrames, PACKET_COST_BYTES } from './pacer.ts'
+import type { LinkSample } from '../policy/link-watch.ts'
 import { SendQueue } from './send-queue.ts'
 import { read, send } from '../libp2p/streams.ts'
 import type { Duplex } from '../libp2p/streams.ts'
@@ -53,6 +54,10 @@ export const LINK_STREAMS_MAX = 4
 const PROGRESS_MS = 250
 /** Two seconds at 64 kbit/s. */
 const QUEUED_GOSSIP_BYTES_MAX = 16 * 1024
+/** 64 kbit/s: the rate at which a queue is given time to drain. */
+const SLOW_BYTES_PER_SECOND = 8_000
+/** On a slow line the peer acknowledges after at most so many bytes of frames (`flow-control.ts`). */
+const SLOW_ACK_BYTES_MAX = 8 * 1024
 /** After so many uncompressed bytes through zlib, some milliseconds, a link yields to the event loop. A window may hold a thousand times its size. */
 const ZLIB_BYTES_PER_TURN = 256 * 1024
 
@@ -100,6 +105,14 @@ export interface LinkEvents {
   down(reason: string, violation: boolean): void
 }
 
+export interface LinkProgress extends Pick<
+  LinkSample,
+  'upAt' | 'receivedAt' | 'roundTripMs' | 'unansweredSince' | 'patienceMs'
+> {
+  /** The peer is metered, or answers no pings. It gets no checks beyond those of the failure detector. */
+  isSpared: boolean
+}
+
 type LinkState = 'opening' | 'up' | 'leaving' | 'down'
 
 interface Acks {
@@ -138,6 +151,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #frameAt = -Infinity
   #receivedAt = -Infinity
   #progressAt = -Infinity
+  /** The first progress of the messages that are unfinished now. */
+  #transferSince: number | undefined
   #isDead = false
   /** Whether gossip travels in the control lane, and not on the streams of gossipsub. */
   #carriesGossip = false
@@ -276,6 +291,10 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     const { pingAfterMs } = this.#tuning
     const flow = new FlowControl()
     const detector = new FailureDetector(pingAfterMs, {
+      drainMs: () => {
+        const frameBytes = Math.min(flow.sentBytes - flow.ackedBytes, SLOW_ACK_BYTES_MAX)
+        return (frameBytes / SLOW_BYTES_PER_SECOND) * 1_000 + gossip.drainMs(SLOW_BYTES_PER_SECOND)
+      },
       ping: () => this.#sendAck(flow, pingAfterMs),
       suspect: (isSuspect) => this.#events.suspect?.(isSuspect),
       dead: () => {
@@ -283,7 +302,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
         this.connection.abort(new Error('no answer in time'))
       },
     })
-    const gossip = new GossipWindow(
+    const gossip: GossipWindow = new GossipWindow(
       {
         ping: () => this.#sendAck(flow, pingAfterMs),
         isIdle: () => this.#queue.messageCount === 0,
@@ -354,7 +373,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       throw badFrame('an acknowledgement of more than was sent')
     }
     detector.setPeerPingInterval(ack.pingAfterMs)
-    detector.onAck(ack.position)
+    if (hasAdvanced) detector.onAck(ack.position, flow.lastAckDelayMs)
     gossip.onAck(ack.position)
     for (const ping of this.#pings) if (ping.position <= ack.position) ping.settle(true)
     if (!hasAdvanced || this.#queue.messageCount === 0) return
@@ -372,6 +391,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       codecs,
     })
     flow.recordSent(size, performance.now())
+    if (pingAfterMs > 0) this.#acks?.detector.onPingSent(flow.sentBytes)
     stream.send(bytes)
     if (stream.writeBufferLength > this.#limits.unreadBytesMax) this.end('the peer reads nothing')
     return flow.sentBytes
@@ -380,6 +400,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #reportProgress(): void {
     if (this.#state !== 'up' || this.#frameAt < this.#progressAt + PROGRESS_MS) return
     this.#progressAt = this.#frameAt
+    this.#transferSince ??= this.#frameAt
     this.#events.progress?.()
   }
 
@@ -389,6 +410,28 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       arriving: this.#assembler?.firstPieceOfEachMessage() ?? [],
       leaving: this.#queue.queuedFlowIds(),
     }
+  }
+
+  /** Call it about every second. */
+  sampleProgress(): LinkProgress {
+    const detector = this.#acks?.detector
+    const { arriving, leaving } = this.inFlight()
+    if (arriving.length + leaving.length === 0) this.#transferSince = undefined
+    // A message that the end of its link interrupts is sent again from its beginning.
+    const wastedMs = this.#transferSince === undefined ? 0 : this.#progressAt - this.#transferSince
+    return {
+      upAt: this.#establishedAt,
+      receivedAt: this.#receivedAt,
+      roundTripMs: detector?.roundTripMs ?? 0,
+      unansweredSince: detector?.unanswered?.since,
+      patienceMs: (detector?.unanswered?.drainMs ?? 0) + wastedMs,
+      isSpared: detector?.isPeerMetered ?? true,
+    }
+  }
+
+  /** `sampleProgress` shows whether it is answered. */
+  sendPing(): void {
+    if (this.#state === 'up' && this.#acks) this.#sendAck(this.#acks.flow, this.#tuning.pingAfterMs)
   }
 
   /** Notes that something has arrived from the peer, on any stream. */

@@ -4,6 +4,7 @@
  * Of two peers, the one with the smaller id *leads*. It opens its stream first, on a connection of its choice, and the
  * other answers on the same connection. So both use the same connection without having to agree on it. The leader also
  * opens a lost link again, with backoff. After both have dialled each other, only the leader closes the surplus connection.
+ * A connection that comes much later takes the place of the old one, which may be half-open after an outage.
  * If the leader opens nothing within the setup time, the follower closes the connection.
  * `duplicate-identity.ts`: what happens when another process with the same peer id connects.
  */
@@ -14,6 +15,7 @@ import { Link, LINK_PROTOCOLS } from './link.ts'
 import type { LinkTuning } from './link.ts'
 import type { Log } from '../../log.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
+import { answerTimeoutMs } from '../policy/link-watch.ts'
 import type { Lane, PeerId, TransportCounters } from '../transport.ts'
 import type { GossipPayload } from './gossip-window.ts'
 
@@ -206,7 +208,32 @@ export class Links {
         state.settleTimer = undefined
         this.#closeSurplusConnections(peer, state)
       }, this.#tuning.settleMs)
+      void this.#yieldIfSilent(state, connection)
     }
+  }
+
+  /** Moves the link to the connection of a peer that has reconnected, as soon as the old one has failed a ping. */
+  async #yieldIfSilent(state: PeerState, connection: Connection): Promise<void> {
+    const { link } = state
+    if (link?.hasFailureDetector !== true || !this.#isReconnection(connection, link.connection))
+      return
+    const { roundTripMs, unansweredSince = Infinity } = link.sampleProgress()
+    const timeoutMs = answerTimeoutMs(roundTripMs)
+    const isOverdue = performance.now() - unansweredSince > timeoutMs
+    if (!isOverdue && (await link.ping(timeoutMs))) return
+    if (state.link !== link || !this.#isOpen(connection)) return
+    link.end('the peer reconnected')
+    link.connection.abort(new Error('the peer reconnected'))
+    this.#createLink(connection.remotePeer.toString(), state, connection).open()
+  }
+
+  /**
+   * A linked peer dials again only if both dialled at the same moment. If it dials much later, it has lost the old
+   * connection, even if that still looks open here.
+   */
+  #isReconnection(newer: Connection, older: Connection): boolean {
+    const [newerAt = 0, olderAt = 0] = [newer, older].map((one) => this.#openedAt.get(one))
+    return newerAt - olderAt > SIMULTANEOUS_DIAL_MS
   }
 
   onConnectionClosed(connection: Connection): void {
@@ -233,7 +260,11 @@ export class Links {
       if (link?.connection === connection && !link.hasInboundStream) link.accept(stream)
       else stream.abort(new Error('not the stream that was waited for'))
     } else {
+      const old = state.link?.connection
       state.link?.end('the peer connected again')
+      // The leader has given it up. If it stayed open here, gossip would go on using it.
+      if (old !== undefined && this.#isReconnection(connection, old))
+        old.abort(new Error('the peer connected again'))
       const link = this.#createLink(peer, state, connection)
       link.accept(stream)
       link.open()
@@ -400,10 +431,7 @@ export class Links {
     const carrier = state.link?.connection
     let keep = newest
     if (carrier !== undefined && carrier.status === 'open') {
-      // A linked peer dials again only if both dialled at the same moment. If it dials much later, it has lost the old
-      // connection, even if that still looks open here.
-      const reconnected = openedAt(newest) - openedAt(carrier) > SIMULTANEOUS_DIAL_MS
-      if (reconnected) state.link?.end('the peer reconnected')
+      if (this.#isReconnection(newest, carrier)) state.link?.end('the peer reconnected')
       else keep = carrier
     }
     for (const connection of connections) {

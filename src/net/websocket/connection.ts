@@ -20,12 +20,13 @@ export const WEBSOCKET_OPTIONS = {
 
 export class WebSocketConnection extends AbstractMultiaddrConnection {
   readonly #webSocket: WebSocket
-  readonly #socket: Socket
+  /** Named as in the connections of @libp2p/tcp (`libp2p/patches/sockets.ts`). */
+  readonly socket: Socket
 
   constructor(webSocket: WebSocket, socket: Socket, init: AbstractMultiaddrConnectionInit) {
     super({ ...init, maxMessageSize: MESSAGE_BYTES_MAX })
     this.#webSocket = webSocket
-    this.#socket = socket
+    this.socket = socket
     webSocket.on('message', (data: Buffer) => this.onData(data))
     webSocket.on('error', (error) => this.abort(error))
     webSocket.on('close', () => this.onTransportClosed())
@@ -38,15 +39,15 @@ export class WebSocketConnection extends AbstractMultiaddrConnection {
 
   sendData(data: Uint8ArrayList): SendResult {
     this.#webSocket.send(data.subarray())
-    return { sentBytes: data.byteLength, canSendMore: !this.#socket.writableNeedDrain }
+    return { sentBytes: data.byteLength, canSendMore: !this.socket.writableNeedDrain }
   }
 
   /** Like TCP, this does not wait for the peer to close, too. */
   async sendClose(options?: AbortOptions): Promise<void> {
-    if (this.#socket.destroyed) return
+    if (this.socket.destroyed) return
     this.#webSocket.close(NORMAL_CLOSURE)
-    this.#socket.destroySoon()
-    await once(this.#socket, 'close', { signal: options?.signal })
+    this.socket.destroySoon()
+    await once(this.socket, 'close', { signal: options?.signal })
   }
 
   sendReset(): void {

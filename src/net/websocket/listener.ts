@@ -12,6 +12,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { WebSocketServer } from 'ws'
 import { parseAddress } from '../address/addresses.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
+import { ACCEPT_BACKLOG } from '../libp2p/probes.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
 import type { ListenSettings } from './settings.ts'
 
@@ -53,7 +54,10 @@ export class WebSocketListener extends TypedEventEmitter<ListenerEvents> impleme
       socket.once('close', () => this.#sockets.delete(socket))
     })
     const { host, port, type } = getNetConfig(address)
-    await once(server.listen({ host, port, ipv6Only: type === 'ip6' }), 'listening')
+    await once(
+      server.listen({ host, port, ipv6Only: type === 'ip6', backlog: ACCEPT_BACKLOG }),
+      'listening',
+    )
     // An accept fails when the process has too many open files. The server continues.
     server.on('error', (error) => this.#log.error('accept failed - %e', error))
     this.#listening = { server, address }

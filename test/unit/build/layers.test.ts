@@ -56,7 +56,7 @@ const LAYERS: Record<string, string[][]> = {
   net: [
     ['libp2p-transport.ts'],
     ['assemble.ts', 'upkeep.ts'],
-    ['link-event-handler.ts', 'surplus-links.ts'],
+    ['link-event-handler.ts', 'surplus-links.ts', 'watched-links.ts'],
     ['running.ts'],
     ['fleet-transport.ts'],
     ['leaves'],

@@ -1,17 +1,18 @@
 /** The exact moments at which the dial loop dials, and the addresses that it uses. */
 import assert from 'node:assert/strict'
 import { AddressBook } from '../../../src/net/address/address-book.ts'
-import { Dialler } from '../../../src/net/dial/dialler.ts'
-import type { DiallerDeps, DialTuning } from '../../../src/net/dial/dialler.ts'
+import type { MemberDialTuning } from '../../../src/net/policy/member-targets.ts'
 import { ringNeighbours } from '../../../src/net/policy/neighbourhood.ts'
 import { notingLog } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { HOUR_MS, MINUTE_MS } from '../../harness/stopped-time.ts'
+import { startMemberDialler } from './member-dialler.ts'
+import type { MemberDialler, MemberDiallerDeps } from './member-dialler.ts'
 import { peerId } from './peer-ids.ts'
 
 /** With a random number of 0.5, a pause is three quarters of its limit: 300, 600, 1200, 2400 ms. */
-const TUNING: DialTuning = {
+const TUNING: MemberDialTuning = {
   dialBackoffMinMs: 400,
   dialBackoffMaxMs: 3_200,
   linksWanted: 24,
@@ -52,10 +53,10 @@ describe('the dial loop', () => {
   /** `P` is at every address that names no peer. */
   function start(
     bootstrap: string[] = [],
-    tuning: Partial<DialTuning> = {},
-    more: Partial<DiallerDeps> = {},
-  ): Dialler {
-    const dialler = new Dialler(bootstrap, {
+    tuning: Partial<MemberDialTuning> = {},
+    more: Partial<MemberDiallerDeps> = {},
+  ): MemberDialler {
+    return startMemberDialler(bootstrap, {
       self: 'self',
       dial: (addresses) => {
         const peer = addresses[0]?.split('/p2p/')[1] ?? P
@@ -70,8 +71,6 @@ describe('the dial loop', () => {
       log: notingLog(log),
       ...more,
     })
-    dialler.start()
-    return dialler
   }
 
   function know(...all: string[]): void {
@@ -284,7 +283,7 @@ describe('the dial loop', () => {
 
   for (const kind of ['a bootstrap peer', 'a peer from the address book']) {
     describe(`with ${kind}`, () => {
-      function startWithPeer(): Dialler {
+      function startWithPeer(): MemberDialler {
         if (kind === 'a bootstrap peer') return start([at(1)])
         know(P)
         return start()

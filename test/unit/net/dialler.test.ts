@@ -4,11 +4,12 @@ import { setImmediate } from 'node:timers/promises'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { AddressBook } from '../../../src/net/address/address-book.ts'
-import { Dialler } from '../../../src/net/dial/dialler.ts'
 import { ringNeighbours } from '../../../src/net/policy/neighbourhood.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { notingLog } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
+import { startMemberDialler } from './member-dialler.ts'
+import type { MemberDialler } from './member-dialler.ts'
 import { until } from '../../harness/waits.ts'
 
 const MIN_MS = 8
@@ -19,7 +20,7 @@ const log = notingLog(lines)
 
 describe('dial loop', () => {
   let book: AddressBook
-  let diallers: Dialler[]
+  let diallers: MemberDialler[]
   let linked: Set<string>
   /** The monotonic times of the attempts to connect to each peer. */
   let dials: Map<string, number[]>
@@ -40,8 +41,8 @@ describe('dial loop', () => {
     for (const dialler of diallers) dialler.stop()
   })
 
-  function start(bootstrap: string[] = [], tuning: object = {}): Dialler {
-    const dialler: Dialler = new Dialler(bootstrap, {
+  function start(bootstrap: string[] = [], tuning: object = {}): MemberDialler {
+    const dialler = startMemberDialler(bootstrap, {
       self: SELF,
       dial: async (addresses) => {
         const peer = addresses[0]!.split('/').at(-1)!
@@ -65,7 +66,6 @@ describe('dial loop', () => {
       log,
     })
     diallers.push(dialler)
-    dialler.start()
     return dialler
   }
 

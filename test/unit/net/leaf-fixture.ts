@@ -8,7 +8,7 @@ import { addressWithoutPeerId } from '../../../src/net/address/addresses.ts'
 import { decodeChannelMessage, encodeChannelMessage } from '../../../src/net/channels/messages.ts'
 import type { ChannelMessage, MemberImpairment } from '../../../src/net/channels/messages.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
-import { createLeafEncrypter } from '../../../src/net/leaves/handshake.ts'
+import { createLeafEncrypter, leafHandshakeOf } from '../../../src/net/leaves/handshake.ts'
 import { createLeafNetwork } from '../../../src/net/leaves/leaf-network.ts'
 import type { LeafNetwork, LeafNetworkOptions } from '../../../src/net/leaves/leaf-network.ts'
 import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
@@ -25,6 +25,7 @@ import { Machine } from '../roster/machines.ts'
 import { until } from '../../harness/waits.ts'
 
 const FINGERPRINT_KEY = new Uint8Array(32).fill(3)
+export const LEAF_PROTOCOL = leafHandshakeOf(FINGERPRINT_KEY).protocol
 
 /** A started map, and what its handlers received. */
 export class Noted {

@@ -217,6 +217,13 @@ describe('the link manager', () => {
       assert.deepEqual(net.events, ['down: the peer connected again', 'up'])
     })
 
+    it('closes a much older connection when the peer moves the link, so that gossip leaves it too', async () => {
+      await net.link()
+      await time.pass(5_001)
+      await net.peerOpens(net.connect())
+      assert.deepEqual(net.fates(), ['the peer connected again', 'linked'])
+    })
+
     it('times out if the initiating peer opens no stream, and restarts that timeout at each new connection', async () => {
       net.connect()
       await time.pass(1_000)

@@ -4,6 +4,7 @@ import type { Connection } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { encodeAck } from '../../../src/net/link/frames.ts'
 import { ACKED_LINK_PROTOCOL, Link } from '../../../src/net/link/link.ts'
+import { LinkWatch } from '../../../src/net/policy/link-watch.ts'
 import { createTransportCounters } from '../../../src/net/transport.ts'
 import { turns } from '../../harness/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
@@ -104,6 +105,48 @@ describe('a peer link on a simulated network', () => {
       }
     })
   }
+
+  function watchOf(link: Link): () => LinkWatch {
+    const sample = () => ({
+      ...link.sampleProgress(),
+      peer: 'b',
+      address: 'there',
+      localAddress: undefined,
+      receivedBytes: 0,
+    })
+    const watch = new LinkWatch(sample())
+    return () => {
+      watch.update(sample(), [], performance.now())
+      return watch
+    }
+  }
+
+  for (const delayMs of [20, 1_500]) {
+    it(`never counts as stalled while it sends a large value at 64 kbit/s with a delay of ${delayMs} ms`, async () => {
+      const { near } = await linked(64 * KBIT, { delayMs })
+      const look = watchOf(near)
+      near.send('bulk', new Uint8Array(1_000_000))
+      for (let ms = 0; ms < 60_000; ms += 250) {
+        assert.equal(look().stall, undefined, `after ${ms} ms`)
+        if (look().mayPing) near.sendPing()
+        await time.pass(250)
+      }
+    })
+  }
+
+  it('counts as stalled within a second of an unanswered ping, but later in a long transfer', async () => {
+    const waitsMs: number[] = []
+    for (const transferMs of [0, 10_000]) {
+      const { line, near } = await linked(64 * KBIT)
+      const look = watchOf(near)
+      if (transferMs > 0) near.send('bulk', new Uint8Array(1_000_000))
+      await time.pass(transferMs)
+      line.throttle(0, 0)
+      near.sendPing()
+      waitsMs.push(look().stalledAt - performance.now())
+    }
+    assert.ok(waitsMs[0]! < 1_000 && waitsMs[1]! > 10_000, waitsMs.join())
+  })
 
   it('transfers 4 MB within 6 seconds at high bandwidth and high latency', async () => {
     const { near, when } = await linked(80_000 * KBIT, { delayMs: 100 })

@@ -1,0 +1,56 @@
+/** What this machine knows of its own network: its addresses, and the state of its TCP connections. */
+import { readFile } from 'node:fs/promises'
+import type { Socket } from 'node:net'
+import { networkInterfaces } from 'node:os'
+
+/** Listing the interfaces takes at most this share of the time. A machine with containers has hundreds. */
+const LISTING_SHARE = 1 / 200
+const LISTING_FRESH_MS = 100
+const TABLE_FRESH_MS = 200
+/** Linux has then waited for at least 1.4 s, and waits as long again. */
+const RETRANSMISSIONS_MIN = 3
+/** The columns of /proc/net/tcp. */
+const [LOCAL, REMOTE, RETRANSMISSIONS] = [1, 2, 6]
+
+/** All daemons of a process share these. */
+let listing = { addresses: new Set<string>(), freshUntil: -Infinity }
+let table = { rows: Promise.resolve<string[]>([]), readAt: -Infinity }
+
+/** The IP addresses of the interfaces that are up and have a carrier. Link-local IPv6 addresses lead to no peer. */
+export function localAddresses(): ReadonlySet<string> {
+  const now = performance.now()
+  if (now < listing.freshUntil) return listing.addresses
+  let { addresses } = listing
+  try {
+    const all = Object.values(networkInterfaces()).flatMap((ofInterface = []) => ofInterface)
+    addresses = new Set(all.flatMap(({ address, scopeid }) => (scopeid ? [] : [address])))
+  } catch {
+    // A sandbox may forbid the listing. Probes then find a new network a little later.
+  }
+  const tookMs = performance.now() - now
+  const freshMs = Math.min(Math.max(LISTING_FRESH_MS, tookMs / LISTING_SHARE), 2_000)
+  listing = { addresses, freshUntil: now + freshMs }
+  return addresses
+}
+
+/**
+ * Whether the kernel has repeated a segment several times without an acknowledgement. The kernel of a stalled peer
+ * acknowledges, so this tells a lost path from a busy process. Always false where there is no /proc/net/tcp.
+ */
+export async function isRetransmitting({ localPort, remotePort }: Socket): Promise<boolean> {
+  if (performance.now() - table.readAt > TABLE_FRESH_MS) {
+    const files = ['tcp', 'tcp6'].map((name) =>
+      readFile(`/proc/net/${name}`, 'latin1').catch(() => ''),
+    )
+    const rows = Promise.all(files).then((texts) => texts.join('').split('\n'))
+    table = { rows, readAt: performance.now() }
+  }
+  const [local, remote] = [localPort, remotePort].map(
+    (port = 0) => `:${port.toString(16).toUpperCase().padStart(4, '0')}`,
+  ) as [string, string]
+  return (await table.rows).some((row) => {
+    const columns = row.includes(local) ? row.trim().split(/ +/) : []
+    const isOurs = columns[LOCAL]?.endsWith(local) && columns[REMOTE]?.endsWith(remote)
+    return isOurs === true && parseInt(columns[RETRANSMISSIONS] ?? '', 16) >= RETRANSMISSIONS_MIN
+  })
+}

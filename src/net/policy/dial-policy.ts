@@ -1,0 +1,345 @@
+/**
+ * When a daemon pings, probes, dials, and replaces a link. Members and leaves share it; `Targets` says whom each wants.
+ * It has no I/O: events go in, and `step` returns what to do. `dial/dialler.ts` carries that out.
+ *
+ * Trying is cheap, and only an answer costs. So dials back off, and probes (`paths.ts`) do not. **When a path that was down
+ * answers, the peer behind it is dialled at once.** If a link with that peer is still stalled (`link-watch.ts`), it waits for
+ * TCP's retransmission timer, which has doubled throughout the outage, and is replaced.
+ *
+ * Rules: docs/internals/protocol.md#healing
+ */
+import type { PeerId } from '../transport.ts'
+import { LinkWatch } from './link-watch.ts'
+import type { LinkSample } from './link-watch.ts'
+import { Paths } from './paths.ts'
+import type { PathInterest, Probe, ProbeResult } from './paths.ts'
+import { isFailure, pathOf } from './targets.ts'
+import type {
+  BackoffTuning,
+  Dial,
+  DialOutcome,
+  Environment,
+  MissingPeer,
+  Targets,
+} from './targets.ts'
+
+/** A link is pinged if nothing has arrived for this long after a write. TCP's own retries cover a shorter outage. */
+const CHECK_AFTER_WRITE_MS = 1_250
+/** Of more links only the quietest is checked, so that the cost of a write does not grow with the fleet. */
+const CHECKED_LINKS_MAX = 4
+const PROBE_INTERVAL_MS = 500
+/** For a peer that another path reaches, or that never had a link. A daemon that is cut off spends its whole budget. */
+const UNNEEDED_PROBE_INTERVAL_MS = 5_000
+/** While other links work, the interval is at least this share of the outage: 500 ms after ten minutes, 72 s after a day. */
+const PROBE_INTERVAL_SHARE = 1 / 1_200
+/** A link has this long, and the round trip of the probe, to answer by itself when its path returns. */
+const REPLACE_GRACE_MS = 50
+/** A metered daemon probes only for this long after a change of its own network. A route may follow its address by seconds. */
+const METERED_PROBING_MS = 5_000
+/** A longer gap between two looks at the own network means that the machine has slept. */
+const SLEEP_MS = 5_000
+/** How often `step` runs while a write, a ping or a probe waits, and otherwise. */
+const BUSY_STEP_MS = 250
+const IDLE_STEP_MS = 1_000
+/** The SYNs of unanswered dials that a daemon that is cut off may send in a burst. */
+const DIAL_BURST_SYNS = 20
+
+export interface PolicyTuning extends BackoffTuning {
+  /** Whether each byte costs. Such a daemon does not check its links after a write, and hardly probes. */
+  isMetered: boolean
+}
+
+export type Action =
+  | { type: 'dial' | 'cancel'; dial: Dial }
+  | { type: 'probe'; probe: Probe }
+  /** `inspect`: find out whether the kernel retransmits on this link. `replace`: reset its connection. */
+  | { type: 'ping' | 'inspect' | 'replace'; link: LinkSample }
+
+/** The last link with a peer. */
+interface Loss extends Pick<LinkSample, 'address' | 'roundTripMs'> {
+  at: number
+  isReplaced: boolean
+}
+
+export class DialPolicy {
+  readonly #targets: Targets
+  readonly #tuning: PolicyTuning
+  readonly #now: Environment['now']
+  readonly #paths = new Paths()
+  readonly #links = new Map<PeerId, LinkWatch>()
+  readonly #losses = new Map<PeerId, Loss>()
+  /** The dials in progress, with the addresses that have not answered. */
+  readonly #dials = new Map<Dial, { beganAt: number; silent: Set<string> }>()
+  readonly #startedAt: number
+  #actions: Action[] = []
+  /** With the address that is probed. */
+  #missing: MissingPeer[] = []
+  #isCutOff = true
+  #dialsDueAt = -Infinity
+  #missingDueAt = -Infinity
+  /** A leaky bucket: the SYNs of unanswered dials have drained by then. */
+  #synsDrainedAt = -Infinity
+  /** The first and the last write since the previous step. */
+  #writes: number[] = []
+  #local: { addresses: ReadonlySet<string>; wallMs: number } | undefined
+  #localChangeAt = -Infinity
+  #busyUntil = -Infinity
+
+  constructor(targets: Targets, tuning: PolicyTuning, { now }: Pick<Environment, 'now'>) {
+    this.#targets = targets
+    this.#tuning = tuning
+    this.#now = now
+    this.#startedAt = now()
+  }
+
+  /** Whom the daemon wants, or when, may have changed. */
+  onTargetsChanged(): void {
+    this.#dialsDueAt = this.#missingDueAt = -Infinity
+  }
+
+  /** This daemon has sent a write to its peers. It needs no `step` of its own. */
+  onWrite(): void {
+    if (!this.#tuning.isMetered) this.#writes[Math.min(this.#writes.length, 1)] = this.#now()
+  }
+
+  /** The addresses of this machine, and its wall clock. Returns whether it may be on another network now. */
+  onLocalNetwork(addresses: ReadonlySet<string>, wallMs: number): boolean {
+    const before = this.#local ?? { addresses, wallMs }
+    this.#local = { addresses, wallMs }
+    const hasSlept = wallMs - before.wallMs > SLEEP_MS
+    for (const watch of this.#links.values()) {
+      const { localAddress = '' } = watch.sample
+      const wasThere = before.addresses.has(localAddress)
+      watch.hasLostAddress = !addresses.has(localAddress) && (wasThere || watch.hasLostAddress)
+      if (watch.hasLostAddress && wasThere) this.#localChangeAt = this.#now()
+      if (hasSlept) this.#ping(watch)
+    }
+    if (!hasSlept && [...addresses].every((one) => before.addresses.has(one))) return false
+    // Containers come and go on a machine that is online, and that changes nothing.
+    if (!this.#isCutOff && !hasSlept) return false
+    this.#localChangeAt = this.#now()
+    this.#paths.refundBudget()
+    // What has answered on the old network may have been a captive portal.
+    for (const { address } of this.#missing) this.#paths.hurry(address, 'down')
+    for (const { sample } of this.#links.values()) this.#paths.hurry(sample.address ?? '')
+    return true
+  }
+
+  onProbeEnded(probe: Probe, result: ProbeResult): void {
+    if (result === 'answered') this.#onAnswer(probe.address, this.#now() - probe.beganAt)
+    else this.#paths.onNoAnswer(probe, result === 'refused')
+  }
+
+  /** The kernel has repeated a segment of this link several times in vain. */
+  onRetransmitting({ peer, upAt, address = '' }: LinkSample): void {
+    const watch = this.#links.get(peer)
+    if (watch?.sample.upAt === upAt && watch.stall?.wasDown === false)
+      this.#paths.hurry(address, 'down')
+  }
+
+  /** Something has accepted the socket of a dial. */
+  onDialConnected(dial: Dial, address: string): void {
+    const endpoint = pathOf(address)
+    this.#dials.get(dial)?.silent.delete(endpoint)
+    this.#onAnswer(endpoint, 0)
+  }
+
+  /** Does nothing for a dial that was cancelled. */
+  onDialEnded(dial: Dial, outcome: DialOutcome): void {
+    const state = this.#dials.get(dial)
+    if (state === undefined) return
+    this.#dials.delete(dial)
+    if (isFailure(outcome)) {
+      const now = this.#now()
+      const syns = state.silent.size * Math.max(1, Math.ceil((now - state.beganAt) / 1_000))
+      if (this.#isCutOff)
+        this.#synsDrainedAt = Math.max(this.#synsDrainedAt, now) + syns * this.#msPerDialSyn
+      for (const address of state.silent) this.#paths.doubt(address)
+    }
+    dial.onEnd(outcome)
+    this.onTargetsChanged()
+  }
+
+  /** Call it after each event, and at `nextAt`, with the links that are up. */
+  step(links: readonly LinkSample[]): { actions: Action[]; nextAt: number } {
+    const now = this.#now()
+    if (this.#writes.length > 0) this.#busyUntil = now + CHECK_AFTER_WRITE_MS
+    this.#updateLinks(links, now)
+    if (now >= this.#missingDueAt) this.#updateMissingPeers(now)
+    this.#watchPaths(now)
+    const nextLinkAt = Math.min(this.#checkAfterWrite(now), this.#tendStalledLinks(now))
+    const nextDialAt = this.#beginDueDials(now)
+    const probe = this.#paths.takeProbe(now)
+    if (probe !== undefined) this.#actions.push({ type: 'probe', probe })
+    const nextProbeAt = this.#paths.nextProbeAt()
+    const isBusy =
+      now < this.#busyUntil || nextLinkAt < Infinity || (this.#isCutOff && this.#missing.length > 0)
+    const nextLookAt = now + (isBusy ? BUSY_STEP_MS : IDLE_STEP_MS)
+    const actions = this.#actions
+    this.#actions = []
+    return { actions, nextAt: Math.min(nextLinkAt, nextDialAt, nextProbeAt, nextLookAt) }
+  }
+
+  #updateLinks(links: readonly LinkSample[], now: number): void {
+    const upAt = new Map(links.map((link) => [link.peer, link.upAt]))
+    for (const [peer, { sample, stall }] of this.#links) {
+      if (upAt.get(peer) === sample.upAt) continue
+      this.#links.delete(peer)
+      const { address, roundTripMs } = sample
+      const isReplaced = stall !== undefined && stall.replaceAt < Infinity
+      this.#losses.set(peer, { address, roundTripMs, at: now, isReplaced })
+      this.onTargetsChanged()
+    }
+    let isCutOff = true
+    for (const link of links) {
+      const watch = this.#links.get(link.peer) ?? new LinkWatch(link)
+      if (!this.#links.has(link.peer)) this.#missingDueAt = -Infinity
+      this.#links.set(link.peer, watch)
+      watch.update(link, this.#writes, now)
+      isCutOff &&= watch.stall?.wasDown === true
+    }
+    this.#writes = []
+    if (isCutOff !== this.#isCutOff) this.onTargetsChanged()
+    if (!isCutOff) this.#synsDrainedAt = -Infinity
+    this.#isCutOff = isCutOff
+  }
+
+  #updateMissingPeers(now: number): void {
+    // Whether another path leads to a peer changes without an event.
+    this.#missingDueAt = now + IDLE_STEP_MS
+    this.#missing = this.#targets.missingPeers(this.#isCutOff).map((missing) => ({
+      ...missing,
+      address: this.#losses.get(missing.peer ?? '')?.address ?? missing.address,
+    }))
+    const byPeer = new Map(this.#missing.map((missing) => [missing.peer, missing]))
+    for (const [peer, loss] of this.#losses) {
+      const missing = byPeer.get(peer)
+      if (missing === undefined) this.#losses.delete(peer)
+      else if (loss.isReplaced) this.#dialAtOnce(missing)
+      loss.isReplaced = false
+    }
+  }
+
+  #watchPaths(now: number): void {
+    const isQuiet = this.#tuning.isMetered && now - this.#localChangeAt > METERED_PROBING_MS
+    const interests: PathInterest[] = []
+    for (const { stall, sample } of this.#links.values()) {
+      if (stall === undefined || sample.address === undefined) continue
+      const { address, roundTripMs } = sample
+      const intervalMs = isQuiet ? Infinity : PROBE_INTERVAL_MS
+      interests.push({ address, roundTripMs, intervalMs, isUrgent: true })
+    }
+    for (const { peer = '', address, isNeeded } of this.#missing) {
+      const { at = this.#startedAt, roundTripMs } = this.#losses.get(peer) ?? {}
+      const baseMs = isNeeded ? PROBE_INTERVAL_MS : UNNEEDED_PROBE_INTERVAL_MS
+      const onlineMs = Math.max(baseMs, (now - at) * PROBE_INTERVAL_SHARE)
+      const intervalMs = isQuiet ? Infinity : this.#isCutOff ? PROBE_INTERVAL_MS : onlineMs
+      interests.push({ address, roundTripMs, intervalMs, isUrgent: isNeeded })
+    }
+    // While the budget holds dials back, the first answer of a path must release its dial.
+    this.#paths.watch(interests, now, this.#dialsHeldUntil > now ? 'down' : 'unknown')
+  }
+
+  /** Returns when the next check is due. */
+  #checkAfterWrite(now: number): number {
+    const unconfirmed = [...this.#links.values()].filter(
+      (watch) => watch.wroteAt !== undefined && watch.mayPing,
+    )
+    const dueAt = Math.min(...unconfirmed.map(({ wroteAt }) => wroteAt!)) + CHECK_AFTER_WRITE_MS
+    if (now < dueAt) return dueAt
+    unconfirmed.sort((a, b) => a.sample.receivedAt - b.sample.receivedAt)
+    const count = this.#links.size > CHECKED_LINKS_MAX ? 1 : CHECKED_LINKS_MAX
+    for (const watch of unconfirmed.slice(0, count)) this.#ping(watch)
+    for (const watch of this.#links.values()) watch.wroteAt = undefined
+    return now + BUSY_STEP_MS
+  }
+
+  /** Returns when the next verdict about a link is due. */
+  #tendStalledLinks(now: number): number {
+    let nextAt = Infinity
+    for (const watch of this.#links.values()) {
+      const { stall, sample: link } = watch
+      if (stall === undefined) {
+        if (watch.hasLostAddress) this.#ping(watch)
+        nextAt = Math.min(nextAt, watch.stalledAt)
+        continue
+      }
+      const { address = '', unansweredSince = now } = link
+      if (!stall.isProbed) this.#paths.hurry(address, watch.hasLostAddress ? 'down' : 'unknown')
+      stall.isProbed = true
+      const path = this.#paths.stateOf(address)
+      if (path === 'down' && !stall.wasDown) {
+        stall.wasDown = true
+        // The outage may concern the other links, too.
+        for (const other of this.#links.values()) this.#ping(other)
+        nextAt = now
+      }
+      if (path === 'up' && !stall.wasDown && now >= stall.inspectAt) {
+        stall.inspectAt = now + (now - unansweredSince)
+        this.#actions.push({ type: 'inspect', link })
+      }
+      const replaceAt = Math.max(stall.replaceAt, watch.stalledAt)
+      if (now >= replaceAt) this.#actions.push({ type: 'replace', link })
+      nextAt = Math.min(nextAt, now + BUSY_STEP_MS, replaceAt > now ? replaceAt : Infinity)
+    }
+    return nextAt
+  }
+
+  #ping({ mayPing, sample }: LinkWatch): void {
+    if (mayPing) this.#actions.push({ type: 'ping', link: sample })
+  }
+
+  #onAnswer(address: string, roundTripMs: number): void {
+    const now = this.#now()
+    if (!this.#paths.onAnswer(address, now)) return
+    for (const { stall, sample } of this.#links.values()) {
+      if (stall !== undefined && sample.address === address)
+        stall.replaceAt = now + REPLACE_GRACE_MS + roundTripMs
+    }
+    const missing = this.#missing.find((one) => one.address === address)
+    if (missing !== undefined) this.#dialAtOnce(missing)
+  }
+
+  /** A dial from the time of the outage waits for the kernel's next SYN, so a new one takes its place. */
+  #dialAtOnce(missing: MissingPeer): void {
+    const dial = missing.dialInProgress()
+    if (dial !== undefined) {
+      const paths = dial.addresses.map(pathOf)
+      const connected = paths.filter((path) => this.#dials.get(dial)?.silent.has(path) === false)
+      // Another address may lead to another machine, as that of a container does.
+      if (this.#missing.some(({ address }) => connected.includes(address))) return
+      this.onDialEnded(dial, 'cancelled')
+      this.#actions.push({ type: 'cancel', dial })
+    }
+    this.#begin(missing.dialNow(missing.address))
+  }
+
+  /** Returns when the next ones are due. */
+  #beginDueDials(now: number): number {
+    const heldUntil = this.#dialsHeldUntil
+    if (now < heldUntil) return heldUntil
+    if (now < this.#dialsDueAt) return this.#dialsDueAt
+    // A daemon that starts tries many addresses at once. One that has met silence tries one at a time.
+    const isInDebt = this.#synsDrainedAt - now > (DIAL_BURST_SYNS / 2) * this.#msPerDialSyn
+    const isThrifty = isInDebt || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
+    const most = isThrifty ? 1 - this.#dials.size : Infinity
+    const { dials, nextAt } = this.#targets.takeDueDials(most, this.#isCutOff)
+    for (const dial of dials) this.#begin(dial)
+    return (this.#dialsDueAt = nextAt)
+  }
+
+  get #dialsHeldUntil(): number {
+    return this.#synsDrainedAt - DIAL_BURST_SYNS * this.#msPerDialSyn
+  }
+
+  /** One SYN a second by default. */
+  get #msPerDialSyn(): number {
+    return 2 * this.#tuning.dialBackoffMinMs
+  }
+
+  #begin(dial: Dial): void {
+    const silent = new Set(dial.addresses.map(pathOf))
+    this.#dials.set(dial, { beganAt: this.#now(), silent })
+    this.#actions.push({ type: 'dial', dial })
+  }
+}

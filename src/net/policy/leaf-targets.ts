@@ -1,0 +1,116 @@
+/**
+ * Whom a leaf dials. It has one link (L4 single-uplink), and *searches* for a member when it has none that works, when its
+ * member is impaired, and once a day. A search dials some candidates, one after the other, until one of them is adopted.
+ */
+import { backoffMs, pathOf } from './targets.ts'
+import type { BackoffTuning, Dial, Environment, MissingPeer, Targets } from './targets.ts'
+
+export interface LeafDialTuning extends BackoffTuning {
+  /** A leaf looks for another member after this time at the latest. */
+  moveAfterMs: number
+}
+
+export interface LeafTargetsDeps extends Environment {
+  /** The addresses of each candidate of a new search. */
+  candidates: () => string[][]
+  uplink: () => { isImpaired: boolean } | undefined
+  /** Each candidate has failed. */
+  searchFailed: () => void
+  changed: () => void
+  tuning: LeafDialTuning
+}
+
+export class LeafTargets implements Targets {
+  readonly #deps: LeafTargetsDeps
+  /** Of the latest search. */
+  #candidates: string[][] = []
+  /** Those that the search has yet to dial; absent between searches. */
+  #untried: string[][] | undefined
+  #dial: Dial | undefined
+  /** The last member, as a candidate. */
+  #lost: string[] | undefined
+  /** Searches since a link was last stable. */
+  #searches = 0
+  #dueAt = -Infinity
+  #wasCutOff = true
+
+  constructor(deps: LeafTargetsDeps) {
+    this.#deps = deps
+  }
+
+  /** The link is lost, or its member has reported on its health. `lost` is the address of that member, with its peer id. */
+  onUplinkChanged(wasStable: boolean, lost?: string): void {
+    if (wasStable) this.#searches = 0
+    this.#lost = lost === undefined ? undefined : [lost]
+    if (this.#untried === undefined) this.#scheduleSearch()
+    this.#deps.changed()
+  }
+
+  takeDueDials(most: number, isCutOff: boolean): { dials: Dial[]; nextAt: number } {
+    const { now, candidates, uplink } = this.#deps
+    if (isCutOff !== this.#wasCutOff && uplink() !== undefined) {
+      // The path to its member has failed, or has returned.
+      if (isCutOff) this.#dueAt = -Infinity
+      else this.#endSearch(isCutOff)
+    }
+    this.#wasCutOff = isCutOff
+    if (this.#dial !== undefined || most < 1) return { dials: [], nextAt: Infinity }
+    if (this.#untried === undefined && now() >= this.#dueAt) {
+      this.#candidates = candidates()
+      this.#untried = [...this.#candidates]
+    }
+    const addresses = this.#untried?.shift()
+    if (addresses !== undefined) return { dials: [this.#begin(addresses)], nextAt: Infinity }
+    if (this.#untried !== undefined) {
+      this.#endSearch(isCutOff)
+      this.#deps.searchFailed()
+    }
+    return { dials: [], nextAt: this.#dueAt }
+  }
+
+  missingPeers(isCutOff: boolean): MissingPeer[] {
+    if (!isCutOff) return []
+    const all = [...(this.#lost === undefined ? [] : [this.#lost]), ...this.#candidates]
+    return all.flatMap((addresses) =>
+      addresses.map((address) => ({
+        peer: address.split('/p2p/')[1],
+        address: pathOf(address),
+        isNeeded: addresses === this.#lost,
+        dialInProgress: () => this.#dial,
+        dialNow: (answered) => {
+          this.#searches = 0
+          this.#untried ??= []
+          const isAnswered = (one: string): number => Number(pathOf(one) === answered)
+          return this.#begin(addresses.toSorted((a, b) => isAnswered(b) - isAnswered(a)))
+        },
+      })),
+    )
+  }
+
+  #begin(addresses: string[]): Dial {
+    this.#dial = {
+      addresses,
+      onEnd: (outcome) => {
+        this.#dial = undefined
+        if (outcome !== 'cancelled' && 'peer' in outcome) this.#endSearch(false)
+      },
+    }
+    return this.#dial
+  }
+
+  #endSearch(isCutOff: boolean): void {
+    this.#untried = undefined
+    this.#wasCutOff = isCutOff
+    this.#scheduleSearch()
+  }
+
+  /** The jitter spreads the leaves of a member that has restarted. */
+  #scheduleSearch(): void {
+    const { now, random, uplink, tuning } = this.#deps
+    const isContent = uplink()?.isImpaired === false && !this.#wasCutOff
+    const pauseMs = isContent
+      ? tuning.moveAfterMs * (1 - random() / 2)
+      : backoffMs(tuning, ++this.#searches + 1, random)
+    this.#dueAt = now() + pauseMs
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * Whether one link makes progress. It is *stalled* while no data streams in, and the answer to a ping is later than a slow
+ * line explains.
+ *
+ * That alone is no reason to end it: its peer may be busy. `DialPolicy` replaces it only if its path was down, too.
+ */
+import type { PeerId } from '../transport.ts'
+
+/** An answer is overdue after this time and two round trips. */
+const ANSWER_MS = 300
+/** About one full segment. Fewer bytes prove little: after an outage one direction can work while the other is in backoff. */
+const STREAMING_BYTES = 1_000
+/** The pause between two full segments at 16 kbit/s. */
+const STREAMING_PAUSE_MS = 1_000
+
+/** A link at one moment. Times are monotonic. */
+export interface LinkSample {
+  peer: PeerId
+  /** Tells it from the next link with that peer. */
+  upAt: number
+  /** Where a probe and a dial reach the peer, without a peer id. Absent if this daemon cannot dial it, or should spare it. */
+  address: string | undefined
+  /** The IP address of its socket on this machine. */
+  localAddress: string | undefined
+  /** Bytes that its socket has read. */
+  receivedBytes: number
+  /** When a whole message last arrived. */
+  receivedAt: number
+  roundTripMs: number
+  /** Since when a ping has waited without any acknowledgement. */
+  unansweredSince: number | undefined
+  /** How long a slow line needs for what is queued before that ping, and what the end of the link would waste of a transfer. */
+  patienceMs: number
+}
+
+export function answerTimeoutMs(roundTripMs: number): number {
+  return ANSWER_MS + 2 * roundTripMs
+}
+
+export class LinkWatch {
+  sample: LinkSample
+  /** The first write after the last message from the peer. */
+  wroteAt: number | undefined
+  /** Its local address has disappeared, so nothing that is queued can arrive. */
+  hasLostAddress = false
+  /** What is known of the current stall. */
+  stall:
+    | {
+        isProbed: boolean
+        /** When to ask the kernel next whether it retransmits. */
+        inspectAt: number
+        wasDown: boolean
+        /** Its path has returned, and an answer on the link had time to follow by then. */
+        replaceAt: number
+      }
+    | undefined
+  #streamedAt = -Infinity
+
+  constructor(sample: LinkSample) {
+    this.sample = sample
+  }
+
+  update(sample: LinkSample, writes: readonly number[], now: number): void {
+    if (sample.receivedBytes - this.sample.receivedBytes >= STREAMING_BYTES) this.#streamedAt = now
+    if (sample.unansweredSince !== this.sample.unansweredSince) this.stall = undefined
+    this.sample = sample
+    if (this.wroteAt !== undefined && sample.receivedAt >= this.wroteAt) this.wroteAt = undefined
+    this.wroteAt ??= writes.find((at) => at > sample.receivedAt)
+    if (now < this.stalledAt) return
+    const inspectAt = now + answerTimeoutMs(sample.roundTripMs)
+    this.stall ??= { isProbed: false, inspectAt, wasDown: false, replaceAt: Infinity }
+  }
+
+  /** One ping that waits is enough. */
+  get mayPing(): boolean {
+    return this.sample.address !== undefined && this.sample.unansweredSince === undefined
+  }
+
+  /** When it stalls, unless something arrives before. */
+  get stalledAt(): number {
+    const { address, unansweredSince = Infinity, roundTripMs, patienceMs } = this.sample
+    if (address === undefined) return Infinity
+    if (this.hasLostAddress) return unansweredSince
+    const overdueAt = unansweredSince + answerTimeoutMs(roundTripMs) + patienceMs
+    return Math.max(overdueAt, this.#streamedAt + STREAMING_PAUSE_MS)
+  }
+}

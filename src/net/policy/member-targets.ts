@@ -1,0 +1,555 @@
+/**
+ * Whom a member dials: bootstrap addresses, peers of the address book, and addresses that were discovered on the network.
+ * Each has its own backoff.
+ *
+ * `neighbourhood.ts` decides whom to dial: peers on the ring always; others and bootstrap addresses only while links are
+ * missing, and after that occasionally a random one. Enough links do not end the search for members that no path reaches
+ * (`search.ts`).
+ *
+ * A discovered address cannot be trusted: anybody on the network can announce anything. So only a few are kept, for a short
+ * time, and outside of the address book. A peer that answers there and is admitted goes into the book like any other.
+ *
+ * With a roster, membership does not depend on addresses. So a peer that answers in place of another is discovered there, as
+ * a hub with a new disk is, and the addresses of `dial/fallback.ts` are tried, too.
+ */
+import type { AddressBook } from '../address/address-book.ts'
+import { addressWithoutPeerId, parseAddress } from '../address/addresses.ts'
+import type { Log } from '../../log.ts'
+import { shuffled, selectPeersToDial } from './neighbourhood.ts'
+import type { RosterPort } from '../roster-port.ts'
+import type { PeerId } from '../transport.ts'
+import { selectForSearch } from './search.ts'
+import { backoffMs, isFailure, pathOf } from './targets.ts'
+import type {
+  BackoffTuning,
+  Dial,
+  DialFailure,
+  Environment,
+  MissingPeer,
+  Targets,
+} from './targets.ts'
+
+export interface MemberDialTuning extends BackoffTuning {
+  /** Peers are dialled while there are fewer links than this. */
+  linksWanted: number
+  /** How often one more peer is dialled if there are enough links. */
+  exploreIntervalMs: number
+}
+
+/** Dials at the same time. Many dead addresses must not delay a good one for long, nor cost much. */
+const PARALLEL_DIALS_MAX = 8
+/** After this many failures in a row a peer counts as gone. */
+const LIKELY_FAILURES_MAX = 1
+/** How long after the last attempt such a peer is tried again. The fleet may have been partitioned, and have healed since. */
+const UNLIKELY_FOR_MS = 10 * 60_000
+/** Peers that were discovered but never met. The network may be full of untrusted hosts. */
+const DISCOVERED_MAX = 64
+/** After this time a discovered peer that was never met is forgotten, unless it is discovered again. */
+const DISCOVERED_FOR_MS = 10 * 60_000
+/** Addresses that a name no longer lists keep their backoff, because some names list another part each time. */
+const UNLISTED_MAX = 1024
+/** Pause between rounds of fallback addresses while there is a link. Most of them lead nowhere. */
+const FALLBACK_LINKED_MS = 10 * 60_000
+/** More bootstrap addresses are a directory of the fleet, most of which lead to members that a path reaches. */
+const SEARCHED_BOOTSTRAP_MAX = 16
+/** For how long two peers that pruned their link do not dial each other, while another path joins them. */
+const PRUNE_BACKOFF_MS = 10 * 60_000
+/** A daemon without a link logs why after this many failures of a peer, so that a quick restart of its hub passes. */
+const CUT_OFF_FAILURES = 3
+/** Different reasons that are logged in one outage. */
+const CUT_OFF_REASONS_MAX = 8
+/** The member list and the address book change without an event. */
+const RECONSIDER_MS = 60_000
+
+interface Target {
+  /** A configured address, or one of a configured name; absent for a peer of the address book. */
+  bootstrap: string | undefined
+  hasAnswered?: boolean
+  /** It was a neighbour, or has answered in place of one. */
+  isProven?: boolean
+  searchedAt?: number
+  /** The peer that answered there, or that must answer. */
+  peer: PeerId | undefined
+  failures: number
+  dueAt: number
+  dial?: Dial | undefined
+}
+
+type Attempts = Pick<Target, 'bootstrap' | 'failures'>
+
+export interface MemberTargetsDeps extends Environment {
+  self: PeerId
+  /** Other dials may be due now. */
+  changed: () => void
+  /** The linked peers. */
+  linked: () => ReadonlySet<PeerId>
+  /** Whether the peer would be admitted. */
+  allows: (peer: PeerId) => boolean
+  /** Whether the address leads to this process itself. */
+  isOwn: (address: string) => boolean
+  /** Whether the peer has left the fleet. A bootstrap address is dialled anyway: another daemon may answer there. */
+  isGone?: (peer: PeerId) => boolean
+  /** Whether some path leads to the peer. Without it, nobody is searched for. */
+  isReachable?: ((peer: PeerId) => boolean) | undefined
+  /** Whether each bootstrap address is dialled until it has answered, even if there are enough links. */
+  needsAllBootstrap?: () => boolean
+  roster?: Pick<RosterPort, 'hasRoster' | 'isRemoved'> | undefined
+  /** The addresses for one round, each of another peer or of none. */
+  fallback?: ((isAlone: boolean) => string[]) | undefined
+  book: Pick<AddressBook, 'entries' | 'get' | 'hasMet'>
+  tuning: MemberDialTuning
+  log: Log
+}
+
+export class MemberTargets implements Targets {
+  readonly #deps: MemberTargetsDeps
+  #bootstrap: Target[] = []
+  /** Bootstrap targets, also those that are no longer listed; the latest last. */
+  readonly #byAddress = new Map<string, Target>()
+  readonly #byPeer = new Map<PeerId, Target>()
+  /** Peers that must not be dialled before a given time. */
+  readonly #paused = new Map<PeerId, number>()
+  /** The same for all but the search. */
+  readonly #pruned = new Map<PeerId, number>()
+  readonly #discovered = new Map<PeerId, { addresses: string[]; until: number }>()
+  #exploreAt = Infinity
+  /** `rounds` counts from the last link that was lost. */
+  readonly #search = { rounds: 0, dueAt: 0, dialling: 0 }
+  /** Rounds of fallback addresses since the last link was lost. `endedAt` is infinite while a round is under way. */
+  readonly #fallback = { rounds: 0, endedAt: Infinity, pauseMs: 0 }
+  /** The reasons that were logged since the last link was lost. */
+  readonly #cutOffReasons = new Set<string>()
+  #dialling = 0
+
+  constructor(bootstrap: readonly string[], deps: MemberTargetsDeps) {
+    this.#deps = deps
+    this.#listBootstrap(bootstrap)
+    this.#scheduleExploratoryDial()
+    this.#scheduleFallbackDials()
+  }
+
+  setBootstrap(addresses: readonly string[]): void {
+    this.#listBootstrap(addresses)
+    this.#deps.changed()
+  }
+
+  #listBootstrap(addresses: readonly string[]): void {
+    this.#bootstrap = [...new Set(addresses)].map((address) => {
+      const target = this.#byAddress.get(address) ?? {
+        bootstrap: address,
+        peer: parseAddress(address).peer ?? latestPeerWithAddress(this.#deps.book, address),
+        failures: 0,
+        dueAt: 0,
+      }
+      this.#byAddress.delete(address)
+      this.#byAddress.set(address, target)
+      return target
+    })
+    const surplus = this.#byAddress.size - this.#bootstrap.length - UNLISTED_MAX
+    for (const address of [...this.#byAddress.keys()].slice(0, Math.max(0, surplus))) {
+      this.#byAddress.delete(address)
+    }
+  }
+
+  /**
+   * A link was lost. If it was short, it counts as a failure, although the dial succeeded. Otherwise two peers that refuse
+   * each other would connect repeatedly without a pause.
+   */
+  linkDown(peer: PeerId, stable: boolean): void {
+    if (this.#deps.book.get(peer) !== undefined) this.#targetFromAddressBook(peer)
+    if (stable) {
+      this.#cutOffReasons.clear()
+      Object.assign(this.#fallback, { rounds: 0, pauseMs: 0 })
+      this.#searchSoon()
+    }
+    for (const target of this.#dialTargetsForPeer(peer)) {
+      target.isProven = true
+      if (stable) target.failures = 0
+      else target.failures++
+      target.dueAt = this.#deps.now() + this.#backoffMs(target.failures)
+    }
+    this.#deps.changed()
+  }
+
+  /** The book has new addresses of these peers. They are tried soon, even if the old ones have failed for long. */
+  onAddressesLearned(peers: Iterable<PeerId>): void {
+    for (const peer of peers) this.#retrySoon(peer)
+    this.#deps.changed()
+  }
+
+  /** A peer was announced on the network. */
+  onPeerDiscovered(peer: PeerId, addresses: string[]): void {
+    this.#addDiscoveredPeer(peer, addresses)
+    this.#deps.changed()
+  }
+
+  #addDiscoveredPeer(peer: PeerId, addresses: string[]): void {
+    const known = this.#discovered.delete(peer)
+    if (!known && this.#discovered.size >= DISCOVERED_MAX) return
+    this.#discovered.set(peer, { addresses, until: this.#deps.now() + DISCOVERED_FOR_MS })
+  }
+
+  #searchSoon(): void {
+    this.#search.rounds = 0
+    this.#search.dueAt = Math.min(this.#search.dueAt, this.#deps.now() + this.#backoffMs(0))
+  }
+
+  /** A peer that was refused may be admitted now, so it is dialled without waiting for a long backoff. */
+  resetBackoff(): void {
+    for (const target of [...this.#bootstrap, ...this.#byPeer.values()]) {
+      target.failures = 0
+      target.dueAt = Math.min(target.dueAt, this.#deps.now() + this.#backoffMs(0))
+    }
+    this.#deps.changed()
+  }
+
+  #retrySoon(peer: PeerId): void {
+    const target = this.#byPeer.get(peer)
+    if (target === undefined || this.#deps.linked().has(peer)) return
+    target.failures = 0
+    target.dueAt = Math.min(target.dueAt, this.#deps.now() + this.#backoffMs(0))
+  }
+
+  /** Does not dial a peer for a while. */
+  pause(peer: PeerId, ms: number): void {
+    this.#paused.set(peer, this.#deps.now() + ms)
+    this.#deps.changed()
+  }
+
+  /** One of the two ends closes the link, because it has enough. */
+  onLinkPruned(peer: PeerId): void {
+    this.#pruned.set(peer, this.#deps.now() + PRUNE_BACKOFF_MS)
+  }
+
+  resume(peer: PeerId): void {
+    this.#paused.delete(peer)
+    this.#pruned.delete(peer)
+    this.#deps.changed()
+  }
+
+  *#dialTargetsForPeer(peer: PeerId): Generator<Target> {
+    for (const target of this.#bootstrap) if (target.peer === peer) yield target
+    const target = this.#byPeer.get(peer)
+    if (target !== undefined) yield target
+  }
+
+  takeDueDials(most: number): { dials: Dial[]; nextAt: number } {
+    const now = this.#deps.now()
+    const dials: Dial[] = []
+    if (most < 1) return { dials, nextAt: Infinity }
+    this.#pruneExpired(now)
+    const exploring = now >= this.#exploreAt
+    if (exploring) this.#scheduleExploratoryDial()
+    let nextAt = Math.min(
+      this.#exploreAt,
+      now + RECONSIDER_MS,
+      this.#beginFallbackRound(now, dials),
+    )
+    for (const target of this.#targetsByPriority(exploring)) {
+      const { peer = '' } = target
+      const dueAt = Math.max(target.dueAt, this.#paused.get(peer) ?? 0, this.#pruned.get(peer) ?? 0)
+      if (dueAt > now) nextAt = Math.min(nextAt, dueAt)
+      else if (this.#dialling < PARALLEL_DIALS_MAX && dials.length < most)
+        dials.push(this.#dial(target))
+    }
+    return { dials, nextAt: Math.min(nextAt, this.#beginSearchRound(now, dials)) }
+  }
+
+  /** Former neighbours and bootstrap addresses, as far as a link with them is wanted. A daemon that is cut off wants anybody. */
+  missingPeers(isCutOff: boolean): MissingPeer[] {
+    const { linked, isReachable, isOwn, allows, isGone, book, tuning } = this.#deps
+    const links = linked()
+    const isDirectory = this.#bootstrap.length > SEARCHED_BOOTSTRAP_MAX
+    const missing = new Map<string, MissingPeer>()
+    for (const target of [...this.#bootstrap, ...this.#byPeer.values()]) {
+      const { bootstrap, peer, isProven = false } = target
+      if (!isCutOff && !isProven && (bootstrap === undefined || isDirectory)) continue
+      const name = peer ?? bootstrap ?? ''
+      if (missing.has(name) || links.has(name) || this.#paused.has(name)) continue
+      if (peer !== undefined && (!allows(peer) || isGone?.(peer) === true)) continue
+      const hasPath = peer !== undefined && !isCutOff && isReachable?.(peer) === true
+      if (hasPath && (links.size >= tuning.linksWanted || this.#pruned.has(name))) continue
+      // An address that has never worked may be private to another site.
+      if (bootstrap === undefined && !isCutOff && !book.hasMet(name)) continue
+      const address = bootstrap ?? this.#addressesOfPeer(name)[0]
+      if (address === undefined || (bootstrap !== undefined && isOwn(bootstrap))) continue
+      missing.set(name, {
+        peer,
+        address: pathOf(address),
+        isNeeded: isProven && !hasPath,
+        dialInProgress: () => target.dial ?? this.#byPeer.get(name)?.dial,
+        dialNow: (answered) => {
+          const dial = this.#dial(target, answered)
+          target.failures = 0
+          return dial
+        },
+      })
+    }
+    return [...missing.values()]
+  }
+
+  /** Adds a round of the search to `dials` if one is due. Returns when the next one is. */
+  #beginSearchRound(now: number, dials: Dial[]): number {
+    const { isReachable } = this.#deps
+    const search = this.#search
+    if (isReachable === undefined) return Infinity
+    if (now < search.dueAt) return search.dueAt
+    search.dueAt = now + this.#backoffMs(++search.rounds)
+    const unreached = this.#unreachedTargets(isReachable).map((target) => ({
+      target,
+      isProven: this.#isProven(target),
+      searchedAt: target.searchedAt ?? 0,
+    }))
+    for (const { target } of selectForSearch(unreached, search.dialling, this.#deps.random)) {
+      target.searchedAt = now
+      search.dialling++
+      dials.push(this.#attempt(target, () => search.dialling--))
+    }
+    return search.dueAt
+  }
+
+  /** Those that no path reaches, and that the dial loop leaves out. */
+  #unreachedTargets(isReachable: (peer: PeerId) => boolean): Target[] {
+    const busy = this.#busyPeers()
+    const isDirectory = this.#bootstrap.length > SEARCHED_BOOTSTRAP_MAX
+    const bootstrap = this.#bootstrap.filter((target) => {
+      if (!this.#mayDialBootstrap(target, busy)) return false
+      const { peer, failures } = target
+      return peer === undefined ? !isDirectory || failures > 0 : !isReachable(peer)
+    })
+    for (const { peer } of bootstrap) if (peer !== undefined) busy.add(peer)
+    const others = this.#unlinkedPeers(busy).filter((peer) => !isReachable(peer))
+    const isFull = this.#isFull()
+    return [...bootstrap, ...others.map((peer) => this.#targetFromAddressBook(peer))].filter(
+      ({ peer = '' }) => !this.#paused.has(peer) && (isFull || this.#pruned.has(peer)),
+    )
+  }
+
+  #isProven({ bootstrap, isProven, peer = '' }: Target): boolean {
+    return bootstrap !== undefined || isProven === true || this.#deps.book.hasMet(peer)
+  }
+
+  /** Adds a round of fallback addresses to `dials` if one is due. Returns when the next one is. */
+  #beginFallbackRound(now: number, dials: Dial[]): number {
+    const { fallback, roster, linked } = this.#deps
+    if (fallback === undefined || roster?.hasRoster !== true) return Infinity
+    const isAlone = linked().size === 0
+    const { endedAt, pauseMs } = this.#fallback
+    const dueAt = endedAt + (isAlone ? pauseMs : FALLBACK_LINKED_MS)
+    if (dueAt > now) return dueAt
+    const left = new Set(fallback(isAlone))
+    if (left.size === 0) {
+      this.#scheduleFallbackDials()
+      return now + this.#fallback.pauseMs
+    }
+    this.#fallback.endedAt = Infinity
+    const attempts = { bootstrap: undefined, failures: this.#fallback.rounds }
+    for (const address of left) {
+      const onEnd: Dial['onEnd'] = (outcome) => {
+        if (isFailure(outcome)) this.#onDialFailed(attempts, [address], outcome)
+        left.delete(address)
+        if (left.size === 0) this.#scheduleFallbackDials()
+      }
+      dials.push({ addresses: [address], onEnd })
+    }
+    return Infinity
+  }
+
+  #scheduleFallbackDials(): void {
+    this.#fallback.pauseMs = this.#backoffMs(++this.#fallback.rounds)
+    this.#fallback.endedAt = this.#deps.now()
+  }
+
+  #pruneExpired(now: number): void {
+    for (const pauses of [this.#paused, this.#pruned])
+      for (const [peer, until] of pauses) if (until <= now) pauses.delete(peer)
+    for (const [peer, { until }] of this.#discovered) {
+      if (until <= now) this.#discovered.delete(peer)
+    }
+    for (const [peer, { dial }] of this.#byPeer) {
+      const known = this.#deps.book.get(peer) !== undefined || this.#discovered.has(peer)
+      if (!known && dial === undefined) this.#byPeer.delete(peer)
+    }
+  }
+
+  /** What should be dialled now or later, the most urgent first. */
+  *#targetsByPriority(exploring: boolean): Generator<Target> {
+    const { self } = this.#deps
+    const busy = this.#busyPeers()
+    const isFull = (): boolean => this.#isFull()
+    const needed = new Set(
+      this.#deps.needsAllBootstrap?.() === true ? this.#unansweredBootstrapTargets() : [],
+    )
+    yield* needed
+    const bootstrap = this.#bootstrap.filter(
+      (one) => !needed.has(one) && this.#mayDialBootstrap(one, busy),
+    )
+    if (isFull() && exploring) {
+      const book = this.#unlinkedPeers(busy).map((peer) => this.#targetFromAddressBook(peer))
+      yield* shuffled([...bootstrap, ...book], this.#deps.random).slice(0, 1)
+    }
+    for (const target of bootstrap) {
+      if (isFull()) break
+      if (target.peer !== undefined) busy.add(target.peer)
+      yield target
+    }
+    const unlinked = this.#unlinkedPeers(busy)
+    const likely = unlinked.filter((peer) => this.#isLikelyReachable(peer))
+    const unlikely = unlinked.filter((peer) => !this.#isLikelyReachable(peer))
+    // A neighbour that is being dialled is still a neighbour. Without it, the next one would be dialled in its place.
+    const { hashRingPeers: ring, randomPeers: others } = selectPeersToDial(
+      { self, linked: busy, likely, unlikely },
+      this.#deps.random,
+    )
+    for (const peer of ring) yield this.#targetFromAddressBook(peer)
+    for (const peer of others) {
+      if (isFull()) return
+      yield this.#targetFromAddressBook(peer)
+    }
+  }
+
+  /** Those that are linked, or being dialled. */
+  #busyPeers(): Set<PeerId> {
+    const busy = new Set(this.#deps.linked())
+    for (const { dial, peer } of [...this.#bootstrap, ...this.#byPeer.values()])
+      if (dial !== undefined && peer !== undefined) busy.add(peer)
+    return busy
+  }
+
+  #isFull(): boolean {
+    return this.#deps.linked().size + this.#dialling >= this.#deps.tuning.linksWanted
+  }
+
+  #unansweredBootstrapTargets(): Target[] {
+    return this.#bootstrap.filter(
+      ({ bootstrap = '', hasAnswered, dial }) =>
+        hasAnswered !== true && dial === undefined && !this.#deps.isOwn(bootstrap),
+    )
+  }
+
+  /** A bootstrap address that may be dialled. */
+  #mayDialBootstrap(target: Target, busy: ReadonlySet<PeerId>): boolean {
+    if (target.dial !== undefined || this.#deps.isOwn(target.bootstrap ?? '')) return false
+    const { peer, bootstrap = '' } = target
+    if (peer === undefined) return true
+    // The successor of a removed member may answer, unless the address names the peer.
+    const isVacant = this.#deps.roster?.isRemoved(peer) === true && !bootstrap.includes('/p2p/')
+    return isVacant || (!busy.has(peer) && this.#deps.allows(peer))
+  }
+
+  #unlinkedPeers(busy: ReadonlySet<PeerId>): PeerId[] {
+    const peers = new Set<PeerId>()
+    for (const { peer, addresses } of this.#deps.book.entries()) {
+      if (addresses.length > 0 && this.#deps.isGone?.(peer) !== true) peers.add(peer)
+    }
+    for (const peer of this.#discovered.keys()) peers.add(peer)
+    return [...peers].filter((peer) => !busy.has(peer) && this.#deps.allows(peer))
+  }
+
+  #isLikelyReachable(peer: PeerId): boolean {
+    const target = this.#byPeer.get(peer)
+    if (target === undefined || target.failures <= LIKELY_FAILURES_MAX) return true
+    return this.#deps.now() - target.dueAt > UNLIKELY_FOR_MS
+  }
+
+  #scheduleExploratoryDial(): void {
+    this.#exploreAt =
+      this.#deps.now() + this.#deps.tuning.exploreIntervalMs * (0.5 + this.#deps.random())
+  }
+
+  #targetFromAddressBook(peer: PeerId): Target {
+    let target = this.#byPeer.get(peer)
+    if (target === undefined) {
+      // Not at once: in a fleet that starts together, all would dial each other in both directions.
+      const dueAt = this.#deps.now() + this.#backoffMs(0)
+      target = { bootstrap: undefined, peer, failures: 0, dueAt }
+      this.#byPeer.set(peer, target)
+    }
+    return target
+  }
+
+  #dial(target: Target, answered?: string): Dial {
+    this.#dialling++
+    return this.#attempt(target, () => this.#dialling--, answered)
+  }
+
+  #attempt(target: Target, release: () => void, answered?: string): Dial {
+    const addresses = this.#addressesOf(target, answered)
+    const onEnd: Dial['onEnd'] = (outcome) => {
+      if (isFailure(outcome)) {
+        target.failures++
+        target.hasAnswered = false
+        this.#onDialFailed(target, addresses, outcome)
+      } else if (outcome !== 'cancelled') {
+        target.peer = outcome.peer
+        target.hasAnswered = true
+      }
+      target.dial = undefined
+      release()
+      target.dueAt = this.#deps.now() + this.#backoffMs(target.failures)
+    }
+    return (target.dial = { addresses, onEnd })
+  }
+
+  /** The address that has `answered` a probe comes first, but a bootstrap address keeps that place: failures are listed by it. */
+  #addressesOf({ bootstrap, peer = '', failures }: Target, answered?: string): string[] {
+    const first = answered === undefined || peer === '' ? [] : [`${answered}/p2p/${peer}`]
+    const ofPeer = [...new Set([...first, ...this.#addressesOfPeer(peer)])]
+    if (bootstrap === undefined) return ofPeer
+    // The peer may have moved, and nothing else dials it while its bootstrap address is tried.
+    const isOther = (address: string): boolean =>
+      addressWithoutPeerId(address) !== addressWithoutPeerId(bootstrap)
+    return [bootstrap, ...(failures === 0 ? first : ofPeer).filter(isOther)]
+  }
+
+  #addressesOfPeer(peer: PeerId): string[] {
+    const known = this.#deps.book.get(peer)?.addresses ?? []
+    const found = this.#discovered.get(peer)?.addresses ?? []
+    return [...new Set([...found, ...known])].map((address) => `${address}/p2p/${peer}`)
+  }
+
+  #onDialFailed(target: Attempts, addresses: string[], failure: DialFailure): void {
+    const { self, roster, linked } = this.#deps
+    this.#logFailure(target, addresses, failure.reason)
+    if (roster?.hasRoster !== true) return
+    for (const peer of failure.otherPeers) {
+      if (peer === self || linked().has(peer)) continue
+      const isNews = !this.#discovered.has(peer)
+      this.#addDiscoveredPeer(peer, addresses.map(addressWithoutPeerId))
+      if (!isNews || !this.#discovered.has(peer)) continue
+      // It may have replaced the hub of this site.
+      this.#targetFromAddressBook(peer).isProven = true
+      this.#searchSoon()
+    }
+  }
+
+  /**
+   * The first failure of a bootstrap address is logged, and then each one after the longest backoff. A member of a roster
+   * may have no such address, so it logs each reason once while it has no link.
+   */
+  #logFailure({ bootstrap, failures }: Attempts, addresses: string[], reason: string): void {
+    const { isOwn, linked, roster, log } = this.#deps
+    if (bootstrap !== undefined && !isOwn(bootstrap) && failures % 8 === 1) {
+      return log.warn({ address: bootstrap, reason }, 'bootstrap peer not reached; retrying')
+    }
+    const reasons = this.#cutOffReasons
+    const isCutOff = bootstrap === undefined && roster?.hasRoster === true && linked().size === 0
+    const isNews = !reasons.has(reason) && reasons.size < CUT_OFF_REASONS_MAX
+    if (isCutOff && isNews && failures >= CUT_OFF_FAILURES) {
+      reasons.add(reason)
+      log.warn({ addresses, reason }, 'no member is reached; retrying')
+    } else log.debug({ addresses, failures, reason }, 'dial failed')
+  }
+
+  #backoffMs(failures: number): number {
+    return backoffMs(this.#deps.tuning, failures, this.#deps.random)
+  }
+}
+
+/** The peer that was seen last at an address. Addresses are reused, so the book may have several. */
+function latestPeerWithAddress(
+  book: MemberTargetsDeps['book'],
+  address: string,
+): PeerId | undefined {
+  return [...book.entries()].findLast(({ addresses }) => addresses.includes(address))?.peer
+}

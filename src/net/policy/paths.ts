@@ -1,0 +1,151 @@
+/**
+ * Whether packets reach an address, found by probes. A *probe* is a TCP connect that is reset at once: it costs one SYN
+ * while nothing answers, and no handshake when something does.
+ *
+ * A path is probed until it answers, and all probes of a daemon share one budget. Only the change from `down` to `up` is
+ * news. An address that answers from the start says nothing about the peer behind it, which may be stalled or refuse.
+ */
+
+/** Three SYNs a second: 222 B/s with IPv4, and 282 with IPv6. */
+const MS_PER_SYN = 1_000 / 3
+/** The kernel repeats a SYN after this time at the earliest. */
+const SYN_RETRY_MS = 1_000
+/** Ends before the kernel's first retry. */
+const PROBE_TIMEOUT_MS = 900
+/** While the round trip is unknown, one probe in so many waits long enough for any. */
+const PATIENT_PROBE_EVERY = 8
+const PATIENT_TIMEOUT_MS = 5_000
+/** A closed port costs its machine a reset for each probe, and a hub may have thousands of leaves. */
+const REFUSED_INTERVAL_MS = 1_000
+/** One probe in so many goes to a path that is not urgent, if one is due. */
+const NOT_URGENT_EVERY = 4
+
+export type PathState = 'unknown' | 'down' | 'up'
+export type ProbeResult = 'answered' | 'refused' | 'silent'
+
+export interface Probe {
+  readonly address: string
+  readonly beganAt: number
+  readonly timeoutMs: number
+}
+
+export interface PathInterest {
+  address: string
+  /** Infinite if the path is not to be probed now. */
+  intervalMs: number
+  isUrgent: boolean
+  roundTripMs: number | undefined
+}
+
+interface Path extends PathInterest {
+  state: PathState
+  /** Probes that began earlier cannot say that the path is down. */
+  answeredAt: number
+  probedAt: number
+  probes: number
+  isRefused: boolean
+}
+
+export class Paths {
+  readonly #paths = new Map<string, Path>()
+  #nextProbeAt = -Infinity
+  #probes = 0
+
+  stateOf(address: string): PathState {
+    return this.#paths.get(address)?.state ?? 'unknown'
+  }
+
+  get isAnyUrgentPathDown(): boolean {
+    return [...this.#paths.values()].some(({ isUrgent, state }) => isUrgent && state === 'down')
+  }
+
+  /** Keeps exactly these paths. A new one is first probed an interval from now. Of two interests in one address, the first counts. */
+  watch(interests: readonly PathInterest[], now: number, initialState: PathState): void {
+    const watched = new Set<string>()
+    for (const interest of interests) {
+      if (watched.has(interest.address)) continue
+      watched.add(interest.address)
+      const path = this.#paths.get(interest.address)
+      if (path !== undefined) Object.assign(path, interest)
+      else {
+        const fresh = { answeredAt: -Infinity, probedAt: now, probes: 0, isRefused: false }
+        this.#paths.set(interest.address, { ...interest, ...fresh, state: initialState })
+      }
+    }
+    for (const address of this.#paths.keys()) if (!watched.has(address)) this.#paths.delete(address)
+  }
+
+  /** Probes a path without waiting for its interval. */
+  hurry(address: string, state: PathState = this.stateOf(address)): void {
+    const path = this.#paths.get(address)
+    if (path !== undefined) Object.assign(path, { state, probedAt: -Infinity })
+  }
+
+  /** The budget protects a network that is down, and this one may be up now. */
+  refundBudget(): void {
+    this.#nextProbeAt = -Infinity
+  }
+
+  /** A dial has not reached the address, so an earlier answer no longer holds. */
+  doubt(address: string): void {
+    const path = this.#paths.get(address)
+    if (path?.state === 'up') path.state = 'unknown'
+  }
+
+  /** A probe or a dial has connected. Returns whether the path was down. */
+  onAnswer(address: string, now: number): boolean {
+    const path = this.#paths.get(address)
+    if (path === undefined) return false
+    const wasDown = path.state === 'down'
+    Object.assign(path, { state: 'up', answeredAt: now, isRefused: false })
+    // The other paths have probably returned, too.
+    if (wasDown) this.refundBudget()
+    return wasDown
+  }
+
+  onNoAnswer({ address, beganAt }: Probe, isRefused: boolean): void {
+    const path = this.#paths.get(address)
+    if (path !== undefined && beganAt > path.answeredAt)
+      Object.assign(path, { state: 'down', isRefused })
+  }
+
+  /** Begins the next probe, if one is due and the budget has room. */
+  takeProbe(now: number): Probe | undefined {
+    if (now < this.#nextProbeAt) return undefined
+    const wantsUrgent = (this.#probes + 1) % NOT_URGENT_EVERY !== 0
+    const rank = ({ isUrgent }: Path): number => Number(isUrgent !== wantsUrgent)
+    let next: Path | undefined
+    for (const path of this.#paths.values()) {
+      if (dueAtOf(path) > now) continue
+      if (next === undefined || (rank(path) - rank(next) || path.probedAt - next.probedAt) < 0)
+        next = path
+    }
+    if (next === undefined) return undefined
+    this.#probes++
+    next.probes++
+    next.probedAt = now
+    // A patient probe holds up the others.
+    const mayWait = ![...this.#paths.values()].some(({ isUrgent }) => isUrgent)
+    const timeoutMs = timeoutOf(next, mayWait)
+    this.#nextProbeAt = now + MS_PER_SYN * Math.ceil(timeoutMs / SYN_RETRY_MS)
+    return { address: next.address, beganAt: now, timeoutMs }
+  }
+
+  /** When `takeProbe` has the next one. */
+  nextProbeAt(): number {
+    let dueAt = Infinity
+    for (const path of this.#paths.values()) dueAt = Math.min(dueAt, dueAtOf(path))
+    return Math.max(dueAt, this.#nextProbeAt)
+  }
+}
+
+function dueAtOf({ state, probedAt, intervalMs, isRefused }: Path): number {
+  if (state === 'up' || intervalMs === Infinity) return Infinity
+  return probedAt + Math.max(intervalMs, isRefused ? REFUSED_INTERVAL_MS : 0)
+}
+
+function timeoutOf({ roundTripMs, probes, isRefused }: Path, mayWait: boolean): number {
+  if (roundTripMs !== undefined) return Math.max(PROBE_TIMEOUT_MS, 2 * roundTripMs)
+  const isPatient = mayWait && !isRefused && probes % PATIENT_PROBE_EVERY === 0
+  return isPatient ? PATIENT_TIMEOUT_MS : PROBE_TIMEOUT_MS
+}

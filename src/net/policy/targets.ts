@@ -1,0 +1,68 @@
+/** What `DialPolicy` needs to know of the peers that a member or a leaf wants links with. */
+import type { PeerId } from '../transport.ts'
+
+export interface BackoffTuning {
+  /** Backoff after the first failure; doubles with each. */
+  dialBackoffMinMs: number
+  dialBackoffMaxMs: number
+}
+
+/** The policy has no clock, timer or randomness of its own. */
+export interface Environment {
+  /** Monotonic milliseconds: if the wall clock is set back, dialling must continue. */
+  now: () => number
+  random: () => number
+}
+
+export interface DialFailure {
+  /** For people. */
+  reason: string
+  /** The peers that answered in place of the one that was dialled. */
+  otherPeers: PeerId[]
+}
+
+/** The peer whose link is up, or why there is none. */
+export type DialOutcome = { peer: PeerId } | DialFailure | 'cancelled'
+
+export function isFailure(outcome: DialOutcome): outcome is DialFailure {
+  return outcome !== 'cancelled' && 'reason' in outcome
+}
+
+export interface Dial {
+  /** Those of one peer. */
+  readonly addresses: string[]
+  /** Called once. */
+  onEnd: (outcome: DialOutcome) => void
+}
+
+/** A peer that is worth a probe. */
+export interface MissingPeer {
+  peer: PeerId | undefined
+  /** Without a peer id. The address of the peer's last link takes its place. */
+  address: string
+  /** Whether it had a link with this daemon, and no other path leads to it. */
+  isNeeded: boolean
+  /** The dial that a new one would replace. */
+  dialInProgress(): Dial | undefined
+  /** Begins a dial to the address that has answered, and forgets the backoff. */
+  dialNow(address: string): Dial
+}
+
+/** In both methods, `isCutOff` says that the daemon has no link that works. */
+export interface Targets {
+  /** Begins the dials that are due, about `most` of them. `nextAt`: when to ask again. */
+  takeDueDials(most: number, isCutOff: boolean): { dials: Dial[]; nextAt: number }
+  missingPeers(isCutOff: boolean): MissingPeer[]
+}
+
+/** The name of the path to an address. Parsing it would cost too much for a thousand peers in each step. */
+export function pathOf(address: string): string {
+  return address.split('/p2p/', 1)[0]!
+}
+
+/** Exponential, and half of it is jitter. */
+export function backoffMs(tuning: BackoffTuning, failures: number, random: () => number): number {
+  const { dialBackoffMinMs, dialBackoffMaxMs } = tuning
+  const ceiling = Math.min(dialBackoffMaxMs, dialBackoffMinMs * 2 ** Math.max(0, failures - 1))
+  return ceiling * (0.5 + random() / 2)
+}

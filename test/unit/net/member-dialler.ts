@@ -1,0 +1,48 @@
+/** The targets of a member with the dialler that serves them, on a network where probes find nothing new. */
+import { Dialler, REAL_ENVIRONMENT } from '../../../src/net/dial/dialler.ts'
+import { MemberTargets } from '../../../src/net/policy/member-targets.ts'
+import type { MemberTargetsDeps } from '../../../src/net/policy/member-targets.ts'
+
+export interface MemberDiallerDeps extends Omit<MemberTargetsDeps, 'changed' | 'now' | 'random'> {
+  dial: (addresses: string[]) => Promise<string>
+}
+
+export type MemberDialler = MemberTargets & { stop(): void }
+
+const HEALTHY = {
+  upAt: 0,
+  receivedAt: 0,
+  roundTripMs: 1,
+  unansweredSince: undefined,
+  patienceMs: 0,
+  isSpared: true,
+}
+
+/** Something accepts each socket, so a dial that fails is a refusal. */
+export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps): MemberDialler {
+  const changed = (): void => dialler.onTargetsChanged()
+  const targets = new MemberTargets(bootstrap, { ...deps, ...REAL_ENVIRONMENT, changed })
+  const dialler: Dialler = new Dialler(
+    targets,
+    { ...deps.tuning, isMetered: false },
+    {
+      dial: (addresses, { connected }) => {
+        addresses.forEach(connected)
+        return deps.dial(addresses)
+      },
+      links: () =>
+        Array.from(deps.linked(), (peer) => ({
+          peer,
+          address: undefined,
+          isOutbound: false,
+          socket: undefined,
+          progress: HEALTHY,
+          ping: () => undefined,
+          abort: () => undefined,
+        })),
+      prober: { probe: () => Promise.resolve('answered'), remember: () => undefined },
+    },
+  )
+  dialler.start()
+  return Object.assign(targets, { stop: () => dialler.stop() })
+}

@@ -1,0 +1,75 @@
+/** Probes with real sockets on loopback. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
+import type { AddressInfo, Server } from 'node:net'
+import { Prober } from '../../../src/net/dial/prober.ts'
+import { freePort } from '../../harness/free-port.ts'
+import { until } from '../../harness/waits.ts'
+
+describe('a probe', () => {
+  let server: Server
+  let port: number
+  /** Bytes that each connection has sent, once it has ended. */
+  let ended: number[]
+  let lookups: number
+  let prober: Prober
+  const probe = (address: string) =>
+    prober.probe({ address, beganAt: performance.now(), timeoutMs: 30_000 })
+
+  beforeEach(async () => {
+    ended = []
+    lookups = 0
+    server = createServer((socket) => {
+      socket.on('error', () => undefined).on('close', () => ended.push(socket.bytesRead))
+      socket.resume()
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    port = (server.address() as AddressInfo).port
+    prober = new Prober(new AbortController().signal, (name) => {
+      lookups++
+      if (name !== 'hub.test') return Promise.reject(new Error('ENOTFOUND'))
+      return Promise.resolve([{ address: '127.0.0.1', family: 4 }])
+    })
+  })
+
+  afterEach(() => {
+    delete process.env['HTTPS_PROXY']
+    server.close()
+  })
+
+  it('ends its connection without sending a byte', async () => {
+    assert.equal(await probe(`/ip4/127.0.0.1/tcp/${port}`), 'answered')
+    await until('the end', () => ended.length > 0)
+    assert.deepEqual(ended, [0])
+  })
+
+  it('tells a closed port from silence', async () => {
+    assert.equal(await probe(`/ip4/127.0.0.1/tcp/${await freePort()}/ws`), 'refused')
+  })
+
+  it('looks a name up once for many probes, also if it does not resolve', async () => {
+    for (const [name, result] of [
+      ['hub.test', 'answered'],
+      ['gone.test', 'silent'],
+    ]) {
+      const results = await Promise.all([1, 2, 3].map(() => probe(`/dns/${name}/tcp/${port}`)))
+      assert.deepEqual(results, [result, result, result])
+    }
+    assert.equal(lookups, 2)
+  })
+
+  it('goes where the last link went, without a lookup', async () => {
+    const address = '/dns/gone.test/tcp/443/tls/ws'
+    const socket = connect(port, '127.0.0.1')
+    await once(socket, 'connect')
+    prober.remember(address, socket)
+    socket.destroy()
+    assert.deepEqual([await probe(address), lookups], ['answered', 0])
+  })
+
+  it('goes to the proxy of a WebSocket', async () => {
+    process.env['HTTPS_PROXY'] = `http://127.0.0.1:${port}`
+    assert.deepEqual([await probe('/dns/gone.test/tcp/443/tls/ws'), lookups], ['answered', 0])
+  })
+})
