@@ -1,0 +1,119 @@
+/** The policy of dialling against seeded faults. `HEARSAY_SEED=N` begins at seed N, and a failure names its seed. */
+import assert from 'node:assert/strict'
+import { TUNING_DEFAULTS } from '../../../../src/net/tuning.ts'
+import { SCALE } from '../../../harness/scale.ts'
+import { SEED } from '../../../harness/seed.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+import { HOUR_MS, MINUTE_MS } from '../../../harness/stopped-time.ts'
+import { VirtualClock } from '../../../harness/virtual-clock.ts'
+import { History } from './history.ts'
+import { ModelDaemon } from './model-daemon.ts'
+import { ModelPeer } from './model-network.ts'
+
+const SEEDS = 100 * SCALE
+const NEAR = { roundTripMs: 1, writeEveryMs: 200, receives: false }
+
+describe('the dial policy on a model network', function () {
+  this.timeout(SCALE * 5 * MINUTE_MS)
+
+  it(`heals in time, within its budget, and keeps working links, for ${SEEDS} seeds`, () => {
+    const failures: string[] = []
+    for (let seed = SEED; seed < SEED + SEEDS; seed++) {
+      try {
+        History.begin(seed).run()
+      } catch (error) {
+        failures.push(`seed ${seed}: ${(error as Error).message}`)
+      }
+    }
+    assert.deepEqual(failures, [])
+  })
+
+  for (const role of ['member', 'leaf'] as const) {
+    it(`keeps a ${role} that is cut off from a fleet of 1,000 within its budget`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1_000, writeEveryMs: 1_000 })
+      history.outage(3 * MINUTE_MS)
+    })
+
+    it(`lets a metered ${role} probe only after a change of its own network`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, profile: 'metered' })
+      const [hub] = history.peers
+      hub!.cut = 'both'
+      history.pass(HOUR_MS)
+      assert.equal(history.daemon.probes, 0)
+      hub!.cut = 'none'
+      history.unplug(MINUTE_MS, true)
+      history.pass(MINUTE_MS)
+      history.unplug(3_000, true)
+      assert.ok(history.daemon.probes <= 30, `${history.daemon.probes} probes`)
+    })
+
+    it(`sends nothing new from a ${role} that is idle`, () => {
+      const clock = new VirtualClock()
+      const peers = [new ModelPeer(1)]
+      const daemon = new ModelDaemon({
+        clock,
+        random: new Seeded(SEED),
+        peers,
+        tuning: TUNING_DEFAULTS,
+        role,
+      })
+      while (clock.step(HOUR_MS));
+      assert.deepEqual([daemon.links.size, daemon.probes, daemon.pings], [1, 0, 0])
+    })
+
+    it(`lets a ${role} check its link when it wakes up`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, profile: 'metered' })
+      const { pings } = history.daemon
+      history.daemon.sleptMs += HOUR_MS
+      history.pass(1_000)
+      assert.equal(history.daemon.pings, pings + 1)
+    })
+
+    it(`lets containers come and go on a ${role} without a ping, a probe or a dial`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, profile: 'metered' })
+      const { daemon } = history
+      const costs = (): number[] => [daemon.pings, daemon.line.syns.length]
+      const before = costs()
+      for (let count = 0; count < 100; count++) {
+        daemon.otherAddresses = count % 2 === 0 ? [`172.17.${count}.1`] : []
+        history.pass(2_000)
+      }
+      assert.deepEqual(costs(), before)
+    })
+  }
+
+  it('spends less than a probe a minute on a member that has been gone for a day', () => {
+    const history = History.begin(SEED, {
+      ...NEAR,
+      role: 'member',
+      peers: 2,
+      writeEveryMs: HOUR_MS,
+    })
+    const gone = history.peers[1]!
+    gone.cut = 'both'
+    history.daemon.beyondReach.add(gone.id)
+    history.pass(24 * HOUR_MS)
+    const { probes } = history.daemon
+    history.pass(HOUR_MS)
+    const inAnHour = history.daemon.probes - probes
+    assert.ok(inAnHour > 0 && inAnHour < 60, `${inAnHour} probes`)
+  })
+
+  it('brings a crowd of leaves back to a restarted hub with one handshake each', () => {
+    const clock = new VirtualClock()
+    const hub = Object.assign(new ModelPeer(1), { handshakeMs: 28 })
+    const options = { clock, peers: [hub], tuning: TUNING_DEFAULTS, role: 'leaf' as const }
+    const leaves = Array.from(
+      { length: 1_000 },
+      (_, i) => new ModelDaemon({ ...options, random: new Seeded(SEED, `leaf ${i}`) }),
+    )
+    while (clock.step(MINUTE_MS));
+    hub.process = 'stopped'
+    for (const leaf of leaves) leaf.endLinkWith(hub)
+    while (clock.step(3 * MINUTE_MS));
+    hub.process = 'running'
+    while (clock.step(3 * MINUTE_MS + leaves.length * hub.handshakeMs + 1_000));
+    assert.equal(leaves.filter(({ links }) => links.size === 0).length, 0)
+    assert.ok(leaves.every(({ handshakes }) => handshakes.get(hub)?.length === 2))
+  })
+})

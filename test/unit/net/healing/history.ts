@@ -1,0 +1,261 @@
+/** One seed: a daemon in a fleet goes through faults, and each is judged by the promises of docs/operating/networks.md. */
+import assert from 'node:assert/strict'
+import { TUNING_DEFAULTS } from '../../../../src/net/tuning.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+import { VirtualClock } from '../../../harness/virtual-clock.ts'
+import { HANDSHAKE_ROUND_TRIPS, ModelDaemon } from './model-daemon.ts'
+import { ModelPeer } from './model-network.ts'
+
+const MINUTE_MS = 60_000
+export const PROFILES = {
+  default: { dialBackoffMaxMs: MINUTE_MS },
+  wan: { dialBackoffMaxMs: 5 * MINUTE_MS, linksWanted: 8 },
+  metered: { dialBackoffMaxMs: 15 * MINUTE_MS, pingAfterMs: 4 * MINUTE_MS, isMetered: true },
+}
+/** With IPv6. */
+const SYN_BYTES = 94
+const CUT_OFF_BYTES_PER_SECOND = 500
+const FAULTS_PER_SEED = 4
+
+export interface Setting {
+  role: 'member' | 'leaf'
+  profile: keyof typeof PROFILES
+  peers: number
+  roundTripMs: number
+  writeEveryMs: number
+  /** Whether its peers write, too. */
+  receives: boolean
+}
+
+export class History {
+  readonly clock = new VirtualClock()
+  readonly peers: ModelPeer[]
+  readonly daemon: ModelDaemon
+  readonly setting: Setting
+  readonly #random: Seeded
+  #wroteAt = -Infinity
+
+  private constructor(seed: number, setting: Setting) {
+    this.setting = setting
+    this.#random = new Seeded(seed, 'faults')
+    this.peers = Array.from({ length: setting.peers }, (_, i) => new ModelPeer(i + 1))
+    const tuning = { ...TUNING_DEFAULTS, ...PROFILES[setting.profile] }
+    const { clock, peers } = this
+    this.daemon = new ModelDaemon({
+      clock,
+      random: new Seeded(seed),
+      peers,
+      tuning,
+      role: setting.role,
+    })
+    this.daemon.line.roundTripMs = setting.roundTripMs
+    this.#write()
+    this.pass(2 * MINUTE_MS)
+    assert.ok(this.daemon.links.size > 0, 'it never connects')
+  }
+
+  static begin(seed: number, given: Partial<Setting> = {}): History {
+    const random = new Seeded(seed, 'setting')
+    const setting: Setting = {
+      role: random.pick(['member', 'leaf']),
+      profile: random.pick(['default', 'wan']),
+      peers: random.pick([1, 1, 2, 3, 5, 12, 40]),
+      roundTripMs: random.pick([1, 1, 1, 40, 300, 3_000]),
+      writeEveryMs: random.pick([200, 200, 1_000]),
+      receives: random.chance(0.5),
+      ...given,
+    }
+    return new History(seed, setting)
+  }
+
+  /** Draws faults, and throws at the first broken promise. */
+  run(): void {
+    const faults = {
+      outage: () => this.outage(this.#drawOutageMs(), this.#random.pick(['both', 'one-way'])),
+      partition: () => this.partition(this.#drawOutageMs()),
+      'change of address': () => this.unplug(this.#drawOutageMs() - 2_000, true),
+      'pulled cable': () => this.unplug(this.#drawOutageMs(), false),
+      'stopped hub': () => this.stopPeers(this.#drawOutageMs()),
+      refusal: () => this.refuse(),
+      'slow line': () => this.slowDown(),
+      'stalled peer': () => this.stall(),
+      windows: () => this.passHotspots(),
+    }
+    for (let count = 0; count < FAULTS_PER_SEED; count++) {
+      const [name, fault] = this.#random.pick(Object.entries(faults))
+      try {
+        fault()
+      } catch (cause) {
+        const when = `fault ${count + 1} (${name}) of ${JSON.stringify(this.setting)}`
+        throw new Error(`${when}: ${(cause as Error).message}`, { cause })
+      }
+      this.#settle()
+    }
+  }
+
+  pass(ms: number): void {
+    const until = this.clock.now + ms
+    while (this.clock.step(until));
+    this.clock.now = until
+  }
+
+  /** A router drops the packets of this machine. */
+  outage(ms: number, cut: 'both' | 'one-way' = 'both'): void {
+    const began = this.clock.now
+    for (const peer of this.peers) peer.cut = cut
+    this.pass(ms)
+    this.#assertWithinBudget(began)
+    for (const peer of this.peers) peer.cut = 'none'
+    this.assertHeals(2_000, this.peers)
+  }
+
+  /** The peers of its links are cut off. A member keeps some others. */
+  partition(ms: number): void {
+    const linked = this.#linkedPeers()
+    const cut = this.#random.some(linked, Math.ceil(linked.length / 2))
+    const others = this.peers.filter((peer) => !cut.includes(peer))
+    const failsOver = this.setting.role === 'leaf' && others.length > 0
+    for (const peer of cut) peer.cut = 'both'
+    for (const { id } of cut) this.daemon.beyondReach.add(id)
+    if (failsOver) {
+      this.pass(this.setting.writeEveryMs)
+      this.assertHeals(5_000 - this.setting.writeEveryMs, others)
+    }
+    this.pass(ms)
+    for (const peer of cut) peer.cut = 'none'
+    if (!failsOver) this.assertHeals(2_000, cut)
+    this.daemon.beyondReach.clear()
+  }
+
+  unplug(ms: number, moves: boolean): void {
+    const { line } = this.daemon
+    const { address } = line
+    line.address = undefined
+    this.pass(Math.max(ms, 0))
+    line.address = moves ? `${address}1` : address
+    // Without a gap, the first write on the dead link is still to come.
+    this.assertHeals(1_000 + (ms < this.setting.writeEveryMs ? 1_000 : 0), this.peers)
+  }
+
+  stopPeers(ms: number): void {
+    const began = this.clock.now
+    for (const peer of this.peers) peer.process = 'stopped'
+    for (const peer of this.peers) this.daemon.endLinkWith(peer)
+    this.pass(ms)
+    this.#assertWithinBudget(began)
+    for (const peer of this.peers) peer.process = 'running'
+    this.assertHeals(2_000, this.peers)
+  }
+
+  /** An answer costs a handshake, so these back off although each probe succeeds. */
+  refuse(): void {
+    const began = this.clock.now
+    for (const peer of this.peers) peer.process = 'refusing'
+    for (const peer of this.peers) this.daemon.endLinkWith(peer)
+    this.pass(MINUTE_MS)
+    const probes = this.daemon.probes
+    this.pass(4 * MINUTE_MS)
+    for (const [peer, times] of this.daemon.handshakes) {
+      const { length } = times.filter((at) => at > began)
+      assert.ok(length <= 20, `${length} handshakes with ${peer.address} in five minutes`)
+    }
+    const perPeer = (this.daemon.probes - probes) / this.peers.length
+    // A probe of a peer that never had a link may end before a distant answer.
+    const isNear = this.setting.roundTripMs < 900
+    assert.ok(
+      perPeer <= (isNear ? 10 : (3 * 4 * 60) / this.peers.length),
+      `${perPeer} probes for each peer that answers`,
+    )
+    for (const peer of this.peers) peer.process = 'running'
+    this.pass(PROFILES[this.setting.profile].dialBackoffMaxMs)
+  }
+
+  /** `ModelDaemon` checks each replacement. Without loss there must be none. */
+  slowDown(): void {
+    const { line } = this.daemon
+    const loss = this.#random.pick([0, 0.05])
+    this.#assertKeepsLinks(loss === 0, () => {
+      Object.assign(line, { loss, isFifo: this.#random.chance(0.5) })
+      for (let count = 0; count < 20; count++) {
+        line.queueMs = this.#random.pick([0, 500, 2_000, 10_000])
+        this.pass(this.#random.int(1_000, 10_000))
+      }
+      Object.assign(line, { loss: 0, queueMs: 0 })
+    })
+  }
+
+  stall(): void {
+    this.#assertKeepsLinks(true, () => {
+      const linked = this.#linkedPeers()
+      const stalled = this.#random.some(linked, this.#random.int(1, linked.length))
+      for (const peer of stalled) peer.process = 'stalled'
+      this.pass(this.#random.int(500, 10_000))
+      for (const peer of stalled) peer.process = 'running'
+    })
+  }
+
+  /** Online for 5 s in every two minutes. */
+  passHotspots(): void {
+    const moves = this.#random.chance(0.5)
+    for (let window = 0; window < 4; window++) {
+      if (moves) this.unplug(115_000, true)
+      else this.outage(115_000)
+      this.pass(3_000)
+    }
+  }
+
+  /** The goals hold without delay. A round trip adds a ping, a probe that may just have left, the connect and the handshake. */
+  assertHeals(goalMs: number, peers: readonly ModelPeer[]): void {
+    const { delivered } = this.daemon
+    const [began, wanted] = [this.clock.now, this.#wroteAt]
+    const hasCrossed = (): boolean => peers.some((peer) => (delivered.get(peer) ?? -1) >= wanted)
+    while (!hasCrossed() && this.clock.step(began + 30 * MINUTE_MS));
+    const tookMs = Math.round(this.clock.now - began)
+    const mostMs = goalMs + (HANDSHAKE_ROUND_TRIPS + 8) * this.setting.roundTripMs
+    assert.ok(tookMs <= mostMs, `the writes crossed after ${tookMs} ms, not within ${mostMs}`)
+  }
+
+  /** In each half minute. */
+  #assertWithinBudget(began: number): void {
+    const windowMs = 30_000
+    for (let from = began; from + windowMs <= this.clock.now; from += windowMs) {
+      const { length } = this.daemon.line.syns.filter((at) => at >= from && at < from + windowMs)
+      const rate = (length * SYN_BYTES * 1_000) / windowMs
+      assert.ok(rate <= CUT_OFF_BYTES_PER_SECOND, `${rate} B/s after ${from - began} ms`)
+      assert.ok(length > 0 || from === began, 'it has stopped trying')
+    }
+  }
+
+  #assertKeepsLinks(isStrict: boolean, fault: () => void): void {
+    const before = [...this.daemon.links.values()]
+    fault()
+    this.pass(20_000)
+    const kept = before.filter((link) => this.daemon.links.get(link.peer.id) === link)
+    if (isStrict) assert.equal(kept.length, before.length, 'a link was given up')
+  }
+
+  #settle(): void {
+    this.pass(MINUTE_MS + this.#random.int(0, 5_000))
+    assert.ok(this.daemon.links.size > 0, 'it has no link a minute after the fault')
+  }
+
+  #linkedPeers(): ModelPeer[] {
+    return Array.from(this.daemon.links.values(), ({ peer }) => peer)
+  }
+
+  /** From 2 s to 10 minutes, evenly on a logarithmic scale. */
+  #drawOutageMs(): number {
+    return Math.round(2_000 * 300 ** this.#random.float())
+  }
+
+  #write(): void {
+    const { writeEveryMs, receives } = this.setting
+    this.#wroteAt = this.clock.now
+    this.daemon.write()
+    for (const link of this.daemon.links.values()) {
+      if (!receives || link.peer.process !== 'running') continue
+      this.clock.schedule(this.#random.int(0, writeEveryMs), () => link.receive())
+    }
+    this.clock.schedule(writeEveryMs, () => this.#write())
+  }
+}

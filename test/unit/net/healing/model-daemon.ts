@@ -1,0 +1,242 @@
+/** A member or a leaf: the real policy and targets, on the model of `model-network.ts`. Its peers never dial it. */
+import assert from 'node:assert/strict'
+import { pino } from 'pino'
+import type { BookEntry } from '../../../../src/net/address/address-book.ts'
+import { DialPolicy } from '../../../../src/net/policy/dial-policy.ts'
+import type { Action } from '../../../../src/net/policy/dial-policy.ts'
+import { LeafTargets } from '../../../../src/net/policy/leaf-targets.ts'
+import { MemberTargets } from '../../../../src/net/policy/member-targets.ts'
+import { shuffled } from '../../../../src/net/policy/neighbourhood.ts'
+import { pathOf } from '../../../../src/net/policy/targets.ts'
+import type { Dial, DialOutcome } from '../../../../src/net/policy/targets.ts'
+import type { Libp2pTransportTuning } from '../../../../src/net/tuning.ts'
+import type { Seeded } from '../../../harness/seeded.ts'
+import type { VirtualClock } from '../../../harness/virtual-clock.ts'
+import { ModelLine, ModelLink } from './model-network.ts'
+import type { ModelPeer } from './model-network.ts'
+
+/** After the connect, until the writes of the outage have crossed. */
+export const HANDSHAKE_ROUND_TRIPS = 6
+const LINK_STABLE_MS = 10_000
+/** As `FailureDetector` does, so that gossip can go around a link. */
+const PROBE_AFTER_PUBLISH_MS = 3_000
+const LEAF_CANDIDATES = 4
+const SILENT = pino({ level: 'silent' })
+
+export interface ModelOptions {
+  clock: VirtualClock
+  random: Seeded
+  peers: readonly ModelPeer[]
+  tuning: Libp2pTransportTuning
+  role: 'member' | 'leaf'
+}
+
+export class ModelDaemon {
+  readonly line: ModelLine
+  readonly links = new Map<string, ModelLink>()
+  /** For each peer, the time of the latest write that it has. */
+  readonly delivered = new Map<ModelPeer, number>()
+  /** The times of the handshakes that each peer has paid for. */
+  readonly handshakes = new Map<ModelPeer, number[]>()
+  /** The peers to which no other peer leads. */
+  readonly beyondReach = new Set<string>()
+  /** Those of its containers. */
+  otherAddresses: string[] = []
+  probes = 0
+  /** Those that the policy asks for. */
+  pings = 0
+  /** How far the wall clock is ahead of the monotonic one. */
+  sleptMs = 0
+  readonly #options: ModelOptions
+  readonly #byAddress: ReadonlyMap<string, ModelPeer>
+  readonly #targets: MemberTargets | LeafTargets
+  readonly #policy: DialPolicy
+  readonly #cancel = new Map<Dial, () => void>()
+  readonly #met = new Set<string>()
+  #wroteAt = -Infinity
+  #probedAt = -Infinity
+  #stepAt = Infinity
+
+  constructor(options: ModelOptions) {
+    const { clock, random, peers, tuning } = options
+    this.#options = options
+    this.#byAddress = new Map(peers.map((peer) => [peer.address, peer]))
+    this.line = new ModelLine(clock, random)
+    this.#targets = this.#createTargets()
+    this.#policy = new DialPolicy(this.#targets, tuning, { now: () => clock.now })
+    this.#stepSoon()
+  }
+
+  #createTargets(): MemberTargets | LeafTargets {
+    const { clock, random, peers, tuning, role } = this.#options
+    const shared = {
+      now: () => clock.now,
+      random: () => random.float(),
+      changed: () => {
+        this.#policy.onTargetsChanged()
+        this.#stepSoon()
+      },
+      tuning,
+    }
+    if (role === 'leaf') {
+      return new LeafTargets({
+        ...shared,
+        candidates: () =>
+          shuffled(peers, shared.random)
+            .filter(({ id }) => !this.links.has(id))
+            .slice(0, LEAF_CANDIDATES)
+            .map(({ address, id }) => [`${address}/p2p/${id}`]),
+        uplink: () => (this.links.size > 0 ? { isImpaired: false } : undefined),
+        searchFailed: () => undefined,
+      })
+    }
+    const book = new Map<string, BookEntry>(
+      peers.map(({ id, address }) => [id, { peer: id, addresses: [address], lastSeen: 0 }]),
+    )
+    return new MemberTargets([peers[0]!.address], {
+      ...shared,
+      self: 'self',
+      linked: () => new Set(this.links.keys()),
+      allows: () => true,
+      isOwn: () => false,
+      isReachable: (id) => this.links.has(id) || (this.links.size > 0 && !this.beyondReach.has(id)),
+      book: {
+        entries: () => book.values(),
+        get: (id) => book.get(id),
+        hasMet: (id) => this.#met.has(id),
+      },
+      log: SILENT,
+    })
+  }
+
+  write(): void {
+    const at = (this.#wroteAt = this.#options.clock.now)
+    for (const link of this.links.values()) link.send(() => this.#deliver(link.peer, at))
+    this.#policy.onWrite()
+    if (this.links.size === 1 || at - this.#probedAt < PROBE_AFTER_PUBLISH_MS) return
+    this.#probedAt = at
+    for (const link of this.links.values())
+      if (link.sample.unansweredSince === undefined) link.ping()
+  }
+
+  /** The process of the peer has closed its sockets. */
+  endLinkWith({ id }: ModelPeer): void {
+    const link = this.links.get(id)
+    if (link === undefined) return
+    link.close()
+    this.links.delete(id)
+    const isStable = this.#options.clock.now - link.sample.upAt >= LINK_STABLE_MS
+    if (this.#targets instanceof MemberTargets) this.#targets.linkDown(id, isStable)
+    else this.#targets.onUplinkChanged(isStable, `${link.peer.address}/p2p/${id}`)
+  }
+
+  #deliver(peer: ModelPeer, wroteAt: number): void {
+    this.delivered.set(peer, Math.max(wroteAt, this.delivered.get(peer) ?? -Infinity))
+  }
+
+  #stepSoon(at = this.#options.clock.now): void {
+    const { clock } = this.#options
+    if (at >= this.#stepAt) return
+    this.#stepAt = at
+    clock.schedule(at - clock.now, () => {
+      if (this.#stepAt === at) this.#step()
+    })
+  }
+
+  #step(): void {
+    const { clock } = this.#options
+    const { address } = this.line
+    this.#stepAt = Infinity
+    this.#policy.onLocalNetwork(
+      new Set([...(address ? [address] : []), ...this.otherAddresses]),
+      clock.now + this.sleptMs,
+    )
+    const samples = Array.from(this.links.values(), ({ sample }) => ({ ...sample }))
+    const { actions, nextAt } = this.#policy.step(samples)
+    for (const action of actions) this.#act(action)
+    this.#stepSoon(Math.max(nextAt, clock.now + 1))
+  }
+
+  #act(action: Action): void {
+    if ('dial' in action) {
+      if (action.type === 'dial') this.#dial(action.dial)
+      else this.#cancel.get(action.dial)!()
+    } else if ('probe' in action) {
+      const { probe } = action
+      this.probes++
+      this.line.connect(this.#byAddress.get(probe.address)!, probe.timeoutMs, (result) => {
+        this.#policy.onProbeEnded(probe, result)
+        this.#stepSoon()
+      })
+    } else {
+      const link = this.links.get(action.link.peer)!
+      if (action.type === 'ping') {
+        this.pings++
+        link.ping()
+      } else if (action.type === 'replace') {
+        assert.ok(link.isStuck, 'a link that makes progress was replaced')
+        this.endLinkWith(link.peer)
+      } else if (link.retransmissions >= 3) this.#policy.onRetransmitting(action.link)
+      this.#stepSoon(this.#options.clock.now + 1)
+    }
+  }
+
+  #dial(dial: Dial): void {
+    const { clock, tuning } = this.#options
+    const address = dial.addresses[0]!
+    const peer = this.#byAddress.get(pathOf(address))!
+    const end = (outcome: DialOutcome): void => {
+      if (!this.#cancel.delete(dial)) return
+      if (outcome !== 'cancelled' && 'peer' in outcome) this.#adopt(peer)
+      this.#policy.onDialEnded(dial, outcome)
+      this.#stepSoon()
+    }
+    const fail = (reason: string): void => end({ reason, otherPeers: [] })
+    const close = this.line.connect(peer, tuning.connectTimeoutMs, (result) => {
+      if (result !== 'answered') return fail(result)
+      this.#policy.onDialConnected(dial, address)
+      this.#stepSoon()
+      this.#handshake(peer, (isAccepted) => (isAccepted ? end({ peer: peer.id }) : fail('refused')))
+    })
+    clock.schedule(tuning.dialTimeoutMs, () => fail('timed out'))
+    this.#cancel.set(dial, () => {
+      close()
+      end('cancelled')
+    })
+  }
+
+  /** If the path fails meanwhile, it never ends. */
+  #handshake(peer: ModelPeer, done: (isAccepted: boolean) => void): void {
+    const { clock } = this.#options
+    const { address, roundTripMs } = this.line
+    this.handshakes.set(peer, [...(this.handshakes.get(peer) ?? []), clock.now])
+    peer.busyUntil = Math.max(peer.busyUntil, clock.now) + peer.handshakeMs
+    clock.schedule(peer.busyUntil - clock.now + HANDSHAKE_ROUND_TRIPS * roundTripMs, () => {
+      if (peer.cut === 'none' && this.line.address === address && peer.process !== 'stalled')
+        done(peer.process === 'running')
+    })
+  }
+
+  #adopt(peer: ModelPeer): void {
+    if (this.links.has(peer.id)) return
+    if (this.#options.role === 'leaf')
+      for (const other of this.links.values()) this.endLinkWith(other.peer)
+    this.#met.add(peer.id)
+    const link = new ModelLink(this.line, peer)
+    this.links.set(peer.id, link)
+    this.#deliver(peer, this.#wroteAt)
+    this.#detectFailure(link)
+  }
+
+  /** As `FailureDetector` does. */
+  #detectFailure(link: ModelLink): void {
+    const { clock, tuning } = this.#options
+    clock.schedule(tuning.pingAfterMs / 3, () => {
+      if (this.links.get(link.peer.id) !== link) return
+      const silentMs = clock.now - link.sample.receivedAt
+      if (silentMs > (7 / 3) * tuning.pingAfterMs) return this.endLinkWith(link.peer)
+      if (silentMs >= tuning.pingAfterMs && link.sample.unansweredSince === undefined) link.ping()
+      this.#detectFailure(link)
+    })
+  }
+}

@@ -1,0 +1,196 @@
+/** Peers, and TCP between them and one machine, in virtual time. It has only what decides when a link works again. */
+import type { LinkSample } from '../../../../src/net/policy/link-watch.ts'
+import type { ProbeResult } from '../../../../src/net/policy/paths.ts'
+import type { Seeded } from '../../../harness/seeded.ts'
+import type { VirtualClock } from '../../../harness/virtual-clock.ts'
+import { peerId } from '../peer-ids.ts'
+
+/** When a kernel sends the SYNs of one connect. */
+const SYN_TIMES_MS = [0, 1_000, 3_000, 7_000]
+const RETRANSMIT_MS_MIN = 200
+const RETRANSMIT_MS_MAX = 120_000
+const MESSAGE_BYTES = 300
+
+export class ModelPeer {
+  readonly id: string
+  readonly address: string
+  /** `stalled`: only its kernel answers. `refusing`: it ends each handshake. */
+  process: 'running' | 'stopped' | 'stalled' | 'refusing' = 'running'
+  /** Packets to it vanish; `one-way` leaves those from it. */
+  cut: 'none' | 'both' | 'one-way' = 'none'
+  /** The CPU time of one handshake. It does one after the other. */
+  handshakeMs = 10
+  busyUntil = 0
+
+  constructor(number: number) {
+    this.id = peerId(number)
+    this.address = `/ip4/10.0.${number >> 8}.${number & 255}/tcp/4001`
+  }
+}
+
+/** The network of the machine under test. */
+export class ModelLine {
+  readonly clock: VirtualClock
+  readonly #random: Seeded
+  /** Undefined while its cable is out. */
+  address: string | undefined = '10.9.0.1'
+  roundTripMs = 1
+  loss = 0
+  /** How long the data of a link waits in a queue. */
+  queueMs = 0
+  /** Whether a SYN waits in that queue too, and is often dropped from it. Otherwise it overtakes. */
+  isFifo = false
+  /** When each SYN was sent. */
+  readonly syns: number[] = []
+
+  constructor(clock: VirtualClock, random: Seeded) {
+    this.clock = clock
+    this.#random = random
+  }
+
+  passes(isCut: boolean): boolean {
+    return !isCut && this.address !== undefined && !this.#random.chance(this.loss)
+  }
+
+  /** Returns the function that closes the socket. */
+  connect(peer: ModelPeer, timeoutMs: number, done: (result: ProbeResult) => void): () => void {
+    let isOpen = true
+    const end = (result: ProbeResult): void => {
+      if (isOpen) done(result)
+      isOpen = false
+    }
+    this.clock.schedule(this.address === undefined ? 0 : timeoutMs, () => end('silent'))
+    for (const ms of SYN_TIMES_MS.filter((one) => one < timeoutMs)) {
+      this.clock.schedule(ms, () => {
+        if (!isOpen) return
+        this.syns.push(this.clock.now)
+        const isQueued = this.isFifo && this.queueMs > 0
+        if (!this.passes(peer.cut !== 'none') || !this.passes(false)) return
+        if (isQueued && this.#random.chance(0.5)) return
+        const result = peer.process === 'stopped' ? 'refused' : 'answered'
+        const queueMs = isQueued ? this.#random.int(0, this.queueMs) : 0
+        this.clock.schedule(this.roundTripMs + queueMs, () => end(result))
+      })
+    }
+    return () => void (isOpen = false)
+  }
+}
+
+/** One direction of a connection. A lost segment holds up all later ones, and its timer doubles. */
+class Direction {
+  retransmissions = 0
+  /** When it was last in backoff, after two losses in a row. */
+  stuckAt = -Infinity
+  readonly #line: ModelLine
+  readonly #isCut: () => boolean
+  #waiting: (() => void)[] = []
+
+  constructor(line: ModelLine, isCut: () => boolean) {
+    this.#line = line
+    this.#isCut = isCut
+  }
+
+  send(arrive: () => void): void {
+    if (this.#waiting.push(arrive) === 1) this.#transmit()
+  }
+
+  close(): void {
+    this.#waiting = []
+  }
+
+  #transmit(): void {
+    const { clock, roundTripMs } = this.#line
+    if (this.#waiting.length === 0) return
+    if (this.#line.passes(this.#isCut())) {
+      this.stuckAt = Math.min(this.stuckAt, clock.now)
+      this.retransmissions = 0
+      for (const arrive of this.#waiting.splice(0)) clock.schedule(roundTripMs / 2, arrive)
+      return
+    }
+    if (this.retransmissions > 0) this.stuckAt = Infinity
+    const timeoutMs = (RETRANSMIT_MS_MIN + roundTripMs) * 2 ** this.retransmissions
+    clock.schedule(Math.min(timeoutMs, RETRANSMIT_MS_MAX), () => {
+      this.retransmissions++
+      this.#transmit()
+    })
+  }
+}
+
+export class ModelLink {
+  readonly peer: ModelPeer
+  readonly sample: LinkSample
+  readonly #line: ModelLine
+  readonly #out: Direction
+  readonly #in: Direction
+  #pings = 0
+
+  constructor(line: ModelLine, peer: ModelPeer) {
+    const { clock, address: localAddress, roundTripMs } = line
+    this.peer = peer
+    this.#line = line
+    // Without acknowledgements neither direction advances.
+    const isCut = (): boolean => peer.cut !== 'none' || line.address !== localAddress
+    this.#out = new Direction(line, isCut)
+    this.#in = new Direction(line, isCut)
+    this.sample = {
+      peer: peer.id,
+      upAt: clock.now,
+      address: peer.address,
+      localAddress,
+      receivedBytes: 0,
+      receivedAt: clock.now,
+      roundTripMs,
+      unansweredSince: undefined,
+      patienceMs: 0,
+    }
+  }
+
+  get retransmissions(): number {
+    return this.#out.retransmissions
+  }
+
+  /** Whether TCP was in backoff so recently that no answer can have come since. */
+  get isStuck(): boolean {
+    const { clock, roundTripMs, address } = this.#line
+    const queueMs = Math.max(this.#line.queueMs, this.sample.patienceMs)
+    const stuckAt = Math.max(this.#out.stuckAt, this.#in.stuckAt)
+    return address !== this.sample.localAddress || clock.now - stuckAt <= roundTripMs + queueMs
+  }
+
+  /** Calls `read` when the process of the peer has it. */
+  send(read: () => void): void {
+    const { clock, queueMs } = this.#line
+    const whenRunning = (): void => {
+      if (this.peer.process === 'stalled') clock.schedule(50, whenRunning)
+      else read()
+    }
+    this.#out.send(() => clock.schedule(queueMs, whenRunning))
+  }
+
+  ping(): void {
+    const { clock, queueMs } = this.#line
+    if (this.#pings++ === 0)
+      Object.assign(this.sample, { unansweredSince: clock.now, patienceMs: queueMs })
+    this.send(() =>
+      this.receive(() => {
+        const isWaiting = --this.#pings > 0
+        this.sample.unansweredSince = isWaiting ? clock.now : undefined
+        this.sample.patienceMs = isWaiting ? Math.max(queueMs, this.#line.queueMs) : 0
+      }),
+    )
+  }
+
+  /** The peer sends a small message. */
+  receive(arrived = (): void => undefined): void {
+    this.#in.send(() => {
+      this.sample.receivedBytes += MESSAGE_BYTES
+      this.sample.receivedAt = this.#line.clock.now
+      arrived()
+    })
+  }
+
+  close(): void {
+    this.#out.close()
+    this.#in.close()
+  }
+}
