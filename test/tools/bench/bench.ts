@@ -63,6 +63,7 @@ import { convergenceWorkload } from './workloads/convergence.ts'
 import { bulkWorkload } from './workloads/bulk.ts'
 import { catchUpWorkload } from './workloads/catch-up.ts'
 import { repairWorkload } from './workloads/repair.ts'
+import { healingWorkload } from './workloads/healing.ts'
 import { sitesWorkload } from './workloads/sites.ts'
 import { sizeWorkload } from './workloads/size.ts'
 import { readsWorkload } from './workloads/reads.ts'
@@ -103,6 +104,7 @@ const WORKLOADS: readonly Workload[] = [
   expiryWorkload,
   latencyWorkload,
   sitesWorkload,
+  healingWorkload,
   startWorkload,
   redisWorkload,
   bulkWorkload,
@@ -253,7 +255,8 @@ async function main(): Promise<void> {
     repetitions: flags.profile === undefined ? flags.repetitions : 1,
     pinned: flags.pin && !flags.quick,
   }
-  const ofSites = !alone && workloads.includes(sitesWorkload) ? mongodb() : []
+  const hasSites = workloads.includes(sitesWorkload) || workloads.includes(healingWorkload)
+  const ofSites = !alone && hasSites ? mongodb() : []
   const systems = [hearsay, ...rivals, ...ofSites].map(({ name, version, durability }) => ({
     name,
     version,

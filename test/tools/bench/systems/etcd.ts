@@ -130,6 +130,11 @@ class EtcdNode implements Node {
     }
   }
 
+  async isLeader(): Promise<boolean> {
+    const status = await answerOf(await post(this.#socket, '/v3/maintenance/status', {}))
+    return status['leader'] === (status['header'] as Record<string, unknown>)['member_id']
+  }
+
   /** Whether it is in a group that has a leader. */
   async ready(): Promise<boolean> {
     try {

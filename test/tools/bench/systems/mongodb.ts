@@ -1,5 +1,5 @@
 /**
- * MongoDB: a replica set, set up to be as fast as it can be with a write on one disk. Only `sites` uses it.
+ * MongoDB: a replica set, set up to be as fast as it can be with a write on one disk. Only `sites` and `healing` use it.
  *
  * A secondary passes no write on, so each writer is a process at its node's site (`mongodb-writer.ts`), whose driver finds
  * the primary. A watch tails the oplog of its own node: a change stream would wait until a majority has the write.
@@ -122,6 +122,10 @@ class MongoNode implements Node {
       members: members.map((one, _id) => ({ _id, host: addressOf(one) })),
     }
     await this.#client.db('admin').command({ replSetInitiate: config })
+  }
+
+  async isLeader(): Promise<boolean> {
+    return (await this.hello())['isWritablePrimary'] === true
   }
 
   /** Waits until the server listens. */

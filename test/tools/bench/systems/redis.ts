@@ -3,8 +3,8 @@ import path from 'node:path'
 import { createClient } from '@redis/client'
 import { freePort } from '../../../harness/daemons.ts'
 import { Server, versionOf } from './server.ts'
-import { clusterOf, waitFor } from './system.ts'
-import type { Cluster, Node, System, Writer } from './system.ts'
+import { clusterOf, LOOPBACK, onLoopback, waitFor } from './system.ts'
+import type { Cluster, Host, Node, System, Writer } from './system.ts'
 
 const SOCKET = 's'
 
@@ -24,22 +24,27 @@ class RedisNode implements Node {
   readonly #server: Server
   #asking: Client | undefined
 
-  constructor(name: string, port: number, primary: number | undefined, fsync: string) {
+  constructor(name: string, host: Host, port: number, primary: string | undefined, fsync: string) {
     this.name = name
     this.writable = primary === undefined
-    const replica = primary === undefined ? {} : { '--replicaof': `127.0.0.1 ${primary}` }
-    this.#server = new Server('redis-server', (data) => ({
-      '--port': String(port),
-      '--unixsocket': path.join(data, SOCKET),
-      '--bind': '127.0.0.1',
-      '--dir': data,
-      '--save': '',
-      '--appendonly': 'yes',
-      '--appendfsync': fsync,
-      '--repl-diskless-sync-delay': '0',
-      '--notify-keyspace-events': 'K$',
-      ...replica,
-    }))
+    const replica = primary === undefined ? {} : { '--replicaof': primary }
+    this.#server = new Server(
+      'redis-server',
+      (data) => ({
+        '--port': String(port),
+        '--unixsocket': path.join(data, SOCKET),
+        '--bind': host.address,
+        '--protected-mode': 'no',
+        '--dir': data,
+        '--save': '',
+        '--appendonly': 'yes',
+        '--appendfsync': fsync,
+        '--repl-diskless-sync-delay': '0',
+        '--notify-keyspace-events': 'K$',
+        ...replica,
+      }),
+      host.wrap,
+    )
   }
 
   get pid(): number {
@@ -108,18 +113,19 @@ class RedisNode implements Node {
   }
 }
 
-async function open(count: number, fsync: string): Promise<Cluster> {
-  const primary = await freePort()
-  const nodes = [new RedisNode('primary', primary, undefined, fsync)]
-  for (let i = 1; i < count; i++) {
-    nodes.push(new RedisNode(`replica ${i}`, await freePort(), primary, fsync))
+async function openOn([first, ...others]: readonly Host[], fsync: string): Promise<Cluster> {
+  const port = await freePort()
+  const primary = `${first!.address} ${port}`
+  const nodes = [new RedisNode('primary', first!, port, undefined, fsync)]
+  for (const host of others) {
+    nodes.push(new RedisNode(`replica ${nodes.length}`, host, await freePort(), primary, fsync))
   }
   const cluster = await clusterOf(nodes, async () => {
     for (const node of nodes) await waitFor('redis', () => node.follows(), 30_000)
   })
   return {
     ...cluster,
-    join: async () => new RedisNode('newcomer', await freePort(), primary, fsync),
+    join: async () => new RedisNode('newcomer', LOOPBACK, await freePort(), primary, fsync),
   }
 }
 
@@ -131,13 +137,14 @@ export function redis(): System[] {
       name: 'redis',
       version,
       durability: 'in the memory of the primary; on its disk within a second (everysec)',
-      open: (count) => open(count, 'everysec'),
+      open: (count) => openOn(onLoopback(count), 'everysec'),
+      openOn: (hosts) => openOn(hosts, 'everysec'),
     },
     {
       name: 'redis, always',
       version,
       durability: 'on the disk of the primary (fsync)',
-      open: (count) => open(count, 'always'),
+      open: (count) => openOn(onLoopback(count), 'always'),
     },
   ]
 }

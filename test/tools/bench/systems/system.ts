@@ -29,6 +29,8 @@ export interface Node extends Metered {
   keys(): Promise<number | undefined>
   /** How many of these keys it lacks. Only a system that can roll back acknowledged writes has this. */
   lost?(keys: readonly string[]): Promise<number>
+  /** Absent where no node leads, or the first one always does. */
+  isLeader?(): Promise<boolean>
   /** Whether a copy that has all keys is also on its disk. Absent where that is always so. */
   isDurable?(): Promise<boolean>
   /** Stops it cleanly. */
@@ -74,7 +76,7 @@ export interface System {
   readonly root?: string
   /** Starts a fleet in which all nodes know each other. */
   open(count: number): Promise<Cluster>
-  /** The same, with one node on each host. Only systems that accept writes on every node have it. */
+  /** The same, with one node on each host. */
   openOn?(hosts: readonly Host[]): Promise<Cluster>
 }
 
