@@ -12,8 +12,14 @@
 import type { EngineContext } from '../../context/engine-context.ts'
 import { isTombstone } from '../../data-types/counter/item-state.ts'
 import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
-import { isExpiryRecordSubkey } from '../../data-types/keys/subkeys.ts'
+import {
+  expiresWithKeyIncarnation,
+  expiryRecordSubkey,
+  keyIncarnationIdOf,
+} from '../../data-types/incarnations/key-incarnation.ts'
+import { isExpiryRecordSubkey, userKeyOf } from '../../data-types/keys/subkeys.ts'
 import { fromBinaryString } from '../../dots/bytes.ts'
+import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Change } from '../../map/change.ts'
 
 /** The maximum number of keys that one log line lists. */
@@ -42,13 +48,22 @@ export class LostTtlExtensionDetector {
   logLostTtlExtensions(change: Change, forcedGcUpToMs: number): void {
     if (!change.subkeys.hasNonStringItems) return
     const keys = new Set<string>()
-    for (const item of change.removed) {
+    const ownExtensions = this.#findOwnExtensions(change)
+    // A value that arrives, is extended and is collected within one commit was never stored.
+    const removed =
+      ownExtensions.size === 0
+        ? change.removed
+        : [...change.removed, ...change.removalCauses.keys()]
+    for (const item of removed) {
       const remover = change.removalCauses.get(item)
       const isSuspect = remover === undefined ? item.ms <= forcedGcUpToMs : remover === 'collector'
-      if (!isSuspect || isExpiryRecordSubkey(item.key)) continue
-      const incarnation = change.replica.incarnations.of(item)
-      if (incarnation === undefined || incarnation.records === 0) continue
-      if (incarnation.deadline <= change.wall || this.#alreadyLogged.has(incarnation.name)) continue
+      if (!isSuspect || isExpiryRecordSubkey(item.key) || !expiresWithKeyIncarnation(item)) continue
+      const { records = 0, deadline = 0 } = change.replica.incarnations.of(item) ?? {}
+      const isExtended = records > 0 && deadline > change.wall
+      if (!isExtended && ownExtensions.size === 0) continue
+      const key = userKeyOf(item.key)
+      const name = expiryRecordSubkey(key, keyIncarnationIdOf(item))
+      if (!(isExtended || ownExtensions.has(name)) || this.#alreadyLogged.has(name)) continue
       // If a later write has replaced the item, no TTL extension was lost. A counter tombstone
       // counts as such a write only if this change adds it. One that was already stored is a
       // sibling of the item, not its successor.
@@ -57,8 +72,8 @@ export class LostTtlExtensionDetector {
         .filter((one) => !isTombstone(one) || change.added.has(one))
       if (isSupersededBy(item, successors)) continue
       if (this.#alreadyLogged.size >= REMEMBERED_MAX) this.#alreadyLogged.clear()
-      this.#alreadyLogged.add(incarnation.name)
-      keys.add(incarnation.key)
+      this.#alreadyLogged.add(name)
+      keys.add(key)
     }
     if (keys.size === 0) return
     this.#engine.count('extensionsLost', keys.size)
@@ -72,5 +87,15 @@ export class LostTtlExtensionDetector {
         'keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired, or clients deleted them while this one was away',
       fields: { code: 'EXTENSION_LOST', count: keys.size, keys: named },
     })
+  }
+
+  /** The internal keys of the unexpired expiry records that this daemon writes in `change`. The index lacks them so far. */
+  #findOwnExtensions(change: Change): Set<string> {
+    const names = new Set<string>()
+    for (const item of change.added) {
+      if (!isExpiryRecordSubkey(item.key) || item.deadline() <= change.wall) continue
+      if (peerHashOfActor(item.actor) === this.#engine.peerHash) names.add(item.key)
+    }
+    return names
   }
 }

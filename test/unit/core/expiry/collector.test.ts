@@ -166,6 +166,30 @@ describe('garbage collection', () => {
     assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
   })
 
+  for (const hasValue of [true, false]) {
+    it(`logs an extension that is lost in its own commit, of a value that ${hasValue ? 'was stored' : 'arrives in it'}`, () => {
+      const world = new ExpiryFixture(3, { hold: 1_000 })
+      const { fleet } = world
+      const [a, , paused] = world.nodes
+      if (hasValue) world.do(a, 'SET k v')
+      fleet.stop(paused)
+      // This write begins a commit when the node goes on, so all that follows shares the next.
+      world.do(paused, 'SET other v')
+      if (!hasValue) world.do(a, 'SET k v')
+      world.do(paused, 'EXPIRE k 100000')
+      world.do(a, 'EXPIRE k 1')
+      assert.ok(fleet.until(() => a.live.replica.siblings('k').length === 0, 2 * HOUR_MS))
+      fleet.pass(1_000)
+      fleet.resume(paused)
+      fleet.pass(ROUNDS_MS)
+      assert.equal(world.shows(paused, 'k'), '')
+      assert.deepEqual(
+        world.logged('EXTENSION_LOST').map(({ keys }) => keys),
+        [['k']],
+      )
+    })
+  }
+
   it('reports a lost TTL extension if a quorum freed the counter while the extending member was offline', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
