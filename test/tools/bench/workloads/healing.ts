@@ -22,7 +22,7 @@ import { NoWan, Wan } from '../wan.ts'
 
 const LINK = { delayMs: 0, loss: 0 }
 const WRITE_EVERY_MS = 200
-const OUTAGES_S = { quick: [2, 8], full: [2, 3, 4, 6, 8, 15, 25, 45, 90, 600] }
+const OUTAGES_S = { quick: [8, 4, 2], full: [600, 90, 45, 25, 15, 8, 6, 4, 3, 2] }
 /** Between two outages, so that a link counts as stable. Its random part keeps outages out of step with any timer. */
 const rest = (): Promise<void> => sleep(11_000 + Math.random() * 3_000)
 
@@ -96,7 +96,7 @@ function afterEach(begin: (roaming: RoamingDevice) => () => void): DeviceCase['m
 async function afterRestart(roaming: RoamingDevice, outages: readonly number[]): Promise<number[]> {
   const hub = roaming.hubs[0]!
   const seconds: number[] = []
-  for (const outage of outages.slice(-3)) {
+  for (const outage of outages.slice(0, 3)) {
     await rest()
     await hub.stop()
     await sleep(outage * 1_000)
@@ -106,7 +106,9 @@ async function afterRestart(roaming: RoamingDevice, outages: readonly number[]):
   return seconds
 }
 
-async function afterSilentDeath(roaming: RoamingDevice): Promise<number[]> {
+async function afterSilentDeath(roaming: RoamingDevice, outages: readonly number[]): Promise<number[]> {
+  // Not while the daemons of the other cases start.
+  await sleep(outages[0]! * 1_000)
   await rest()
   const other = await roaming.loseOwnHub()
   // Until a write waits.
