@@ -249,6 +249,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
     const current = this.#current
     const isBetter =
       current === undefined ||
+      this.#targets.isCutOff ||
       found.impairment === undefined ||
       impairmentSeverity(found.impairment) < impairmentSeverity(current.impairment)
     if (!isBetter || !found.link.isUp || this.#closing.signal.aborted) {

@@ -119,8 +119,9 @@ export class DialPolicy {
     if (!this.#isCutOff && !hasSlept) return false
     this.#localChangeAt = this.#now()
     this.#paths.refundBudget()
-    // What has answered on the old network may have been a captive portal.
+    // An answer on the old network no longer counts: its socket is dead, and it may have come from a captive portal.
     for (const { address } of this.#missing) this.#paths.hurry(address, 'down')
+    for (const [{ addresses }, dial] of this.#dials) dial.silent = new Set(addresses.map(pathOf))
     for (const { sample } of this.#links.values()) this.#paths.hurry(sample.address ?? '')
     return true
   }

@@ -32,7 +32,8 @@ export class LeafTargets implements Targets {
   /** Searches since a link was last stable. */
   #searches = 0
   #dueAt = -Infinity
-  #wasCutOff = true
+  /** Whether the leaf has no link that works, so that even an impaired member is better. */
+  isCutOff = true
 
   constructor(deps: LeafTargetsDeps) {
     this.#deps = deps
@@ -48,12 +49,12 @@ export class LeafTargets implements Targets {
 
   takeDueDials(most: number, isCutOff: boolean): { dials: Dial[]; nextAt: number } {
     const { now, candidates, uplink } = this.#deps
-    if (isCutOff !== this.#wasCutOff && uplink() !== undefined) {
+    if (isCutOff !== this.isCutOff && uplink() !== undefined) {
       // The path to its member has failed, or has returned.
       if (isCutOff) this.#dueAt = -Infinity
       else this.#endSearch(isCutOff)
     }
-    this.#wasCutOff = isCutOff
+    this.isCutOff = isCutOff
     if (this.#dial !== undefined || most < 1) return { dials: [], nextAt: Infinity }
     if (this.#untried === undefined && now() >= this.#dueAt) {
       this.#candidates = candidates()
@@ -100,14 +101,14 @@ export class LeafTargets implements Targets {
 
   #endSearch(isCutOff: boolean): void {
     this.#untried = undefined
-    this.#wasCutOff = isCutOff
+    this.isCutOff = isCutOff
     this.#scheduleSearch()
   }
 
   /** The jitter spreads the leaves of a member that has restarted. */
   #scheduleSearch(): void {
     const { now, random, uplink, tuning } = this.#deps
-    const isContent = uplink()?.isImpaired === false && !this.#wasCutOff
+    const isContent = uplink()?.isImpaired === false && !this.isCutOff
     const pauseMs = isContent
       ? tuning.moveAfterMs * (1 - random() / 2)
       : backoffMs(tuning, ++this.#searches + 1, random)

@@ -47,6 +47,17 @@ describe('the dial policy on a model network', function () {
       assert.ok(history.daemon.probes <= 30, `${history.daemon.probes} probes`)
     })
 
+    it(`does not let a ${role} wait for a handshake that it began at its last address`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1 })
+      const [hub] = history.peers
+      hub!.handshakeMs = 1_500
+      history.daemon.endLinkWith(hub!)
+      history.pass(1_100)
+      assert.equal(history.daemon.handshakes.get(hub!)?.length, 2)
+      hub!.handshakeMs = 10
+      history.unplug(3_000, true)
+    })
+
     it(`sends nothing new from a ${role} that is idle`, () => {
       const clock = new VirtualClock()
       const peers = [new ModelPeer(1)]
