@@ -318,19 +318,20 @@ export class CommandClients implements Observer {
     for (const name of keys) {
       const key = this.#key(name)
       const isExtended = key.mutations.some(({ item }) => item && isExpiryRecordSubkey(item.key))
-      // The mark of forced collections is one for all keys, so a client's delete can look like a loss (E17).
-      const isDeleted = key.mutations.some((one) => !one.isFreeing && one.supersedes.length > 0)
-      const collected = isDeleted ? [...this.#keys.values()] : [key]
-      const leaseEnd = isDeleted ? this.#causes.firstLeaseEnd : Infinity
-      const hasCause =
-        isExtended && this.#fleet.audit.excuses(this.#causesOfLoss(node, collected, leaseEnd))
+      const hasCause = isExtended && this.#fleet.audit.excuses(this.#causesOfAlarm(node, key))
       check(hasCause, 'false EXTENSION_LOST', () => `${node.id} names ${name}`)
       key.oracle.hasAlarm = true
     }
   }
 
-  /** Why one of these keys, or a register whose TTL ends at `leaseEnd`, may have been freed without some member. */
-  #causesOfLoss(node: SimNode, keys: readonly Key[], leaseEnd: number): Excuses {
+  /**
+   * Why the key may have been freed without some member. The mark of forced collections is one for all keys, and also rises when a
+   * member is forgotten or restored. So a client's delete can look like a loss (E17).
+   */
+  #causesOfAlarm(node: SimNode, key: Key): Excuses {
+    const isDeleted = key.mutations.some((one) => !one.isFreeing && one.supersedes.length > 0)
+    const keys = isDeleted ? [...this.#keys.values()] : [key]
+    const leaseEnd = isDeleted ? this.#causes.firstLeaseEnd : Infinity
     const { roster } = this.#fleet
     const { forgetting, hasAmnesia, hadWrongClock } = this.#causes
     const hasExpired =
@@ -339,10 +340,10 @@ export class CommandClients implements Observer {
       'extension-lost':
         keys.some(({ oracle }) => oracle.mayBeForced) ||
         leaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
-        (hasExpired && roster.removed.size + forgetting.size > 0),
+        ((hasExpired || isDeleted) && roster.removed.size + forgetting.size > 0),
       'format-1': hasExpired && keys.some(({ isOld }) => isOld),
       'unknown-outcome': keys.some(({ isInDoubt }) => isInDoubt),
-      'after-amnesia': hasExpired && hasAmnesia,
+      'after-amnesia': (hasExpired || isDeleted) && hasAmnesia,
       'wrong-clock': hasExpired && hadWrongClock,
     }
   }
