@@ -42,8 +42,12 @@ export function dryRunRestore(
     requireSameFleet(backup, cluster.id)
     const { counts: report, removed, keysNow } = await compareWithBackup(client, backup)
     const keys = new Set(removed.map(userKeyOf))
-    const old = await loadItems(backup.records(), (item) => keys.has(userKeyOf(item.key)))
-    const comparison = await KeyComparison.load(client, old, keys)
+    const old = await loadItems(
+      backup.records(),
+      (item) => keys.has(userKeyOf(item.key)),
+      backup.scratch,
+    )
+    const comparison = await KeyComparison.load(client, old, keys, backup.scratch)
     const listed = new Set<string>()
     for (const name of removed) {
       const key = userKeyOf(name)

@@ -56,10 +56,11 @@ export class KeyComparison {
     client: ControlClient,
     backup: Replica,
     keys: Iterable<string>,
+    scratch: string,
   ): Promise<KeyComparison> {
     const wanted = new Set([...keys].filter((key) => mayAccumulate(backup, key)))
     const records = wanted.size === 0 ? [] : snapshotRecords(client)
-    const now = await loadItems(records, (item) => wanted.has(userKeyOf(item.key)))
+    const now = await loadItems(records, (item) => wanted.has(userKeyOf(item.key)), scratch)
     return new KeyComparison(backup, now)
   }
 

@@ -79,7 +79,13 @@ export function restoreKeysFromBackup(
       progress.stop()
       removeHandler()
     }
-    const incomplete = await findIncompleteKeys(client, replica, skipped, existing === 'merge')
+    const incomplete = await findIncompleteKeys(
+      client,
+      replica,
+      skipped,
+      existing === 'merge',
+      backup.scratch,
+    )
     return {
       keys,
       present: run.skipped.exists,
@@ -95,6 +101,7 @@ async function findIncompleteKeys(
   backup: Replica,
   skipped: ReadonlySet<string>,
   isMerge: boolean,
+  scratch: string,
 ): Promise<IncompleteKey[]> {
   const isMerged = (key: string): boolean => {
     const [shown] = isMerge ? readVisibleValues(backup, key, Date.now()) : []
@@ -102,7 +109,7 @@ async function findIncompleteKeys(
   }
   const keys = [...keysWithPrefix(backup, '')].filter((key) => skipped.has(key) || isMerged(key))
   try {
-    const comparison = await KeyComparison.load(client, backup, keys)
+    const comparison = await KeyComparison.load(client, backup, keys, scratch)
     return keys.flatMap((key) => {
       const loss = comparison.lossOf(key)
       // What a merged key lacks now, a client has removed after the merge.
@@ -132,11 +139,12 @@ async function throwIfDaemonBehindBackup(client: ControlClient, backup: Backup):
 
 /** Loads the keys under a prefix into a replica. The whole backup is read and checked before the first value is written. */
 function loadBackupKeys(backup: Backup, prefix: string): Promise<Replica> {
-  return loadItems(backup.records(), (item) => {
+  const isWanted = (item: Item): boolean => {
     if (!userKeyOf(item.key).startsWith(prefix)) return false
     if (!KNOWN_KINDS.has(item.kind)) throw unknownTypeError(item)
     return true
-  })
+  }
+  return loadItems(backup.records(), isWanted, backup.scratch)
 }
 
 function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {
