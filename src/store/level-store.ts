@@ -339,7 +339,9 @@ class LevelStore implements Store, StoreSpace {
   }
 
   async settledBytes(): Promise<number> {
-    return (await tableBytes(this.#level)) + this.unflushedBytes
+    const bytes = await tableBytes(this.#level)
+    // The memtables have what the logs have.
+    return bytes + Number(this.#level.getProperty('leveldb.approximate-memory-usage'))
   }
 
   topLevelBytes(): number {

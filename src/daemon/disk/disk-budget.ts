@@ -24,6 +24,8 @@ const MiB = 1024 * 1024
 const MARGINS = { default: { writes: 0, peers: 1 / 4 }, named: { writes: -1 / 4, peers: -1 / 8 } }
 /** A store is measured for this long after its latest commit, because compactions follow that. */
 const ACTIVE_MS = 60_000
+/** A hub has thousands of stores. One whose size cannot matter yet is measured only this often. */
+const MEASURE = { everyMs: 5_000, bytesMin: MiB }
 const SWEEP_RETRY_MS = 30_000
 const DIP_MS = 3_000
 const STALL_POLL_MS = 50
@@ -56,8 +58,10 @@ interface Tenant {
   flushing: Promise<void> | undefined
   /** What commits have written since a `load` began that has not ended. */
   writtenBesideReader: number
+  unmeasuredBytes: number
   /** Monotonic times. */
   activeUntil: number
+  measuredAt: number
   sweepNotBefore: number
 }
 
@@ -107,7 +111,9 @@ export class DiskBudget {
       account: new StoreAccount(liveBytesOf(user.replica()), now),
       flushing: undefined,
       writtenBesideReader: 0,
+      unmeasuredBytes: 0,
       activeUntil: now + ACTIVE_MS,
+      measuredAt: -Infinity,
       sweepNotBefore: now,
     }
     this.#tenants.add(tenant)
@@ -132,7 +138,12 @@ export class DiskBudget {
     // Listing thousands of tables is worth it only if a compaction's files can decide anything.
     const isAmple = before.freeBytes > 4 * (this.#plan.workingBytes + this.#plan.garbageBytes)
     const now = performance.now()
-    const active = [...this.#tenants].filter(({ activeUntil }) => now < activeUntil)
+    const active = [...this.#tenants].filter(
+      ({ account, activeUntil, measuredAt, unmeasuredBytes }) => {
+        const mayMatter = !isAmple && account.settledBytes + unmeasuredBytes >= MEASURE.bytesMin
+        return measuredAt < activeUntil && (mayMatter || now >= measuredAt + MEASURE.everyMs)
+      },
+    )
     for (const tenant of active) await measureStore(tenant, !isAmple)
     const after = isAmple || active.length === 0 ? before : await measureVolume(this.#directory)
     this.#volume = after
@@ -256,6 +267,7 @@ export class DiskBudget {
   #onCommitted(tenant: Tenant, bytes: number): void {
     const { user, account } = tenant
     account.onCommitted(bytes, liveBytesOf(user.replica()), performance.now())
+    tenant.unmeasuredBytes += bytes
     this.#largestBatchBytes = Math.max(this.#largestBatchBytes, bytes)
     const { memtableBytes } = this.#plan
     // LevelDB fixes the size of a memtable when it opens a store, and the plan can change.
@@ -323,7 +335,7 @@ export class DiskBudget {
     const run = async (thorough: boolean): Promise<boolean> => {
       tenant.activeUntil = Infinity
       const isDone = await space.sweep({ thorough })
-      account.settledBytes = await space.settledBytes()
+      await measureStore(tenant, true)
       return isDone
     }
     try {
@@ -343,16 +355,20 @@ export class DiskBudget {
     tenant.activeUntil = performance.now() + ACTIVE_MS
     // A measurement in progress may have seen the old tables.
     await this.#measuring
+    tenant.measuredAt = -Infinity
     await this.measure()
   }
 }
 
-/** A store that is closed meanwhile keeps its figures. */
-async function measureStore({ user, account }: Tenant, listsFiles: boolean): Promise<void> {
+/** A store that is closed or has failed keeps its figures. */
+async function measureStore(tenant: Tenant, listsFiles: boolean): Promise<void> {
+  const { user, account } = tenant
+  tenant.measuredAt = performance.now()
+  tenant.unmeasuredBytes = 0
   const store = user.store()
   try {
-    const settledBytes = (await store?.space?.settledBytes()) ?? account.settledBytes
-    account.fileBytes = listsFiles && store ? await store.sizeBytes() : settledBytes
-    account.settledBytes = settledBytes
+    if (store?.space === undefined) return
+    const settledBytes = await store.space.settledBytes()
+    account.onMeasured(settledBytes, listsFiles ? await store.sizeBytes() : settledBytes)
   } catch {}
 }

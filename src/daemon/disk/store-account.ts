@@ -38,7 +38,7 @@ export class StoreAccount {
   #liveBytes: number
   /** The most that `#liveBytes` has been since the latest sweep. */
   #peakLiveBytes: number
-  /** What commits have made obsolete since the latest sweep began. Earlier runs may have left any amount. */
+  /** What commits have made obsolete since the latest sweep began. At first that can be all that earlier runs have left. */
   #obsoleteBytes = Infinity
   /** What the latest sweep has left beside the items, such as the change log. */
   #otherBytes = 0
@@ -49,6 +49,12 @@ export class StoreAccount {
   constructor(liveBytes: number, now: number) {
     this.#liveBytes = this.#peakLiveBytes = liveBytes
     this.#churn = { at: now, bytes: 0 }
+  }
+
+  onMeasured(settledBytes: number, fileBytes: number): void {
+    this.settledBytes = settledBytes
+    this.fileBytes = fileBytes
+    if (this.#obsoleteBytes === Infinity) this.#obsoleteBytes = settledBytes
   }
 
   onCommitted(writtenBytes: number, liveBytes: number, now: number): void {
