@@ -41,6 +41,9 @@ for (let seed = options.seed; seed < options.seed + options.seeds; seed++) {
     console.error(`${await fleet.report()}\nseed ${seed} FAILED:`, error)
     process.exitCode = 1
   } finally {
-    await fleet.close()
+    await fleet.close().catch((error: unknown) => {
+      console.error(error)
+      process.exitCode = 1
+    })
   }
 }
