@@ -204,6 +204,7 @@ class LevelStore implements Store, StoreSpace {
   /** Since the store was opened. */
   #committedBytes = 0
   unflushedBytes = 0
+  isDamaged = false
   /** The iterators of the loads in progress. */
   readonly #readers = new Set<{ close(): Promise<void> }>()
   #interruptions = 0
@@ -421,9 +422,13 @@ class LevelStore implements Store, StoreSpace {
   async *inspect(reportDamage: (what: string) => void): AsyncIterable<number> {
     this.#assertOpen()
     await this.#share.io(this.#flush)
+    const report = (what: string): void => {
+      this.isDamaged = true
+      reportDamage(what)
+    }
     yield* scanFilesForDamage(this.#directory, {
-      unreadable: reportDamage,
-      damaged: (name, fault) => reportDamage(`${name}: ${fault}`),
+      unreadable: report,
+      damaged: (name, fault) => report(`${name}: ${fault}`),
     })
   }
 

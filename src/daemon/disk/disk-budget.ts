@@ -308,7 +308,8 @@ export class DiskBudget {
         isTight &&
         (hasMuch || account.isQuiet(now)) &&
         account.garbageBytesMax > Math.max(account.settledBytes / 64, this.#plan.memtableBytes / 16)
-      if (!(account.isSweepDue(now) || isNeeded) || !this.#canSweep(tenant, now)) continue
+      if (!(account.isSweepDue(now) || isNeeded) || !this.#canSweep(tenant, now, isStalled))
+        continue
       if (account.garbageBytesMax > (chosen?.account.garbageBytesMax ?? 0)) chosen = tenant
     }
     if (chosen === undefined) return false
@@ -319,10 +320,16 @@ export class DiskBudget {
     return true
   }
 
-  #canSweep({ user, sweepNotBefore }: Tenant, now: number): boolean {
+  /** A sweep that does not fit fails the store for a moment, so only a stalled commit risks that. */
+  #canSweep({ user, account, sweepNotBefore }: Tenant, now: number, isStalled: boolean): boolean {
     const space = user.store()?.space
-    if (space === undefined || space.isBeingRead || now < sweepNotBefore) return false
-    return this.#volume.freeBytes > space.unflushedBytes + tableBytesOn(this.#volume)
+    if (space === undefined || space.isBeingRead || space.isDamaged || now < sweepNotBefore)
+      return false
+    const keptBytes = account.settledBytes - account.garbageBytesMin
+    const needed = isStalled
+      ? tableBytesOn(this.#volume)
+      : Math.min(keptBytes, this.#plan.compactionBytes)
+    return this.#volume.freeBytes > space.unflushedBytes + needed
   }
 
   /** Never rejects. */
