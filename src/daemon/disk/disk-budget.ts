@@ -299,8 +299,9 @@ export class DiskBudget {
     const now = performance.now()
     const { garbageBytes } = this.#plan
     const isTight = isStalled || this.#spareBytes < garbageBytes / 4
-    const hasMuch =
-      this.#sum((account) => account.garbageBytesMax) >= garbageBytes / (isStalled ? 4 : 2)
+    const hasMuch = isStalled
+      ? this.#sum((account) => account.garbageBytesMax) >= garbageBytes / 4
+      : this.#sum((account) => account.likelyGarbageBytes) >= garbageBytes / 2
     let chosen: Tenant | undefined
     for (const tenant of this.#tenants) {
       const { account } = tenant

@@ -40,6 +40,8 @@ export class StoreAccount {
   #peakLiveBytes: number
   /** What commits have made obsolete since the latest sweep began. At first that can be all that earlier runs have left. */
   #obsoleteBytes = Infinity
+  /** The part of that which is only assumed of earlier runs. */
+  #assumedBytes = 0
   /** What the latest sweep has left beside the items, such as the change log. */
   #otherBytes = 0
   /** Monotonic times: when garbage last grew notably, and since when it has been above the busy share. */
@@ -54,7 +56,7 @@ export class StoreAccount {
   onMeasured(settledBytes: number, fileBytes: number): void {
     this.settledBytes = settledBytes
     this.fileBytes = fileBytes
-    if (this.#obsoleteBytes === Infinity) this.#obsoleteBytes = settledBytes
+    if (this.#obsoleteBytes === Infinity) this.#obsoleteBytes = this.#assumedBytes = settledBytes
   }
 
   onCommitted(writtenBytes: number, liveBytes: number, now: number): void {
@@ -70,6 +72,12 @@ export class StoreAccount {
   /** LevelDB may have dropped some or all of this by itself. */
   get garbageBytesMax(): number {
     return Math.min(this.#obsoleteBytes, this.settledBytes)
+  }
+
+  /** Like `garbageBytesMax`, but of earlier runs only what is certain. */
+  get likelyGarbageBytes(): number {
+    const ofThisRun = Math.min(this.#obsoleteBytes - this.#assumedBytes, this.settledBytes)
+    return Math.max(ofThisRun, this.garbageBytesMin)
   }
 
   /** A sweep frees at least this much, however well the values compress. */
@@ -98,12 +106,13 @@ export class StoreAccount {
 
   /** Returns a function for a sweep that did not finish, which puts the garbage back on the account. */
   onSweepBegun(): () => void {
-    const [obsolete, peak] = [this.#obsoleteBytes, this.#peakLiveBytes]
-    this.#obsoleteBytes = 0
+    const [obsolete, assumed, peak] = [this.#obsoleteBytes, this.#assumedBytes, this.#peakLiveBytes]
+    this.#obsoleteBytes = this.#assumedBytes = 0
     this.#peakLiveBytes = this.#liveBytes
     this.#wastefulSince = Infinity
     return () => {
       this.#obsoleteBytes += obsolete
+      this.#assumedBytes = assumed
       this.#peakLiveBytes = Math.max(this.#peakLiveBytes, peak)
     }
   }

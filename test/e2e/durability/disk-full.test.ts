@@ -105,6 +105,12 @@ describe('a full disk', () => {
     }
     await a.client.put(bytes('small'), bytes('is there'))
     await a.restart()
+    // A check waits for the compaction in progress, which the filler would fail.
+    await until('the end of the compactions', async () => {
+      const before = tables(path.join(a.data, 'store')).join()
+      for (let count = 0; count < 2; count++) await a.client.verify()
+      return tables(path.join(a.data, 'store')).join() === before
+    })
     const filler = path.join(disk.dir, 'filler')
     fill(filler)
     // Enough space for overwrites, but too little for a second store.
