@@ -100,9 +100,11 @@ export async function sweepSteps(directory: string): Promise<SweepStep[]> {
 /**
  * Deletes the tables that a failed compaction has left, which LevelDB does only after an opening
  * that needs their space. Nobody may be writing a table. Tables that have changed since the time
- * `before` stay, so that this cannot hurt a process that has taken the lock since then.
+ * `before` stay, so that this cannot hurt a process that has taken the lock since then. Returns
+ * whether there were any.
  */
-export async function removeOrphanTables(directory: string, before = Infinity): Promise<void> {
+export async function removeOrphanTables(directory: string, before = Infinity): Promise<boolean> {
+  let hasRemoved = false
   const listed = await readTables(directory)
   for (const name of await readdir(directory)) {
     const number = /^(\d+)\.ldb$/.exec(name)?.[1]
@@ -113,8 +115,10 @@ export async function removeOrphanTables(directory: string, before = Infinity): 
       // LevelDB may still have the file mapped, and then an unlink alone frees nothing.
       await truncate(file)
       await unlink(file)
+      hasRemoved = true
     } catch (error) {
       if (errorCodeOf(error) !== 'ENOENT') throw error
     }
   }
+  return hasRemoved
 }

@@ -171,7 +171,7 @@ async function retryWithoutOrphans<T>(directory: string, open: () => Promise<T>)
     return await open()
   } catch (error) {
     if (!isDiskFullError(error)) throw error
-    await removeOrphanTables(directory, startedAt).catch(() => undefined)
+    if (!(await removeOrphanTables(directory, startedAt).catch(() => false))) throw error
     return open()
   }
 }
