@@ -252,7 +252,8 @@ class Libp2pLeafNetwork implements LeafNetwork {
       this.#targets.isCutOff ||
       found.impairment === undefined ||
       impairmentSeverity(found.impairment) < impairmentSeverity(current.impairment)
-    if (!isBetter || !found.link.isUp || this.#closing.signal.aborted) {
+    const isWanted = current === undefined || this.#targets.isSearching
+    if (!isBetter || !isWanted || !found.link.isUp || this.#closing.signal.aborted) {
       found.link.end('it is no better')
       throw new DialError('it is no better.')
     }

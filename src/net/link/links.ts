@@ -215,8 +215,7 @@ export class Links {
   /** Moves the link to the connection of a peer that has reconnected, as soon as the old one has failed a ping. */
   async #yieldIfSilent(state: PeerState, connection: Connection): Promise<void> {
     const { link } = state
-    if (link?.hasFailureDetector !== true || !this.#isReconnection(connection, link.connection))
-      return
+    if (link?.hasFailureDetector !== true || !this.#isRedial(connection, link.connection)) return
     const { roundTripMs, unansweredSince = Infinity } = link.sampleProgress()
     const timeoutMs = answerTimeoutMs(roundTripMs)
     const isOverdue = performance.now() - unansweredSince > timeoutMs
@@ -232,8 +231,19 @@ export class Links {
    * connection, even if that still looks open here.
    */
   #isReconnection(newer: Connection, older: Connection): boolean {
-    const [newerAt = 0, olderAt = 0] = [newer, older].map((one) => this.#openedAt.get(one))
-    return newerAt - olderAt > SIMULTANEOUS_DIAL_MS
+    return this.#msBetween(older, newer) > SIMULTANEOUS_DIAL_MS
+  }
+
+  /** Two connections that the peer has dialled are no simultaneous dial, however young the first is. */
+  #isRedial(newer: Connection, older: Connection): boolean {
+    const areInbound = newer.direction === 'inbound' && older.direction === 'inbound'
+    return (
+      this.#msBetween(older, newer) > (areInbound ? this.#tuning.settleMs : SIMULTANEOUS_DIAL_MS)
+    )
+  }
+
+  #msBetween(older: Connection, newer: Connection): number {
+    return (this.#openedAt.get(newer) ?? 0) - (this.#openedAt.get(older) ?? 0)
   }
 
   onConnectionClosed(connection: Connection): void {
@@ -263,7 +273,7 @@ export class Links {
       const old = state.link?.connection
       state.link?.end('the peer connected again')
       // The leader has given it up. If it stayed open here, gossip would go on using it.
-      if (old !== undefined && this.#isReconnection(connection, old))
+      if (old !== undefined && this.#isRedial(connection, old))
         old.abort(new Error('the peer connected again'))
       const link = this.#createLink(peer, state, connection)
       link.accept(stream)

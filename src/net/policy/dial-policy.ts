@@ -142,7 +142,9 @@ export class DialPolicy {
   onDialConnected(dial: Dial, address: string): void {
     const endpoint = pathOf(address)
     this.#dials.get(dial)?.silent.delete(endpoint)
-    this.#onAnswer(endpoint, 0)
+    // The dial may be older than the ping of a stalled link, and prove only that the round trip has grown.
+    const isOfLink = [...this.#links.values()].some(({ sample }) => sample.address === endpoint)
+    if (!isOfLink) this.#onAnswer(endpoint, 0)
   }
 
   /** Does nothing for a dial that was cancelled. */

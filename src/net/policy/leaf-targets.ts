@@ -39,6 +39,11 @@ export class LeafTargets implements Targets {
     this.#deps = deps
   }
 
+  /** A search ends when the old link works again. A member that answers after that is not adopted. */
+  get isSearching(): boolean {
+    return this.#untried !== undefined
+  }
+
   /** The link is lost, or its member has reported on its health. `lost` is the address of that member, with its peer id. */
   onUplinkChanged(wasStable: boolean, lost?: string): void {
     if (wasStable) this.#searches = 0

@@ -224,6 +224,15 @@ describe('the link manager', () => {
       assert.deepEqual(net.fates(), ['the peer connected again', 'linked'])
     })
 
+    it('closes a young connection too, if the peer has dialled both', async () => {
+      const inbound = (): MemoryConnection =>
+        Object.assign(new MemoryConnection(), { direction: 'inbound' })
+      await net.peerOpens(net.connect(undefined, inbound()))
+      await time.pass(TUNING.settleMs + 1)
+      await net.peerOpens(net.connect(undefined, inbound()))
+      assert.deepEqual(net.fates(), ['the peer connected again', 'linked'])
+    })
+
     it('times out if the initiating peer opens no stream, and restarts that timeout at each new connection', async () => {
       net.connect()
       await time.pass(1_000)

@@ -106,7 +106,10 @@ async function afterRestart(roaming: RoamingDevice, outages: readonly number[]):
   return seconds
 }
 
-async function afterSilentDeath(roaming: RoamingDevice, outages: readonly number[]): Promise<number[]> {
+async function afterSilentDeath(
+  roaming: RoamingDevice,
+  outages: readonly number[],
+): Promise<number[]> {
   // Not while the daemons of the other cases start.
   await sleep(outages[0]! * 1_000)
   await rest()

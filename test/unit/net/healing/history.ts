@@ -78,6 +78,7 @@ export class History {
       'stopped hub': () => this.stopPeers(this.#drawOutageMs()),
       refusal: () => this.refuse(),
       'slow line': () => this.slowDown(),
+      'longer round trip': () => this.lengthenRoundTrip(),
       'stalled peer': () => this.stall(),
       windows: () => this.passHotspots(),
     }
@@ -157,7 +158,11 @@ export class History {
     this.pass(4 * MINUTE_MS)
     for (const [peer, times] of this.daemon.handshakes) {
       const { length } = times.filter((at) => at > began)
-      assert.ok(length <= 20, `${length} handshakes with ${peer.address} in five minutes`)
+      // A search of a leaf reaches its hub by the roster and by its ticket.
+      assert.ok(
+        length <= (this.setting.role === 'leaf' ? 30 : 15),
+        `${length} handshakes with ${peer.address} in five minutes`,
+      )
     }
     const perPeer = (this.daemon.probes - probes) / this.peers.length
     // A probe of a peer that never had a link may end before a distant answer.
@@ -181,6 +186,20 @@ export class History {
         this.pass(this.#random.int(1_000, 10_000))
       }
       Object.assign(line, { loss: 0, queueMs: 0 })
+    })
+  }
+
+  /** All at once, as when a vehicle falls back to a satellite. */
+  lengthenRoundTrip(): void {
+    const { line } = this.daemon
+    this.#assertKeepsLinks(true, () => {
+      line.roundTripMs = this.#random.int(Math.max(1_000, line.roundTripMs), 4_900)
+      this.pass(this.#random.int(5_000, 60_000))
+      // No packet overtakes an earlier one.
+      while (line.roundTripMs > this.setting.roundTripMs) {
+        line.roundTripMs = Math.max(this.setting.roundTripMs, line.roundTripMs - 50)
+        this.pass(100)
+      }
     })
   }
 

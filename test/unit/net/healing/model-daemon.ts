@@ -81,11 +81,14 @@ export class ModelDaemon {
     if (role === 'leaf') {
       return new LeafTargets({
         ...shared,
-        candidates: () =>
-          shuffled(peers, shared.random)
+        // The last one is the address of its ticket.
+        candidates: () => [
+          ...shuffled(peers, shared.random)
             .filter(({ id }) => !this.links.has(id))
             .slice(0, LEAF_CANDIDATES)
             .map(({ address, id }) => [`${address}/p2p/${id}`]),
+          [peers[0]!.address],
+        ],
         uplink: () => (this.links.size > 0 ? { isImpaired: false } : undefined),
         searchFailed: () => undefined,
       })
@@ -196,7 +199,9 @@ export class ModelDaemon {
       if (result !== 'answered') return fail(result)
       this.#policy.onDialConnected(dial, address)
       this.#stepSoon()
-      this.#handshake(peer, (isAccepted) => (isAccepted ? end({ peer: peer.id }) : fail('refused')))
+      this.#handshake(peer, (isAccepted) =>
+        isAccepted && this.#wants(peer) ? end({ peer: peer.id }) : fail('refused'),
+      )
     })
     clock.schedule(tuning.dialTimeoutMs, () => fail('timed out'))
     this.#cancel.set(dial, () => {
@@ -215,6 +220,11 @@ export class ModelDaemon {
       if (peer.cut === 'none' && this.line.address === address && peer.process !== 'stalled')
         done(peer.process === 'running')
     })
+  }
+
+  #wants({ id }: ModelPeer): boolean {
+    const targets = this.#targets
+    return targets instanceof MemberTargets || (!this.links.has(id) && targets.isSearching)
   }
 
   #adopt(peer: ModelPeer): void {
