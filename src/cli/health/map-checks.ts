@@ -50,7 +50,7 @@ export const link: Check = {
     const why = withFullStop(sanitizeForTerminal(leaf?.failure ?? 'the first dial has not ended'))
     return (
       `This leaf has no member: ${why} It serves what it has, and keeps dialling. ` +
-      'Check the network, and that a member runs.'
+      'Check the network, and that a member runs. If a member refuses it, run "hearsay doctor" there.'
     )
   },
   note({ leaf }) {
