@@ -131,15 +131,14 @@ class Trial {
         truncateSync(this.#foreignFile, Math.max(0, statSync(this.#foreignFile).size - left))
         return `${left} bytes left, ${describe([...(await writing), ...(await this.#load(account, 1 / 8))])}`
       }
-      default: {
-        step satisfies 'kill'
+      case 'kill': {
         const writing = random.chance(0.5) ? this.#overwriteAll() : this.#load(account, 1 / 2)
         await sleep(random.int(0, 2_000))
         await this.#daemon.kill()
         await writing
-        return 'done'
       }
     }
+    return 'done'
   }
 
   #shape(): Shape {
