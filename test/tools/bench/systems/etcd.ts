@@ -70,7 +70,8 @@ class EtcdNode implements Node {
         '--initial-cluster': initialCluster,
         '--initial-cluster-state': 'new',
       }),
-      host.wrap,
+      // The default from 3.5 on. Without it, a member that returns forces an election.
+      [...host.wrap, 'env', 'ETCD_PRE_VOTE=true'],
     )
   }
 
