@@ -60,8 +60,14 @@ describe('a running daemon', () => {
     const [log, data] = [new CollectedLog(), new MemoryData()]
     const pubsubPayloads: string[] = []
     const network: { handlers?: TransportHandlers; isClosed?: true } = {}
+    let onListening: () => void
+    const listening = new Promise<void>((resolve) => (onListening = resolve))
     const additions: Partial<FleetTransport> = {
-      start: (handlers) => Promise.resolve(void (network.handlers = handlers)),
+      start: (handlers) => {
+        network.handlers = handlers
+        onListening()
+        return listening
+      },
       close: () => turns().then(() => void (network.isClosed = true)),
       publishPubsub: (bytes) => void pubsubPayloads.push(Buffer.from(bytes).toString()),
       addressBookEntries: () => [],
@@ -119,6 +125,7 @@ describe('a running daemon', () => {
       pubsubPayloads,
       fatal,
       start: () => daemon.start({ ...map, transport, membership }),
+      listening,
       meetCopy: () => network.handlers?.duplicateIdentity?.('/memory/copy', true),
       /** What is still open. */
       open: () => [
@@ -223,8 +230,9 @@ describe('a running daemon', () => {
   })
 
   it('fails to start, and leaves nothing open, if it detects another process with the same identity during startup', async () => {
-    const { start, meetCopy, fatal, open, files } = await assemble()
+    const { start, listening, meetCopy, fatal, open, files } = await assemble()
     const starting = start()
+    await listening
     meetCopy()
     await assert.rejects(starting, { code: 'DUPLICATE_IDENTITY' })
     assert.deepEqual([fatal, open(), files()], [[], [], []])
