@@ -245,13 +245,17 @@ export class MemberTargets implements Targets {
       now + RECONSIDER_MS,
       this.#beginFallbackRound(now, dials),
     )
+    const waiting: Target[] = []
     for (const target of this.#targetsByPriority(exploring)) {
       const { peer = '' } = target
       const dueAt = Math.max(target.dueAt, this.#paused.get(peer) ?? 0, this.#pruned.get(peer) ?? 0)
       if (dueAt > now) nextAt = Math.min(nextAt, dueAt)
-      else if (this.#dialling < PARALLEL_DIALS_MAX && dials.length < most)
-        dials.push(this.#dial(target))
+      else if (most < Infinity) waiting.push(target)
+      else if (this.#dialling < PARALLEL_DIALS_MAX) dials.push(this.#dial(target))
     }
+    // Scarce dials go in turn. By priority, a few dead bootstrap addresses would take them all.
+    waiting.sort((a, b) => a.dueAt - b.dueAt)
+    for (const target of waiting.slice(0, most)) dials.push(this.#dial(target))
     return { dials, nextAt: Math.min(nextAt, this.#beginSearchRound(now, dials)) }
   }
 

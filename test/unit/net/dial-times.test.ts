@@ -328,6 +328,15 @@ describe('the dial loop', () => {
       )
     })
 
+    it('takes its turn among dead bootstrap addresses that use up the budget', async () => {
+      know(P)
+      const dead = [2, 3, 4, 5, 6, 7].map((port) => `${at(port)}/p2p/${peerId(port)}`)
+      start(dead, { dialBackoffMaxMs: 1_000 }, { isSilent: (address) => dead.includes(address) })
+      await dialsWithin(30_000)
+      const dialled = await peersWithin(MINUTE_MS)
+      assert.ok(dialled.includes(P) && dialled.length < 100, dialled.join())
+    })
+
     it('counts a short-lived link as a failure, even if the peer dialled', async () => {
       const dialler = start()
       know(P)

@@ -5,6 +5,8 @@ import type { MemberTargetsDeps } from '../../../src/net/policy/member-targets.t
 
 export interface MemberDiallerDeps extends Omit<MemberTargetsDeps, 'changed' | 'now' | 'random'> {
   dial: (addresses: string[]) => Promise<string>
+  /** Where nothing accepts the socket of a dial. */
+  isSilent?: (address: string) => boolean
 }
 
 export type MemberDialler = MemberTargets & { stop(): void }
@@ -18,7 +20,6 @@ const HEALTHY = {
   isSpared: true,
 }
 
-/** Something accepts each socket, so a dial that fails is a refusal. */
 export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps): MemberDialler {
   const changed = (): void => dialler.onTargetsChanged()
   const targets = new MemberTargets(bootstrap, { ...deps, ...REAL_ENVIRONMENT, changed })
@@ -27,7 +28,7 @@ export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps)
     { ...deps.tuning, isMetered: false },
     {
       dial: (addresses, { connected }) => {
-        addresses.forEach(connected)
+        addresses.filter((one) => deps.isSilent?.(one) !== true).forEach(connected)
         return deps.dial(addresses)
       },
       links: () =>
