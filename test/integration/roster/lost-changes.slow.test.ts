@@ -237,6 +237,10 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
 
   it('a removed hub changes nothing', async () => {
     const site = await fleet.join({ name: 'site' }, await anyPort())
+    // Nobody dials a removed hub, so it hears of its removal only where it can dial.
+    await until('the address of the site', () =>
+      hub.membership.known().some(({ addresses }) => addresses.length > 0),
+    )
     await backUp()
     assert.equal((await takeOver()).code, 0)
     const next = await fleet.restart('new', {
