@@ -162,4 +162,10 @@ export async function linked(daemons: readonly TestDaemon[]): Promise<void> {
   }
 }
 
+/** The `wrap` of a daemon whose wall clock is ahead by the milliseconds in `file`: see `moved-clock.ts`. */
+export function clockMovedBy(file: string): string[] {
+  const preload = path.join(import.meta.dirname, 'moved-clock.js')
+  return ['env', `CLOCK_OFFSET_FILE=${file}`, `NODE_OPTIONS=--import=${preload}`]
+}
+
 export const bytes = (text: string): Uint8Array => Buffer.from(text)

@@ -9,13 +9,15 @@ import path from 'node:path'
 
 import { resolveConfig } from '../../../src/config/resolve.ts'
 import { Home } from '../../harness/cli.ts'
-import { PROJECT_ROOT, useFleet } from '../../harness/daemons.ts'
+import { clockMovedBy, PROJECT_ROOT, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { VERSIONS } from './releases.ts'
 import { surfaceOf } from './surface.ts'
 import type { Surface } from './surface.ts'
 
 const RELEASES = path.join(PROJECT_ROOT, 'test/compat/released')
+const HOUR_MS = 3_600_000
+const YEAR_MS = 365 * 24 * HOUR_MS
 
 for (const version of VERSIONS)
   describe(`compatibility with release ${version}:`, () => describeRelease(version))
@@ -30,6 +32,16 @@ function describeRelease(version: string): void {
   }
   const kept = (name: string): string => path.join(RELEASES, version, name)
   const map = readFileSync(kept('map.jsonl'), 'utf8')
+  const recordedAt = Number(/"ms":(\d+)/.exec(map)![1])
+  /**
+   * A daemon whose clock shows a time after the recording. Stored data ages: when a counter's tombstone expires, an export
+   * shows another dot for it. With the real clock, the results would depend on the day of the run.
+   */
+  const daemonAfter = (ageMs: number): Promise<TestDaemon> => {
+    const clock = path.join(fleet().dir, 'clock')
+    writeFileSync(clock, String(recordedAt + ageMs - Date.now()))
+    return fleet().create({ settings: { networkKey: networkKey() }, wrap: clockMovedBy(clock) })
+  }
 
   it('its whole public interface still exists', async () => {
     const was = JSON.parse(readFileSync(kept('surface.json'), 'utf8')) as Surface
@@ -49,7 +61,7 @@ function describeRelease(version: string): void {
   })
 
   it('its data directory opens completely, with the same peer id', async () => {
-    const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
+    const daemon = await daemonAfter(HOUR_MS)
     cpSync(kept('data'), daemon.data, { recursive: true })
     await daemon.start()
     assert.equal(await exported(daemon), map)
@@ -58,8 +70,15 @@ function describeRelease(version: string): void {
     assert.deepEqual(new Set(writers), new Set([daemon.peerId]))
   })
 
+  it('its data directory has the same values ten years later', async () => {
+    const daemon = await daemonAfter(10 * YEAR_MS)
+    cpSync(kept('data'), daemon.data, { recursive: true })
+    await daemon.start()
+    assert.deepEqual(values(await exported(daemon)), values(map))
+  })
+
   it('its stored keys accept new TTLs after the upgrade to storage format 2', async () => {
-    const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
+    const daemon = await daemonAfter(HOUR_MS)
     cpSync(kept('data'), daemon.data, { recursive: true })
     await daemon.start()
     const expiresAt = Date.UTC(2300, 0, 1)
@@ -73,7 +92,7 @@ function describeRelease(version: string): void {
 
   it('its backup is restored completely, and is not changed', async () => {
     const before = filesOf(kept('backup'))
-    const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
+    const daemon = await daemonAfter(HOUR_MS)
     const home = new Home()
     try {
       await home.ok('restore', kept('backup'), '--data', daemon.data)

@@ -9,7 +9,7 @@ import path from 'node:path'
 import { connect } from '../../../src/client/index.ts'
 import { appended, numbered, receiptsIn, valuesIn } from '../../harness/appended.ts'
 import { finished, Home } from '../../harness/cli.ts'
-import { bytes, PROJECT_ROOT, until, useFleet } from '../../harness/daemons.ts'
+import { bytes, clockMovedBy, PROJECT_ROOT, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 
 describe('append with real daemon processes', () => {
@@ -158,10 +158,7 @@ describe('append with real daemon processes', () => {
 
   it('generates unique, ascending keys even if the clock is reset to 1970', async () => {
     const file = path.join(fleet().dir, 'clock')
-    const preload = path.join(PROJECT_ROOT, 'dist/test/harness/moved-clock.js')
-    const daemon = await fleet().start({
-      wrap: ['env', `CLOCK_OFFSET_FILE=${file}`, `NODE_OPTIONS=--import=${preload}`],
-    })
+    const daemon = await fleet().start({ wrap: clockMovedBy(file) })
     const map = await connect({ socket: daemon.socket })
     await map.append('out/', ['a', 'b'])
     for (const value of ['c', 'd']) {

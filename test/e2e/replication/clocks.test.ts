@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { rawRequest } from '../../harness/control.ts'
-import { bytes, linked, PROJECT_ROOT, until, useFleet } from '../../harness/daemons.ts'
+import { bytes, clockMovedBy, linked, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { hearsay } from '../../harness/hearsay.ts'
 
@@ -20,9 +20,8 @@ describe('wall clocks:', () => {
     const file = path.join(fleet().dir, `clock-${fleet().daemons.length}`)
     const set = (ms: number): void => writeFileSync(file, String(ms))
     set(offsetMs)
-    const preload = path.join(PROJECT_ROOT, 'dist/test/harness/moved-clock.js')
     const daemon = await fleet().start({
-      wrap: ['env', `CLOCK_OFFSET_FILE=${file}`, `NODE_OPTIONS=--import=${preload}`],
+      wrap: clockMovedBy(file),
       // A comparison counts as fresh for three times as long, which is much longer than anything here takes.
       settings: { bootstrap, repair: { interval: '20s' } },
     })
