@@ -93,11 +93,12 @@ export class PeerView {
     return true
   }
 
-  /** Whether it is plausible by the local counters alone. That raises no doubt, and starts no timeout. */
-  isContextNear(change: Change): boolean {
-    return [...this.#uncheckedActors].every(
-      (actor) => this.#maxCounters.get(actor)! <= change.maxSeenCounter(actor) + PLAUSIBLE_JUMP_MAX,
-    )
+  /**
+   * Whether the peer's highest counter for `actor` is plausible by the local counters alone. That
+   * raises no doubt, and starts no timeout.
+   */
+  isMaxCounterNear(change: Change, actor: ActorId): boolean {
+    return (this.#maxCounters.get(actor) ?? 0) <= change.maxSeenCounter(actor) + PLAUSIBLE_JUMP_MAX
   }
 
   /** The peer's wall-clock time. */

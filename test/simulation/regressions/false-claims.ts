@@ -17,6 +17,21 @@ export const FALSE_CLAIMS: Regression[] = [
     ]),
   ],
   [
+    'a delete covers the old value of one writer while the context of another is in doubt (R3, R15)',
+    formedScenario(2, { nodes: 3, endMs: 60_000 }, [
+      [0, 0, write(1, put(2, 4))],
+      [1, 1_000, { do: 'flipContext', node: 2, bit: 25, ms: 60_000 }],
+      [2, 2_000, { do: 'only', online: [1, 2] }],
+      [3, 2_100, write(2, put(1, 4))],
+      [4, 4_000, { do: 'only', online: [2] }],
+      [5, 5_000, write(2, put(1, 5))],
+      [6, 7_000, { do: 'only', online: [0, 2] }],
+      [7, 20_000, { do: 'leave', node: 2 }],
+      [8, 20_100, { do: 'session', session: 0, node: 0 }],
+      [9, 21_000, write(0, remove(1))],
+    ]),
+  ],
+  [
     'a flipped bit in a peer’s causal context does not delete later writes (R15)',
     scenario(562, { nodes: 3, endMs: 40_000 }, [
       [18, 3_069, write(0, put(1, 0))],

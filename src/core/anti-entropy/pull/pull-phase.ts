@@ -78,7 +78,7 @@ export class PullPhase {
   /** What stays known of the delivered keys if the dead dots are not taken. */
   readonly #evidence = new UnfinishedPull()
   /** The responder's dots that `#evidence` gets with the next chunk: it changes only within a commit. */
-  readonly #unrecordedContext: [ActorId, Intervals][] = []
+  readonly #unrecordedContext = new Map<ActorId, Intervals>()
   /**
    * The chunks that wait to be committed together. `bytes` is their memory use; the times are
    * monotonic.
@@ -165,7 +165,7 @@ export class PullPhase {
       const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
       if (lacking.length === 0) continue
       this.missingDots.set(actor, lacking)
-      this.#unrecordedContext.push([actor, theirs])
+      this.#unrecordedContext.set(actor, theirs)
     }
     host.onMissingDotsKnown(new Map(this.missingDots), !pull.hasMoreBuckets)
     if (this.#options.isPaused) {
@@ -273,11 +273,15 @@ export class PullPhase {
   }
 
   #recordEvidence(change: Change, ranges: readonly DotRange[]): void {
-    // A corrupt context would make values look replaced that the peer never had (R15 far-range).
-    if (this.#unrecordedContext.length > 0 && !this.#peerView.isContextNear(change)) return
-    for (const [actor, seen] of this.#unrecordedContext.splice(0))
+    for (const [actor, seen] of this.#unrecordedContext) {
+      // A corrupt counter would make values look replaced that the peer never had (R15 far-range).
+      if (!this.#peerView.isMaxCounterNear(change, actor)) continue
       this.#evidence.addDots('seen', actor, seen)
-    change.replica.unfinishedPulls.addChunk(change, this.#evidence, groupRangesByActor(ranges))
+      this.#unrecordedContext.delete(actor)
+    }
+    const recorded = ranges.filter(({ actor }) => !this.#unrecordedContext.has(actor))
+    if (recorded.length > 0)
+      change.replica.unfinishedPulls.addChunk(change, this.#evidence, groupRangesByActor(recorded))
   }
 
   /** Whatever is taken from the peer may be the effect of any of its writes (O6 exact-watermarks). */
