@@ -82,6 +82,8 @@ export interface RepairHost extends PeerReportChecks {
   /** The hash of this daemon's peer id, which is part of each of its actor ids. */
   peerHash: string
   staging: StagingMemory
+  /** `order.wait` */
+  orderWaitMs: number
   /**
    * How long a pull may buffer its chunks in order to commit them together. If negative, each chunk
    * is committed on arrival.

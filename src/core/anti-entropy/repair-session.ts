@@ -233,6 +233,12 @@ export class RepairSession {
     this.#channel.postpone('another pull has delivered its changes')
   }
 
+  /** Aborts the session because the peer no longer delivers. */
+  breakOff(reason: string, now: Now): void {
+    this.#pullPhase?.commitBufferedChunksIfTooSlow()
+    this.fail(reason, now)
+  }
+
   /** Aborts the session. Everything that was committed stays. */
   fail(reason: string, now: Now): void {
     this.#channel.now = now

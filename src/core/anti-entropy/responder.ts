@@ -269,7 +269,7 @@ export class Responder {
     this.hasSkippedGossip = false
     const order = initiator && {
       ...buildWatermarkResponse(replica, this.#host.peerHash, initiator, pull),
-      isAtomic: pull.tryPlanAtomicPull(),
+      ...pull.tryPlanAtomicPull(),
     }
     this.#host.send('pullOpen', { ...pull.buildContextDiffMessage(), ...(order && { order }) })
     this.#endPullIfDone()

@@ -155,7 +155,7 @@ export class PeerLinks implements Component {
     this.handshake.resolveHelloWaiters(peer, false)
     this.#catchUp.onPeerDisconnected(peer, this.#engine.replica.context)
     if (peer.hello !== undefined) this.#engine.completeness.onPeerLost(this.#engine.now().wall)
-    peer.session?.fail('the link was lost', this.#engine.now())
+    peer.session?.breakOff('the link was lost', this.#engine.now())
     this.#deps.lifeCycle.onLinkDown(peer, silentMs)
     this.#updateRequestedInterval()
     this.#engine.clock.removePeer(peerId)
@@ -250,7 +250,7 @@ export class PeerLinks implements Component {
       if (now.mono >= peer.responder.expiresAt) peer.responder.dropTimedOutPull()
       if (peer.session !== undefined) {
         const isStuck = now.mono - peer.session.lastActivityAt >= sessionTimeout
-        if (isStuck) peer.session.fail('no progress', now)
+        if (isStuck) peer.session.breakOff('no progress', now)
       } else if (now.mono >= peer.nextDigestAt) {
         this.#deps.sessions.startDigestExchange(peer)
       }

@@ -247,6 +247,7 @@ export class RepairSessions {
       hash: options.hash,
       peerHash: this.#engine.peerHash,
       staging: this.#engine.staging,
+      orderWaitMs: holdBackTimeoutMs(options.settings),
       bufferingBudgetMs: this.#stagingTimeLeftMs(peer),
       get divergenceListener() {
         return peer.complete ? reader?.divergence : undefined
@@ -328,6 +329,7 @@ export class RepairSessions {
     peer.fullReplicaPause.onDigestsCompared(theirs, replica, now.mono)
     const isPaused = peer.fullReplicaPause.phase === 'reached' && !contextsEqual
     const hasAll = contextsEqual || (isPaused && !peer.mayHaveUnpulledDots(replica.context))
+    if (hasAll) this.#abortedStagingMs.delete(peer.id)
     const plan = peer.planSessionFromDigest(theirs, comparison, now, options.sizes.fill)
     const asOf = hasAll ? this.#syncedAsOfAfterPull(peer, startedAt) : undefined
     if (asOf !== undefined) completeness.markFullySyncedAsOf(asOf)

@@ -61,7 +61,7 @@ export function buildWatermarkResponse(
     differingActors,
     omitsSkippedItems,
   }: { differingActors: Iterable<ActorId>; omitsSkippedItems: boolean },
-): Omit<OrderAnswer, 'isAtomic'> {
+): Omit<OrderAnswer, 'isAtomic' | 'atomicBytes'> {
   const { state } = replica.watermarks
   const actors = new Set([...differingActors, ...initiator.marks.keys(), ...state.marks.keys()])
   const { isVerified } = state
@@ -137,6 +137,8 @@ function hasGapUpTo(change: Change, actor: ActorId, counter: number): boolean {
 export class PeerWatermarks {
   /** Whether all chunks of the pull come from one snapshot, and should be committed together. */
   readonly isAtomic: boolean
+  /** The size of all items of an atomic pull, or 0 if the responder does not say. */
+  readonly atomicBytes: number
   /** Whether the responder knows, for every actor, which writes it has applied in order. */
   readonly isVerified: boolean
   readonly #pull: PullInitiator
@@ -158,6 +160,7 @@ export class PeerWatermarks {
     decoded: DecodedWatermarks,
   ) {
     this.isAtomic = wire.isAtomic
+    this.atomicBytes = wire.atomicBytes
     this.isVerified = wire.isVerified
     this.#pull = pull
     this.#peerView = peerView

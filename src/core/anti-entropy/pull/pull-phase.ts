@@ -30,13 +30,15 @@ import type { RepairProgress } from '../repair-progress.ts'
 import { PeerWatermarks } from './peer-watermarks.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../commits/work.ts'
 import { ATOMIC } from '../../contract/repair-sizes.ts'
-import { isSlow } from './outgoing-transfer.ts'
+import { isSlow, SLOW_PULL_AGE_MIN_MS } from './outgoing-transfer.ts'
 import type { PullOptions } from './pull-initiator.ts'
 
 interface ReceivedChunk {
   states: readonly KeyState[]
   ranges: readonly DotRange[]
   bytes: number
+  /** Monotonic time of its arrival. */
+  at: number
 }
 
 export class PullPhase {
@@ -60,6 +62,7 @@ export class PullPhase {
   /** False once the last message of a pull has arrived, which may be before its last commit. */
   expectsChunks = false
   #receivedBytes = 0
+  #hasGivenUpBuffering = false
   readonly #channel: RepairChannel
   readonly #peerView: PeerView
   readonly #progress: RepairProgress
@@ -192,23 +195,47 @@ export class PullPhase {
    */
   commitBufferedChunksIfOverLimit(): void {
     const { host } = this.#channel
-    const [pull, buffered] = [this.#pull, this.#buffered]
-    if (pull === undefined || buffered === undefined) return
+    const buffered = this.#buffered
+    if (buffered === undefined) return
     buffered.progressAt = host.mono()
     const isWithinLimits =
       buffered.progressAt - buffered.since <= host.bufferingBudgetMs && !host.staging.isFull
-    if (isWithinLimits || buffered.chunks.length === 0) return
-    for (const chunk of this.#takeBufferedChunks()) {
+    if (!isWithinLimits && buffered.chunks.length > 0) this.#commitBufferedChunks()
+  }
+
+  /**
+   * Call when the link is lost. Commits the chunks so far if their writes are overdue and the pull, at
+   * its rate, would have exceeded its time limit anyway (O8 bounded-wait). Dropping them would not
+   * preserve the order, and would waste the few seconds for which a device is online.
+   */
+  commitBufferedChunksIfTooSlow(): void {
+    const { host } = this.#channel
+    const { chunks = [], since = 0 } = this.#buffered ?? {}
+    const elapsedMs = (chunks.at(-1)?.at ?? since) - since
+    if (elapsedMs < SLOW_PULL_AGE_MIN_MS) return
+    const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
+    const arrivedBytes = items.reduce((sum, item) => sum + item.envelopeBytes, 0)
+    const neededMs = (elapsedMs * this.peerWatermarks!.atomicBytes) / arrivedBytes
+    const overdueBefore = this.#peerView.clock - host.orderWaitMs
+    if (neededMs > host.bufferingBudgetMs && items.some(({ ms }) => ms <= overdueBefore))
+      this.#commitBufferedChunks()
+  }
+
+  #commitBufferedChunks(): void {
+    const pull = this.#pull!
+    this.#hasGivenUpBuffering = true
+    for (const chunk of this.#takeBufferedChunks())
       this.#channel.commit(chunk.bytes, (change) => this.#applyChunk(change, pull, chunk))
-    }
   }
 
   /**
    * Frees the uncommitted chunks of an ended session. Returns the buffering time in ms, which is
    * deducted from the time limit of the next pull from this peer. Otherwise, on a link that keeps
-   * breaking, every pull could end before it commits anything (O8 bounded-wait).
+   * breaking, every pull could end before it commits anything (O8 bounded-wait). A pull that
+   * has committed a part of its chunks leaves the next no time: the order is given up already.
    */
   discardBufferedChunks(): number {
+    if (this.#hasGivenUpBuffering && this.isInProgress) return Infinity
     const { progressAt = 0, since = 0 } = this.#buffered ?? {}
     this.#takeBufferedChunks()
     return progressAt - since
@@ -239,7 +266,7 @@ export class PullPhase {
     }
     this.peerWatermarks?.tryUpdateExposedWatermarks(wire.exposure)
     this.commitBufferedChunksIfOverLimit()
-    const chunk = { states, ranges, bytes }
+    const chunk = { states, ranges, bytes, at: host.mono() }
     const credit = (): void => this.#channel.send('credit', { session: id, bytes })
     if (this.#buffered === undefined) {
       return this.#channel.commit(bytes, (change) => this.#applyChunk(change, pull, chunk), credit)

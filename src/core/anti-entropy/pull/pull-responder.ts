@@ -35,7 +35,7 @@ import type { DotsByActor } from '../../dots/context.ts'
 import type { Replica } from '../../map/replica.ts'
 import { ActorTable, encodeContext, encodeRanges, groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
-import type { Chunk, KeyState as WireKeyState, PullOpen } from '../../wire/messages.ts'
+import type { Chunk, OrderAnswer, KeyState as WireKeyState, PullOpen } from '../../wire/messages.ts'
 import { encodeKeyState, estimateKeyStateBytes, estimateSingleValueKeyBytes } from '../key-state.ts'
 import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
 import { packSingleValueKeys } from './single-value-keys.ts'
@@ -137,28 +137,27 @@ export class PullResponder {
     return this.#differingContext.keys()
   }
 
-  /**
-   * Plans all chunks at once, if the pull is small enough for the initiator to apply in one commit.
-   * Returns whether it did.
-   */
-  tryPlanAtomicPull(): boolean {
-    if (!this.#fitsInOneCommit()) return false
+  /** Plans all chunks at once, if the pull is small enough for the initiator to apply in one commit. */
+  tryPlanAtomicPull(): Pick<OrderAnswer, 'isAtomic' | 'atomicBytes'> {
+    const atomicBytes = this.#bytesIfOneCommit()
+    if (atomicBytes === undefined) return { isAtomic: false, atomicBytes: 0 }
     while (this.#pendingRanges.length > 0) this.#plannedChunks.push(this.#planChunk())
     this.#plannedChunks.reverse()
-    return true
+    return { isAtomic: true, atomicBytes }
   }
 
-  #fitsInOneCommit(): boolean {
+  /** The size of the items to send, or undefined if the pull does not fit in one commit. */
+  #bytesIfOneCommit(): number | undefined {
     const { atomic = ATOMIC } = this.#sizes
     let [count, bytes] = [0, 0]
     for (const item of this.#replica.heldOf(this.dotsToSend)) {
       bytes += item.envelopeBytes
-      if (++count > atomic.items || bytes > atomic.bytes) return false
+      if (++count > atomic.items || bytes > atomic.bytes) return undefined
     }
     for (const { actor, from, to } of this.#pendingRanges) {
       count += this.#replica.removals.countInRange(actor, from, to)
     }
-    return count <= atomic.items
+    return count <= atomic.items ? bytes : undefined
   }
 
   /** Whether the pull covers all actors, so that the session needs no further pull. */

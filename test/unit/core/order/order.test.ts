@@ -188,6 +188,55 @@ describe('causal write order:', () => {
     assert.deepEqual(world.keys(b), keys)
   })
 
+  describe('a device that is online for 5 s at 40 kB/s', () => {
+    /** `a` has written 30 kB `count` times while it was offline, `ageMs` ago. */
+    function backlog(count: number, ageMs: number): OrderCluster {
+      const world = new OrderCluster()
+      world.faults.bandwidth = 40_000
+      world.partition(world.a, world.b)
+      world.do(world.a, put('first'))
+      for (let n = 1; n < count; n++) world.do(world.a, put(`k${n}`, 30_000))
+      world.pass(ageMs)
+      return world
+    }
+
+    /** The number of keys that `b` shows after a window and the two minutes that follow it. */
+    function afterWindow(world: OrderCluster): number {
+      world.connect(world.a, world.b)
+      assert.ok(world.until(() => world.network.linked(world.a, world.b), MINUTE_MS))
+      world.pass(5_000)
+      world.partition(world.a, world.b)
+      world.pass(2 * MINUTE_MS)
+      return world.keys(world.b).length
+    }
+
+    it('delivers a part of a long backlog in each window (O8)', () => {
+      const world = backlog(60, 2 * MINUTE_MS)
+      for (let shown = 0, windows = 1; shown < 60; windows++) {
+        const before = shown
+        shown = afterWindow(world)
+        assert.ok(shown > before && windows <= 12, `${shown} keys after window ${windows}`)
+      }
+      assert.equal(world.order(world.b).state, 'kept')
+    })
+
+    for (const [what, count, ageMs] of [
+      ['that could have arrived within order.wait', 11, 2 * MINUTE_MS],
+      ['whose link is reset before its writes have waited for order.wait', 30, 0],
+    ] as const) {
+      it(`shows no part of a backlog ${what} (O4)`, () => {
+        const world = backlog(count, ageMs)
+        world.connect(world.a, world.b)
+        assert.ok(world.until(() => world.network.linked(world.a, world.b), MINUTE_MS))
+        world.pass(4_000)
+        world.drop(world.a, world.b)
+        world.partition(world.a, world.b)
+        world.pass(2 * MINUTE_MS)
+        assert.deepEqual([world.keys(world.b), world.order(world.b).state], [[], 'kept'])
+      })
+    }
+  })
+
   describe('while a large write crosses a slow link,', () => {
     function slowValue(): OrderCluster {
       const world = new OrderCluster({ nodes: 3 })
