@@ -169,6 +169,13 @@ export const EXCUSES = {
     limit: 'order-is-off-beside-an-old-member',
     mutant: 'O10 unverified',
   },
+  'early-dead-dots': {
+    checkers: [...VERDICTS, 'commits'],
+    covers:
+      'one value whose dot an older release has taken for dead without its replacement, until that arrives',
+    limit: 'a-key-is-missing-beside-an-old-member',
+    mutant: 'R3 actors',
+  },
 
   // Members.
 

@@ -5,6 +5,7 @@
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
 import type { Now } from '../../../src/core/base/now.ts'
 import type { CoreSettings } from '../../../src/core/contract/settings.ts'
+import type { Change } from '../../../src/core/map/change.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
@@ -40,6 +41,8 @@ export class Mutations implements Observer {
   readonly #fleet: Host
   readonly #byActor = new Map<ActorId, Mutation[]>()
   readonly #lostInMemory = new Set<Mutation>()
+  /** The values whose dots an older release has taken for dead without a replacement. */
+  readonly #takenEarly = new Set<Mutation>()
   readonly #falseActors = new Map<ActorId, 'bad-memory' | 'reused-dots'>()
   /** By how much the clock of each node has been ahead at most, and any clock behind. */
   readonly #aheadMs = new Map<SimNode, number>()
@@ -109,6 +112,15 @@ export class Mutations implements Observer {
     }
   }
 
+  tookDeadDotsEarly(change: Change): void {
+    const isSeen = ({ actor, counter }: Dot): boolean => change.covers(actor, counter)
+    for (const one of this.all) {
+      if (!change.secondHandRemovals.covers(one.actor, one.counter)) continue
+      if (one.item !== undefined && !withSuccessors(one).slice(1).some(isSeen))
+        this.#takenEarly.add(one)
+    }
+  }
+
   /** A replica has lost these items from its memory, and kept their dots. */
   lostInMemory(dots: readonly Dot[]): void {
     for (const mutation of dots.flatMap((dot) => this.get(dot) ?? []))
@@ -147,7 +159,12 @@ export class Mutations implements Observer {
 
   /** The same for an item that is missing: the cause may also have struck what replaced it. */
   excusesOfMissing(mutation: Mutation): Excuses {
-    return this.excusesOf(...withSuccessors(mutation))
+    const chain = withSuccessors(mutation)
+    return { ...this.excusesOf(...chain), 'early-dead-dots': this.wasTakenEarly(chain) }
+  }
+
+  wasTakenEarly(some: readonly Mutation[]): boolean {
+    return some.some((one) => this.#takenEarly.has(one))
   }
 
   /** Why a replica may hold an item that another one has removed. */

@@ -130,7 +130,11 @@ export class Removals {
     if (chain.some(({ actor }) => this.#known.excuses(node, actor))) return
     // A replica that has lost it or its successor from its memory reports that as deleted (R13).
     const isLost = (one: Dot): boolean => this.#known.forgotten.has(dotToLookupKey(one))
-    check(audit.excuses({ 'bad-memory': chain.some(isLost) }), 'survivors', () => {
+    const excuses = {
+      'bad-memory': chain.some(isLost),
+      'early-dead-dots': mutations.wasTakenEarly(chain),
+    }
+    check(audit.excuses(excuses), 'survivors', () => {
       return `${node.id} has ${short(dot)} of ${mutation.item!.key} removed, and nothing of what replaced it has come (R5)`
     })
   }
