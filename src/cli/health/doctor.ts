@@ -121,7 +121,6 @@ const DROPPED: [what: string, read: (status: Status, now: number) => number | un
     ({ counters, transport }) =>
       (counters['protocolViolations'] ?? 0) + transport.protocolViolations,
   ],
-  ['repairs failed', ({ counters }) => counters['sessions.failed']],
 ]
 
 function diagnoseDroppedTraffic(status: Status, now: number): Finding {

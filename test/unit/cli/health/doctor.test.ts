@@ -291,14 +291,14 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('notes dropped messages, protocol violations and failed repairs', () => {
+  it('notes dropped messages and protocol violations, but not the repair that a lost link has ended', () => {
     const transport = { ...createTransportCounters(), messagesDropped: 4, protocolViolations: 1 }
     const counters = { gossipDropped: 9, protocolViolations: 2, 'sessions.failed': 1 }
     const { check, text } = only('note', examine({ transport, counters }))
     assert.equal(check, 'dropped')
     assert.match(
       text,
-      /changes from gossip dropped.* \(9\); messages dropped.* \(4\); connections closed.* \(3\); repairs failed \(1\)/,
+      /changes from gossip dropped.* \(9\); messages dropped.* \(4\); connections closed.* \(3\); repair brings back/,
     )
   })
 
