@@ -18,6 +18,7 @@ import type { Store } from '../../store/store.ts'
 import type { ValueFile } from '../../store/value-file.ts'
 import { runEverySecond } from '../base/every-second.ts'
 import { liveBytesOf, StoreAccount, storedBytesOf } from './store-account.ts'
+import { ValueFileUpkeep } from './value-file-upkeep.ts'
 
 const MiB = 1024 * 1024
 /** What each writer may take of the room for garbage, or must leave beyond it. `default` stays writable longest (N4 map-isolation). */
@@ -29,15 +30,13 @@ const MEASURE = { everyMs: 5_000, bytesMin: MiB }
 const SWEEP_RETRY_MS = 30_000
 const DIP_MS = 3_000
 const STALL_POLL_MS = 50
-/** The value file shrinks by at most this much in a second, which takes about 20 ms. */
-const SHRINK_BYTES_MAX = 16 * MiB
 const UNMEASURED: Volume = { totalBytes: Infinity, freeBytes: Infinity, isExhausted: false }
 
 export interface DiskUser {
   isNamed: boolean
   /** Undefined while the store is being opened again. */
   store(): Store | undefined
-  replica(): Pick<Replica, 'bytes' | 'size' | 'memory'>
+  replica(): Pick<Replica, 'bytes' | 'size' | 'memory' | 'diskBytes' | 'compactLog'>
   /** A compaction has failed, so the store takes no commit until it is opened again. */
   onCompactionFailed(): void
 }
@@ -70,6 +69,7 @@ export class DiskBudget {
   readonly #directory: string
   readonly #log: Log
   readonly #valueFile: ValueFile | undefined
+  readonly #valueFileUpkeep: ValueFileUpkeep | undefined
   readonly #tenants = new Set<Tenant>()
   #volume = UNMEASURED
   #plan = planDisk(UNMEASURED, Infinity)
@@ -79,15 +79,21 @@ export class DiskBudget {
   #creditBytes = Infinity
   #usablePeak = { bytes: 0, at: -Infinity }
   #largestBatchBytes = 0
-  #usedValueBytes = 0
   #measuring: Promise<void> | undefined
   #sweeping: Promise<void> | undefined
   #stopPolling: (() => void) | undefined
 
-  constructor(directory: string, log: Log, valueFile?: ValueFile) {
+  constructor(directory: string, log: Log, collectGarbage: () => void, valueFile?: ValueFile) {
     this.#directory = directory
     this.#log = log
     this.#valueFile = valueFile
+    this.#valueFileUpkeep =
+      valueFile &&
+      new ValueFileUpkeep(valueFile, {
+        replicas: () => Array.from(this.#tenants, ({ user }) => user.replica()),
+        isAboveTarget: () => this.#isAboveTarget,
+        collectGarbage,
+      })
     this.reserve = new DiskReserve(directory)
   }
 
@@ -101,6 +107,7 @@ export class DiskBudget {
   async stop(): Promise<void> {
     this.#stopPolling?.()
     this.#stopPolling = undefined
+    this.#valueFileUpkeep?.stop()
     await this.reserve.waitForPendingWrite()
   }
 
@@ -283,14 +290,15 @@ export class DiskBudget {
 
   #giveSpaceBack(): void {
     if (this.#stopPolling === undefined) return
-    this.#sweepIfDue(false)
-    const file = this.#valueFile
-    if (file === undefined) return
-    // Pages that a busy file frees are soon used again, and moving others there would only wear the disk.
-    const isSteady = file.usedBytes === this.#usedValueBytes
-    this.#usedValueBytes = file.usedBytes
-    const holeBytesMax = isSteady || this.#spareBytes < 0 ? file.usedBytes / 16 : file.usedBytes
-    if (file.sizeBytes - file.usedBytes > holeBytesMax + MiB) file.shrink(SHRINK_BYTES_MAX)
+    const isSweeping = this.#sweepIfDue(false)
+    const liveBytes = this.#sum((account) => account.liveBytes)
+    this.#valueFileUpkeep?.poll(performance.now(), liveBytes, isSweeping, this.#spareBytes < 0)
+  }
+
+  /** A value on disk is there twice, so that the target then leaves little room for garbage (D3 space-returns). */
+  get #isAboveTarget(): boolean {
+    const excess = this.#sum((account) => account.settledBytes - 2 * account.liveBytes)
+    return excess + (this.#valueFile?.sizeBytes ?? 0) > 0
   }
 
   /** Returns whether a sweep is running. There is one at a time, because LevelDB has one background thread. */
@@ -302,6 +310,7 @@ export class DiskBudget {
     const hasMuch = isStalled
       ? this.#sum((account) => account.garbageBytesMax) >= garbageBytes / 4
       : this.#sum((account) => account.likelyGarbageBytes) >= garbageBytes / 2
+    const isAboveTarget = this.#isAboveTarget
     let chosen: Tenant | undefined
     for (const tenant of this.#tenants) {
       const { account } = tenant
@@ -309,7 +318,10 @@ export class DiskBudget {
         isTight &&
         (hasMuch || account.isQuiet(now)) &&
         account.garbageBytesMax > Math.max(account.settledBytes / 64, this.#plan.memtableBytes / 16)
-      if (!(account.isSweepDue(now) || isNeeded) || !this.#canSweep(tenant, now, isStalled))
+      if (
+        !(account.isSweepDue(now, isAboveTarget) || isNeeded) ||
+        !this.#canSweep(tenant, now, isStalled)
+      )
         continue
       if (account.garbageBytesMax > (chosen?.account.garbageBytesMax ?? 0)) chosen = tenant
     }

@@ -15,8 +15,12 @@ const ITEM_RECORD_BYTES = 25 + 16 + RECORD_OVERHEAD_BYTES
 
 /** Less is not worth a compaction on a disk with room. */
 const GARBAGE_BYTES_MIN = MiB
+/** Nothing is rewritten to free a smaller share of it, however large the directory is. */
+export const GARBAGE_SHARE_MIN = 1 / 32
+/** Deletes have ended when they have paused for this long. */
+export const QUIET_MS = 10_000
 /** The share of garbage at which a store is swept, and for how long it must have been so (D3 space-returns). */
-const SWEEP = { quiet: { share: 1 / 5, ms: 10_000 }, busy: { share: 1 / 2, ms: 60_000 } }
+const SWEEP = { quietShare: 1 / 5, busyShare: 1 / 2, busyMs: 60_000 }
 
 export function storedBytesOf({ puts, deletes }: RawBatch): number {
   let bytes = RECORD_OVERHEAD_BYTES * (puts.length + deletes.length)
@@ -69,6 +73,10 @@ export class StoreAccount {
       this.#churn = { at: now, bytes: 0 }
   }
 
+  get liveBytes(): number {
+    return this.#liveBytes
+  }
+
   /** LevelDB may have dropped some or all of this by itself. */
   get garbageBytesMax(): number {
     return Math.min(this.#obsoleteBytes, this.settledBytes)
@@ -87,21 +95,27 @@ export class StoreAccount {
   }
 
   isQuiet(now: number): boolean {
-    return now >= this.#churn.at + SWEEP.quiet.ms
+    return now >= this.#churn.at + QUIET_MS
   }
 
-  /** Whether a sweep is worth its writes on a disk with room. Call it after each measurement. */
-  isSweepDue(now: number): boolean {
+  /**
+   * Whether a sweep is worth its writes on a disk with room. Call it after each measurement.
+   * @param isAboveTarget the directory has more than twice the live data, so that deletes must free all they can
+   */
+  isSweepDue(now: number, isAboveTarget = false): boolean {
     // Compression can hide garbage from `garbageBytesMin`, but not that the map has shrunk.
     const shrunkShare = 1 - this.#liveBytes / Math.max(1, this.#peakLiveBytes)
     const garbage = Math.max(
       this.garbageBytesMin,
       this.#peakLiveBytes > this.settledBytes ? shrunkShare * this.garbageBytesMax : 0,
     )
-    const exceeds = ({ share }: { share: number }): boolean =>
+    const exceeds = (share: number): boolean =>
       garbage > Math.max(share * this.settledBytes, GARBAGE_BYTES_MIN)
-    this.#wastefulSince = exceeds(SWEEP.busy) ? Math.min(this.#wastefulSince, now) : Infinity
-    return (exceeds(SWEEP.quiet) && this.isQuiet(now)) || now >= this.#wastefulSince + SWEEP.busy.ms
+    this.#wastefulSince = exceeds(SWEEP.busyShare) ? Math.min(this.#wastefulSince, now) : Infinity
+    // An earlier run may have ended right after deletes.
+    const hasShrunk = shrunkShare > GARBAGE_SHARE_MIN || this.#assumedBytes > 0
+    const quietShare = isAboveTarget && hasShrunk ? GARBAGE_SHARE_MIN : SWEEP.quietShare
+    return (exceeds(quietShare) && this.isQuiet(now)) || now >= this.#wastefulSince + SWEEP.busyMs
   }
 
   /** Returns a function for a sweep that did not finish, which puts the garbage back on the account. */

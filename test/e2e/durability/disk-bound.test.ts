@@ -97,21 +97,26 @@ describe('the disk as a bound', function () {
   it('gives the space of deleted values back, from the store and from the value file', async () => {
     const a = await fleet().start({ settings: { limits: { memory: '64MiB' } } })
     const own = new Account(a.client, 'k', random)
-    for (let mib = 0; mib < 48; mib += 2)
+    for (let mib = 0; mib < 128; mib += 2)
       await until('room in memory', async () => (await own.load(2 * MiB, LARGE)).length === 0)
     const fileBytes = (): number =>
       statSync(path.join(a.data, 'values.tmp-0'), { throwIfNoEntry: false })?.size ?? 0
-    await until('values on disk', () => fileBytes() > 24 * MiB)
-    assert.deepEqual(await own.delete([...own.shapes.keys()].slice(0, -192)), [])
-    await until(
-      'a directory of at most twice the data',
-      async () => {
-        const { store, memory } = await a.client.status()
-        const isShown = memory.valuesOnDisk?.fileBytes === fileBytes()
-        return isShown && store.sizeBytes + fileBytes() <= 2 * own.valueBytes + 4 * MiB
-      },
-      LONG_WAIT,
-    )
+    await until('values on disk', () => fileBytes() > 96 * MiB)
+    // A scattered sixth leaves every table and every log mostly alive.
+    for (const isDeleted of [(at: number) => at % 6 === 0, (at: number) => at < 1_400]) {
+      const keys = [...own.shapes.keys()].filter((_, at) => isDeleted(at))
+      assert.deepEqual(await own.delete(keys), [])
+      await until(
+        'a directory of at most twice the data',
+        async () => {
+          await a.client.put(Buffer.from('heartbeat'), randomBytes(200))
+          const { store, memory } = await a.client.status()
+          const isShown = memory.valuesOnDisk?.fileBytes === fileBytes()
+          return isShown && store.sizeBytes + fileBytes() <= 2 * own.valueBytes + 4 * MiB
+        },
+        LONG_WAIT,
+      )
+    }
     await own.check()
     await a.restart()
     await own.check()

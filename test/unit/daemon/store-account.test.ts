@@ -36,6 +36,20 @@ describe('the account of a store', () => {
     })
   }
 
+  it('sweeps for a tenth of garbage only above the target, and after deletes', () => {
+    const dueAfter = (liveBytes: number, isAboveTarget: boolean): boolean => {
+      const account = accountOf(100 * MiB, 100 * MiB)
+      account.onSweepBegun()
+      account.onCommitted(liveBytes - 90 * MiB, liveBytes, 0)
+      account.settledBytes = liveBytes + 10 * MiB
+      return account.isSweepDue(20 * SECOND, isAboveTarget)
+    }
+    assert.deepEqual(
+      [dueAfter(90 * MiB, true), dueAfter(90 * MiB, false), dueAfter(100 * MiB, true)],
+      [true, false, false],
+    )
+  })
+
   it('finds the garbage of an earlier run, and keeps it after a sweep that did not finish', () => {
     const account = accountOf(10 * MiB, 100 * MiB)
     assert.equal(account.isSweepDue(20 * SECOND), true)

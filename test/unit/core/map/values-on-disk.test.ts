@@ -173,6 +173,27 @@ describe('a replica with values on disk', () => {
     assert.equal(write(put('a0')), 'done')
   })
 
+  for (const bytes of [100, 4_000]) {
+    it(`of ${bytes} bytes are copied once out of logs with some garbage, and never out of others`, () => {
+      const compactAll = (): number => {
+        let copied = 0
+        for (let step; (step = replica.compactLog(1 / 32)) > 0;) copied += step
+        return copied
+      }
+      for (let n = 0; n < 3_000; n++) write(put(`k${n}`, bytes))
+      replica.spill(Infinity)
+      assert.equal(compactAll(), 0)
+      for (let n = 0; n < 3_000; n += 8) write({ op: 'delete', key: `k${n}` })
+      const before = contentsOf(replica)
+      disk.freeBytes = 0
+      assert.equal(compactAll(), 0)
+      disk.freeBytes = Infinity
+      const copied = compactAll()
+      assert.ok(Math.abs(copied / replica.diskBytes - 1) < 1 / 4, `${copied} bytes`)
+      assert.deepEqual(contentsOf(replica), before)
+    })
+  }
+
   it('make no room on the heap', () => {
     limitMemory(MiB, 2 * MiB)
     fill()

@@ -1,0 +1,116 @@
+/**
+ * Gives back the space that deleted values had in the value file (D3 space-returns). Commits compact
+ * only the logs that are mostly garbage, and only a garbage collection frees their pages.
+ *
+ * Rules: docs/internals/store.md#the-disk
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Replica } from '../../core/map/replica.ts'
+import type { ValueFile } from '../../store/value-file.ts'
+import { GARBAGE_SHARE_MIN, QUIET_MS } from './store-account.ts'
+
+const MiB = 1024 * 1024
+/** One step shrinks the file by at most this much, which takes about 20 ms. */
+const SHRINK_BYTES_MAX = 16 * MiB
+/** What is copied between two garbage collections. The file can grow by as much meanwhile. */
+const ROUND = { share: 1 / 8, bytesMin: 16 * MiB }
+/** Each step blocks all clients, so it is followed by a pause of this many times its length. */
+const PAUSE_FACTOR = 2
+
+export interface UpkeepHost {
+  replicas(): Iterable<Pick<Replica, 'diskBytes' | 'compactLog'>>
+  /** Whether the stores and the file take more than twice the live data. */
+  isAboveTarget(): boolean
+  collectGarbage(): void
+}
+
+export class ValueFileUpkeep {
+  readonly #file: ValueFile
+  readonly #host: UpkeepHost
+  /** It begins above any size, because an earlier run may have ended right after deletes. */
+  #peakLiveBytes = Infinity
+  /** A monotonic time. */
+  #dueAt = Infinity
+  #isRunning = false
+  #isStopped = false
+
+  constructor(file: ValueFile, host: UpkeepHost) {
+    this.#file = file
+    this.#host = host
+  }
+
+  /** No value moves after this call. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /**
+   * Call it each second.
+   * @param liveBytes of all maps
+   * @param isSweeping a store is giving space back, which may be enough
+   * @param isTight the stores need every free page
+   */
+  poll(now: number, liveBytes: number, isSweeping: boolean, isTight: boolean): void {
+    const hasShrunk = liveBytes < (1 - GARBAGE_SHARE_MIN) * this.#peakLiveBytes
+    if (hasShrunk) this.#dueAt = now + QUIET_MS
+    if (hasShrunk || liveBytes > this.#peakLiveBytes) this.#peakLiveBytes = liveBytes
+    if (this.#isRunning) return
+    const file = this.#file
+    if (now >= this.#dueAt && !isSweeping) {
+      this.#dueAt = Infinity
+      this.#isRunning = true
+      void this.#reclaim().finally(() => (this.#isRunning = false))
+    }
+    // Pages that a busy file frees are soon used again, and moving others there would only wear the disk.
+    else if (this.#holeBytes > (isTight ? file.usedBytes / 16 : file.usedBytes) + MiB)
+      file.shrink(SHRINK_BYTES_MAX)
+  }
+
+  get #holeBytes(): number {
+    return this.#file.sizeBytes - this.#file.usedBytes
+  }
+
+  async #reclaim(): Promise<void> {
+    const file = this.#file
+    let liveBytes = 0
+    for (const { diskBytes } of this.#host.replicas()) liveBytes += diskBytes
+    if (file.sizeBytes <= (1 + GARBAGE_SHARE_MIN) * liveBytes + MiB) return
+    await this.#step(() => this.#host.collectGarbage())
+    // Overwrites leave new garbage for ever, so one run copies at most the size of the values.
+    for (let left = this.#host.isAboveTarget() ? liveBytes : 0; left > 0;) {
+      const copied = await this.#compactLogs(
+        Math.max(Math.min(ROUND.share * file.usedBytes, file.roomBytes), ROUND.bytesMin),
+      )
+      if (copied === 0) break
+      left -= copied
+      await this.#step(() => this.#host.collectGarbage())
+    }
+    for (let before = Infinity; this.#holeBytes > MiB && file.sizeBytes < before;) {
+      before = file.sizeBytes
+      await this.#step(() => file.shrink(SHRINK_BYTES_MAX))
+    }
+  }
+
+  /** Returns how much it has copied. */
+  async #compactLogs(bytesMax: number): Promise<number> {
+    let copied = 0
+    for (let before = -1; copied > before && copied < bytesMax;) {
+      before = copied
+      await this.#step(() => {
+        for (const replica of this.#host.replicas()) {
+          copied += replica.compactLog(GARBAGE_SHARE_MIN)
+          if (copied > before) break
+        }
+      })
+    }
+    return copied
+  }
+
+  /** The pause also lets V8 report the logs that it has collected. */
+  async #step(work: () => void): Promise<void> {
+    if (this.#isStopped) return
+    const began = performance.now()
+    work()
+    await sleep(PAUSE_FACTOR * (performance.now() - began), undefined, { ref: false })
+  }
+}
