@@ -69,6 +69,7 @@ export class Change {
   #openedGaps = 0
   #growthBytes = 0
   #heapBytes = 0
+  #writtenBytes = 0
   #hasFormat2 = false
   #isCommitForced = false
   #isContextReset = false
@@ -95,12 +96,13 @@ export class Change {
   }
 
   /**
-   * Whether further work should wait for the next commit, for lack of heap. The size of a message
-   * does not tell: a delete names only a dot.
+   * Whether further work should wait for the next commit, for lack of heap or of disk. The size of a
+   * message does not tell: a delete names only a dot.
    * @internal
    */
   get isFull(): boolean {
-    return this.#heapBytes > this.replica.memory.plan.commit
+    const { plan, diskCommitBytes } = this.replica.memory
+    return this.#heapBytes > plan.commit || this.#writtenBytes > diskCommitBytes
   }
 
   get isEmpty(): boolean {
@@ -390,6 +392,7 @@ export class Change {
   #insert(item: Item): void {
     this.added.add(item)
     this.#hasFormat2 ||= requiresFormat2(item)
+    this.#writtenBytes += item.envelopeBytes
     this.#heapBytes += estimateCommitHeapBytes(item)
     this.#growthBytes += estimateItemBytes(item)
     this.subkeys.recordAddedItem(item)

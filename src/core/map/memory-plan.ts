@@ -14,6 +14,8 @@ export interface PlanInputs {
   readonly heapShareBytes: number
   /** Whether untrusted daemons may write the map (N4 map-isolation). */
   readonly hasHardLimits: boolean
+  /** What one commit may write to a small disk (D1 disk-bound). */
+  readonly diskCommitBytes?: number
 }
 
 /** No hard limit is below this, so that ordinary messages fit however small the map is. */
@@ -81,7 +83,9 @@ export class MemoryPlan {
    */
   staging(atomicPullBytes: number): number {
     const wanted = Math.max(this.#queue, atomicPullBytes / 4)
-    return Math.min(wanted, 2 * atomicPullBytes, this.hardLimit)
+    // What is staged together is committed together.
+    const { diskCommitBytes = Infinity } = this.#inputs
+    return Math.min(wanted, 2 * atomicPullBytes, this.hardLimit, diskCommitBytes)
   }
 
   /** For the values that all watchers buffer, and again for the overwritten ones that open views keep. */

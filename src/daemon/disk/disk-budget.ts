@@ -75,6 +75,12 @@ export class DiskBudget {
   #plan = planDisk(UNMEASURED, Infinity)
   /** By how much the live data may grow. Negative beyond the bound. */
   #roomBytes = Infinity
+  /**
+   * What the stores may keep: all that the plan allows, or the least that they have had since they are beyond that.
+   * They are swollen if overwrites that compress worse have taken them well above it.
+   */
+  #keptBytesMax = Infinity
+  #isSwollen = false
   /** What commits may write before the disk is measured again. */
   #creditBytes = Infinity
   #usablePeak = { bytes: 0, at: -Infinity }
@@ -160,6 +166,11 @@ export class DiskBudget {
     const plan = (this.#plan = planDisk(after, usableBytes))
     const keptBytes = this.#sum((account) => account.settledBytes - account.garbageBytesMin)
     this.#roomBytes = usableBytes - plan.workingBytes - plan.garbageBytes - keptBytes
+    this.#keptBytesMax = Math.max(
+      keptBytes + this.#roomBytes,
+      Math.min(this.#keptBytesMax, keptBytes),
+    )
+    this.#isSwollen &&= this.#isFarAboveRoom(keptBytes)
     this.#creditBytes = Math.max(this.#spareBytes, plan.memtableBytes) / 4
     if (this.#valueFile) this.#valueFile.storeWorkingBytes = plan.workingBytes
     for (const { user } of this.#tenants) this.#setLimits(user)
@@ -182,6 +193,11 @@ export class DiskBudget {
     return this.#volume.freeBytes - this.#plan.workingBytes - this.#plan.garbageBytes
   }
 
+  /** Peers and TTLs may take less than this margin. */
+  #isFarAboveRoom(keptBytes: number): boolean {
+    return keptBytes > this.#keptBytesMax + this.#plan.garbageBytes / 2
+  }
+
   #sum(of: (account: StoreAccount) => number): number {
     let total = 0
     for (const { account } of this.#tenants) total += of(account)
@@ -202,6 +218,8 @@ export class DiskBudget {
       writes: sizeAt(granted, margins.writes),
       peers: sizeAt(granted, margins.peers),
       forecast: sizeAt(room, margins.writes),
+      commitBytes: Math.max(MiB, garbageBytes / 2, (this.#spareBytes + garbageBytes) / 4),
+      isSwollen: this.#isSwollen && !this.#volume.isExhausted,
     })
   }
 
@@ -361,6 +379,9 @@ export class DiskBudget {
     try {
       if ((await run(false)) && (!account.hasHiddenGarbage || (await run(true)))) {
         account.onSwept()
+        // Only a sweep tells garbage from values that compress worse.
+        const keptBytesMin = this.#sum((one) => one.settledBytes - one.garbageBytesMax)
+        this.#isSwollen ||= this.#isFarAboveRoom(keptBytesMin)
         this.#log.debug({ bytesBefore, bytes: account.settledBytes }, 'a store was compacted')
       } else undo()
     } catch (err) {

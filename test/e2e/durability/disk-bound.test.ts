@@ -94,6 +94,46 @@ describe('the disk as a bound', function () {
     await own.check()
   })
 
+  it('catches up with more overwrites than one commit has room for', async function () {
+    const disk = smallDisk(fleet(), 56)
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const b = await fleet().start({ name: 'large' })
+    const settings = { bootstrap: [b.bootstrap] }
+    const a = await fleet().start({ name: 'small', data: path.join(disk.dir, 'data'), settings })
+    const ofPeer = new Account(b.client, 'b', random)
+    assert.deepEqual(await ofPeer.load(24 * MiB, LARGE), [])
+    await converged([a, b])
+    await a.stop()
+    assert.deepEqual(await ofPeer.overwrite([...ofPeer.shapes.keys()]), [])
+    await a.start()
+    await converged([a, b])
+    await ofPeer.check(a.client)
+    assert.deepEqual(a.logged('the store failed'), [])
+  })
+
+  it('refuses overwrites that compress worse before they fill the disk, also those of a peer', async function () {
+    const disk = smallDisk(fleet(), 56)
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const a = await fleet().start({ data: path.join(disk.dir, 'data') })
+    const b = await fleet().start({ settings: { bootstrap: [a.bootstrap] } })
+    const keys = Array.from({ length: 120 }, (_, at) => Buffer.from(`k${at}`))
+    const zeros = Buffer.alloc(MiB / 2)
+    const put = (to: typeof a, key: Buffer, value: Buffer) => to.client.put(key, value)
+    for (const key of keys) await until('room', () => put(a, key, zeros))
+    await assert.rejects(
+      async () => {
+        for (const key of keys) await put(a, key, randomBytes(zeros.length))
+      },
+      { code: 'STORE_FAILED', message: /nearly full.* compress/ },
+    )
+    for (const key of keys.slice(-30)) await put(b, key, randomBytes(zeros.length))
+    await until('skipped values', async () => (await a.client.status()).counters['itemsLeftOut'])
+    for (const key of keys.slice(0, 90)) await a.client.delete(key)
+    await converged([a, b])
+    await until('a write', () => put(a, keys[0]!, randomBytes(zeros.length)))
+    assert.deepEqual(a.logged('the store failed'), [])
+  })
+
   it('gives the space of deleted values back, from the store and from the value file', async () => {
     const a = await fleet().start({ settings: { limits: { memory: '64MiB' } } })
     const own = new Account(a.client, 'k', random)

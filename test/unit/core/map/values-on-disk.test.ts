@@ -271,6 +271,14 @@ describe('a replica with values on disk', () => {
     assert.ok(replica.bytes - replica.memory.overcountBytes < 1.05 * MiB)
   })
 
+  it('can only be deleted while overwrites have swollen the store', () => {
+    write(put('a'), put('b'))
+    const { bytes } = replica
+    replica.memory.setDiskLimits({ ...both(bytes), forecast: bytes, isSwollen: true })
+    assert.equal(write({ op: 'delete', key: 'b' }), 'done')
+    assert.equal(write(put('a', 100)), 'STORE_FAILED')
+  })
+
   it('count against the room on the disk, at which only growth is refused', () => {
     limitMemory(MiB)
     replica.memory.setDiskLimits({ writes: 3 * MiB, peers: 3 * MiB, forecast: 3 * MiB })
