@@ -94,23 +94,28 @@ export class ValueFileUpkeep {
   /** Returns how much it has copied. */
   async #compactLogs(bytesMax: number): Promise<number> {
     let copied = 0
-    for (let before = -1; copied > before && copied < bytesMax;) {
-      before = copied
-      await this.#step(() => {
-        for (const replica of this.#host.replicas()) {
-          copied += replica.compactLog(GARBAGE_SHARE_MIN)
-          if (copied > before) break
-        }
-      })
+    while (copied < bytesMax) {
+      const bytes = (await this.#step(() => this.#compactOneLog())) ?? 0
+      if (bytes === 0) break
+      copied += bytes
     }
     return copied
   }
 
+  #compactOneLog(): number {
+    for (const replica of this.#host.replicas()) {
+      const copied = replica.compactLog(GARBAGE_SHARE_MIN)
+      if (copied > 0) return copied
+    }
+    return 0
+  }
+
   /** The pause also lets V8 report the logs that it has collected. */
-  async #step(work: () => void): Promise<void> {
-    if (this.#isStopped) return
+  async #step<T>(work: () => T): Promise<T | undefined> {
+    if (this.#isStopped) return undefined
     const began = performance.now()
-    work()
+    const result = work()
     await sleep(PAUSE_FACTOR * (performance.now() - began), undefined, { ref: false })
+    return result
   }
 }
