@@ -57,11 +57,12 @@ export class RepairSessions {
   #nextSessionId = 1
   #stalledAt = -Infinity
   /**
-   * By peer id, how long aborted pulls have buffered chunks without committing them. This counts
-   * against the next pull's time limit for buffering, even after a reconnect. Otherwise repeated
-   * aborts could keep the data invisible forever (O8 bounded-wait).
+   * By peer id, how long aborted pulls have buffered chunks without committing them, and the dots
+   * that the last of them was to bring. While any of those is missing, the time counts against the
+   * next pull's limit for buffering, even after a reconnect. Otherwise repeated aborts could keep
+   * the data invisible forever (O8 bounded-wait).
    */
-  readonly #abortedStagingMs = new Map<string, number>()
+  readonly #abortedStaging = new Map<string, { ms: number; dots: DotsByActor }>()
 
   constructor(engine: EngineContext, deps: Dependencies) {
     this.#engine = engine
@@ -280,7 +281,7 @@ export class RepairSessions {
       onPullCommitted: (complete, reported) => {
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context, reported)
-        this.#abortedStagingMs.delete(peer.id)
+        this.#abortedStaging.delete(peer.id)
         if (complete && this.#syncedAsOfAfterPull(peer, startedAt) !== undefined)
           completeness.onPullFinished(peer.id)
         completeness.markSyncedIfCaughtUp(replica.context)
@@ -329,7 +330,6 @@ export class RepairSessions {
     peer.fullReplicaPause.onDigestsCompared(theirs, replica, now.mono)
     const isPaused = peer.fullReplicaPause.phase === 'reached' && !contextsEqual
     const hasAll = contextsEqual || (isPaused && !peer.mayHaveUnpulledDots(replica.context))
-    if (hasAll) this.#abortedStagingMs.delete(peer.id)
     const plan = peer.planSessionFromDigest(theirs, comparison, now, options.sizes.fill)
     const asOf = hasAll ? this.#syncedAsOfAfterPull(peer, startedAt) : undefined
     if (asOf !== undefined) completeness.markFullySyncedAsOf(asOf)
@@ -432,7 +432,7 @@ export class RepairSessions {
         this.#engine.now().mono,
       )
     peer.session = undefined
-    this.#recordAbortedPullTime(peer.id, session?.discardBufferedChunks() ?? 0)
+    if (session !== undefined) this.#recordAbortedPull(peer.id, session)
     this.#updateSessionMetrics(receipt)
     this.#recordResult(peer, receipt)
     schedule.onSessionEnded(peer, receipt)
@@ -475,13 +475,23 @@ export class RepairSessions {
    */
   #stagingTimeLeftMs({ id }: Peer): number {
     if (!this.#engine.completeness.hasFinishedInitialSync) return -1
-    return holdBackTimeoutMs(this.#engine.options.settings) - (this.#abortedStagingMs.get(id) ?? 0)
+    return holdBackTimeoutMs(this.#engine.options.settings) - this.#abortedStagingMs(id)
   }
 
-  #recordAbortedPullTime(peerId: string, stagedMs: number): void {
-    if (stagedMs === 0) return
-    if (this.#abortedStagingMs.size >= MEMBERS_MAX) this.#abortedStagingMs.clear()
-    this.#abortedStagingMs.set(peerId, (this.#abortedStagingMs.get(peerId) ?? 0) + stagedMs)
+  #abortedStagingMs(peerId: string): number {
+    const { ms = 0, dots = [] } = this.#abortedStaging.get(peerId) ?? {}
+    const { context } = this.#engine.replica
+    for (const [actor, missing] of dots)
+      if (intervals.countMissing(missing, context.get(actor)) > 0) return ms
+    return 0
+  }
+
+  #recordAbortedPull(peerId: string, session: RepairSession): void {
+    const ms = session.discardBufferedChunks()
+    const dots = session.activePull?.missingDots
+    if (ms === 0 || dots === undefined) return
+    if (this.#abortedStaging.size >= MEMBERS_MAX) this.#abortedStaging.clear()
+    this.#abortedStaging.set(peerId, { ms: this.#abortedStagingMs(peerId) + ms, dots })
   }
 
   #updateSessionMetrics(receipt: RepairResult): void {

@@ -235,7 +235,7 @@ export class PullPhase {
    * has committed a part of its chunks leaves the next no time: the order is given up already.
    */
   discardBufferedChunks(): number {
-    if (this.#hasGivenUpBuffering && this.isInProgress) return Infinity
+    if (this.#hasGivenUpBuffering) return Infinity
     const { progressAt = 0, since = 0 } = this.#buffered ?? {}
     this.#takeBufferedChunks()
     return progressAt - since

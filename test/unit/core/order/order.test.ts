@@ -220,6 +220,27 @@ describe('causal write order:', () => {
       assert.equal(world.order(world.b).state, 'kept')
     })
 
+    it('keeps the order again once another peer has brought the rest of the backlog (O8)', () => {
+      const world = new OrderCluster({ nodes: 3 })
+      const { a, b, c } = world
+      const setLinksOfB = (how: 'partition' | 'connect', ...peers: SimNode[]): void =>
+        peers.forEach((peer) => world[how](peer, b))
+      setLinksOfB('partition', a, c)
+      for (let n = 0; n < 60; n++) world.do(a, put(`k${n}`, 30_000))
+      world.pass(2 * MINUTE_MS)
+      world.faults.bandwidth = 40_000
+      assert.ok(afterWindow(world) > 0)
+      world.faults.bandwidth = Infinity
+      setLinksOfB('connect', c)
+      world.returnsToOrder(b)
+      setLinksOfB('partition', c)
+      world.do(a, put('x', 30_000), put('y', 30_000))
+      const { notKept } = world.oracle.commits
+      setLinksOfB('connect', a)
+      assert.ok(world.until(() => world.keys(b).length === 62, MINUTE_MS))
+      assert.equal(world.oracle.commits.notKept, notKept)
+    })
+
     for (const [what, count, ageMs] of [
       ['that could have arrived within order.wait', 11, 2 * MINUTE_MS],
       ['whose link is reset before its writes have waited for order.wait', 30, 0],
