@@ -164,6 +164,10 @@ function removeMissingSiblings(
     else {
       change.remove(own)
       change.logRemoval(mutation, own)
+      // A full replica may not get the dot of the delete. Once its log has dropped the entry, all
+      // that it has is this report.
+      if (change.replica.memory.isSkippingItems && !change.covers(mutation.actor, mutation.counter))
+        change.secondHandRemovals.addRange(own.actor, own.counter, own.counter)
     }
   }
   if (inferred.length === 0) return

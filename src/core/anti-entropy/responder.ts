@@ -384,11 +384,17 @@ export class Responder {
     const removalTracker =
       this.#removalTracker?.session === wire.session ? this.#removalTracker : undefined
     const asOfPull = wire.asOfPull && removalTracker !== undefined
+    // A full replica applies deletes without taking their dots. Unless its watermarks tell the peer
+    // of those, the peer has no credit for the removals, and raises an alarm (R13 removal-guard).
+    const { state, outOfOrderActors } = replica.watermarks
+    const hasToldOfDots =
+      removalTracker?.isOrdered === true && state.isVerified && outOfOrderActors.length > 0
+    const hidesDeletes = replica.memory.isSkippingItems && !hasToldOfDots
     const response = buildKeyStateResponse(replica, wire, {
       wasRemovedAfterPull: (dot) => asOfPull && removalTracker.wasRemoved(dot),
       skippedDots: this.#skipped?.session === wire.session ? this.#skipped.dots : NO_DOTS,
       isReader: this.#host.isReader === true,
-      mayLackReplacements: this.#host.mayLackReplacements(),
+      mayLackReplacements: hidesDeletes || this.#host.mayLackReplacements(),
       bytesMax: sizes.resolvedBytes,
     })
     if (response === undefined) return this.#host.violation('resolve')

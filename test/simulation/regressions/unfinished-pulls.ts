@@ -65,6 +65,14 @@ export const UNFINISHED_PULLS: readonly Story[] = [
     steps: `split 2 | put 0 1 1 4 | pass 500 | only 1 | put 1 100 30 8000 | pass 50 | put 1 1 1 5 | pass 500 | ${BROKEN_PULL} | pass 400000`,
   },
   {
+    name: 'real deletes raise no alarm behind a full member that has no watermarks (R13)',
+    nodes: 3,
+    repair: { removalsMax: 3 },
+    world: { logBytes: 0, sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 } },
+    steps:
+      'put 2 1 30 400 | pass 2000 | room 1 20000 | only 2 | put 2 100 2 40000 | pass 50 | del 2 1 30 | put 1 50 1 4 | put 0 51 1 4 | pass 50 | only 1 2 | pass 60000 | only 0 1 | pass 60000',
+  },
+  {
     name: 'real deletes raise no alarm after a first sync that began at a stale peer (R13)',
     nodes: 3,
     repair: { removalsMax: 3 },
