@@ -359,8 +359,12 @@ export class MemberList {
   /** Records that a neighbour's link has closed. `heardAt`: when it was last heard (monotonic). */
   linkLost(peer: string, heardAt: number, now: Now): void {
     const entry = this.#entries.get(peer)
-    if (entry !== undefined) entry.lost = { at: now.mono, heardAt }
     this.isUnsettled = true
+    if (entry === undefined) return
+    entry.lost = { at: now.mono, heardAt }
+    // A slow link can end before the lists were exchanged. The member has been heard all the same.
+    if (!entry.isReachable && !entry.record.isGone && heardAt > entry.seenAt)
+      this.#setLastSeen(entry, Math.round(now.mono - heardAt), now)
   }
 
   /** Records that a link to a member has opened. */

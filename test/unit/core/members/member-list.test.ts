@@ -344,6 +344,15 @@ describe('the member list', () => {
     assert.ok(read.every((one) => one?.links.every(({ length }) => length === 8) ?? true))
   })
 
+  it('counts the silence of a member from a link that ended before the lists were exchanged', () => {
+    const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
+    const list = new MemberList(listOptions('a', HOUR_MS), [], at(0))
+    list.merge(makeRecord(emptyMemberFields('b'), hash), { knownMs: 0, silentMs: 0 }, at(0))
+    list.linked('b')
+    list.linkLost('b', at(0.75).mono, at(0.8))
+    assert.deepEqual([list.expire(at(1.5)), list.expire(at(2))], [[], ['b']])
+  })
+
   it('evicts a removed member when the list is full', () => {
     const now = { wall: HOUR_MS, mono: 0 }
     const list = new MemberList(listOptions('me'), [], now)
