@@ -62,7 +62,7 @@ export class Engine extends EngineView {
     // A release that stores no removal credit keeps no account of unfinished pulls either.
     if (latest === undefined || replica.watermarks.state.removalCredit === Infinity)
       replica.unfinishedPulls.clear()
-    replica.watermarks.initializeAtStartup(latest !== undefined, replica.size)
+    replica.watermarks.initializeAtStartup(latest !== undefined, replica.size, engine.peerHash)
     const components = createEngineComponents(engine, meta, (keys) => this.#notifyWatchers(keys))
     super(components, engine)
     this.replica = replica

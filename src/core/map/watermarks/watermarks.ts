@@ -190,14 +190,17 @@ export class WriteOrderWatermarks {
   /**
    * Discards the loaded watermarks unless `areStoredValid`. They are stale if the latest commit
    * was made by an older release that does not update them, as after a downgrade. The removal
-   * credit is at most the number of dead dots, which also stands in for an unknown credit.
+   * credit is at most the number of dead dots, which also stands in for an unknown credit. A
+   * store that was restored from another daemon has no run of this one.
    */
-  initializeAtStartup(areStoredValid: boolean, itemCount: number): void {
+  initializeAtStartup(areStoredValid: boolean, itemCount: number, peerHash: string): void {
     const { dots } = this.#context
+    const { lastRun = '' } = this.#state
     const storedCredit = areStoredValid ? this.#state.removalCredit : Infinity
     this.setState({
       ...this.#state,
       ...((dots === 0 || !areStoredValid) && { marks: NO_WATERMARKS, isVerified: dots === 0 }),
+      lastRun: peerHashOfActor(lastRun) === peerHash ? lastRun : undefined,
       removalCredit: Math.min(storedCredit, dots - itemCount),
     })
     this.isPersisted = false

@@ -20,3 +20,19 @@ describe('the watermarks of a writer that is out of order', () => {
     assert.deepEqual(covered, [1, 2])
   })
 })
+
+describe('watermarks that are not verified', () => {
+  for (const [whose, peerHash, isCovered] of [
+    ['this daemon', 'a'.repeat(8), true],
+    ['another daemon', 'b'.repeat(8), false],
+  ] as const) {
+    it(`${isCovered ? 'cover' : 'do not cover'} the writes of ${whose}, whose store it is`, () => {
+      const { context, watermarks } = new Replica(hash)
+      const actor = 'a'.repeat(16)
+      context.add(actor, [1, 1])
+      watermarks.setState({ ...watermarks.state, lastRun: actor })
+      watermarks.initializeAtStartup(false, 1, peerHash)
+      assert.equal(watermarks.covers({ actor, counter: 1 }), isCovered)
+    })
+  }
+})

@@ -24,7 +24,7 @@ function claim(
 
 function replicaOf(keys: number): Replica {
   const replica = new Replica(hash)
-  replica.watermarks.initializeAtStartup(true, 0)
+  replica.watermarks.initializeAtStartup(true, 0, 'own peer')
   for (let counter = 1; counter <= keys; counter++) replica.insert(item(counter))
   if (keys > 0) replica.context.add(item(1).actor, [1, keys])
   return replica
@@ -111,7 +111,7 @@ describe('the credit for missed mutations (R13)', () => {
 
   function restart(record: Uint8Array): void {
     replica.watermarks.loadFromStore(record)
-    replica.watermarks.initializeAtStartup(true, replica.size)
+    replica.watermarks.initializeAtStartup(true, replica.size, 'own peer')
     guard = new RemovalGuard(replica, { removalsMax: 0, removalHold: 6 * HOUR_MS }, 0)
   }
 
