@@ -119,7 +119,13 @@ export class Commits {
     const isOwn = this.#known.originOf(actor) === node
     for (let i = 0; i < fresh.length; i += 2) {
       if (fresh[i + 1]! - fresh[i]! > FLIPPED_DOTS_MIN) {
-        check(this.#known.excuses(node), 'no blindness', () => {
+        // In its first sync a reader has no second peer to ask, and believes its member (R15).
+        const { audit, mutations } = this.#known.fleet
+        const isTrusting = node.role === 'reader' && node.live.meta.completeAsOf === 0
+        const isExcused =
+          this.#known.excuses(node) ||
+          (isTrusting && audit.excuses(mutations.excusesOfActor(actor)))
+        check(isExcused, 'no blindness', () => {
           return `${node.id} believes that ${short({ actor, counter: fresh[i + 1]! })} was made: it is blind to what the actor writes (R15)`
         })
         continue
@@ -201,7 +207,7 @@ export class Commits {
 /** A record of the context may lag during a pull. A start then adds the dots of the stored items to it, and so does this. */
 function addDotsOfItems(known: Knowledge, node: SimNode, read: BatchAccount): void {
   // The disk still has the items that broken memory has lost.
-  const lost = node.broken ? Array.from(known.forgotten.values(), ({ dot }) => dot) : []
+  const lost = node.broken || node.role === 'reader' ? known.fleet.mutations.dotsLostInMemory : []
   const onlyOnDisk = groupRangesByActor(lost.map(dotToRange))
   const added = groupRangesByActor(read.items.map(dotToRange))
   const deleted = groupRangesByActor(read.deletes.map(dotToRange))

@@ -127,6 +127,10 @@ export class Mutations implements Observer {
       this.#lostInMemory.add(mutation)
   }
 
+  get dotsLostInMemory(): Dot[] {
+    return [...this.#lostInMemory]
+  }
+
   /** Some replica claims dots that the actor has not made, or has other contents under them. */
   falsify(actor: ActorId, cause: 'bad-memory' | 'reused-dots'): void {
     this.#falseActors.set(actor, cause)
