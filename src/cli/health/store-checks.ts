@@ -34,7 +34,7 @@ export const damage: Check = {
     const items = loss.items ?? 0
     const lost = items === 0 ? 'Records' : formatCount(items, 'value')
     const state = loss.madeUp
-      ? 'All connected peers have sent what they have.'
+      ? 'No connected peer has more to send back.'
       : 'Peers are sending back what they have; until then, missing keys are not deleted.'
     return (
       `${lost} of the store were damaged when it was read, ${formatInstant(loss.at, now)}. ${state} Changes made here that no ` +
