@@ -176,7 +176,7 @@ async function runRestoreDryRun(dir: string, options: Options): Promise<void> {
     optionsForReachingRunningDaemon(options),
     async (client, map) => {
       warnIfNotFullySynced((await client.ready()).completeness)
-      return dryRunRestore(client, map)
+      return dryRunRestore(client, map, options.json === true ? undefined : KEYS_SHOWN)
     },
     (found, label) => printLine(label + formatDryRunReport(found)),
   )
@@ -292,8 +292,8 @@ function dataDirectory({ data }: Options): string {
 /** How many keys are listed. */
 const KEYS_SHOWN = 20
 
-function formatKeyLines(keys: readonly string[]): string[] {
-  const more = keys.length - KEYS_SHOWN
+function formatKeyLines(keys: readonly string[], unlisted = 0): string[] {
+  const more = keys.length + unlisted - KEYS_SHOWN
   return [
     ...keys.slice(0, KEYS_SHOWN).map((key) => `  ${key}`),
     ...(more > 0 ? [`  and ${formatCount(more, 'more', 'more')}; --json lists all`] : []),
@@ -335,6 +335,6 @@ function formatDryRunReport(report: RestoreDryRunReport): string {
     ...(deleted.length === 0
       ? []
       : ['', 'deleted since (--revive writes them again; if a key exists, see --merge):']),
-    ...formatKeyLines([...new Set(deleted)]),
+    ...formatKeyLines(deleted, report.unlisted),
   ].join('\n')
 }

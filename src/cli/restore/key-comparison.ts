@@ -5,7 +5,7 @@
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, ValueKind } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import { encodeSubkey, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
+import { encodeSubkey } from '../../core/data-types/keys/subkeys.ts'
 import {
   createCommittedView,
   expiryTimesByIncarnation,
@@ -21,8 +21,9 @@ import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { INCARNATION_ZERO } from '../../core/data-types/index.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
+import type { StoreRecord } from '../../store/store.ts'
 import { formatKey } from '../options/bytes.ts'
-import { loadItems, snapshotRecords } from './load-items.ts'
+import type { KeyGroup, KeySorter } from './key-sorter.ts'
 
 /**
  * - `expired`: in the backup, so nothing is lost.
@@ -44,27 +45,29 @@ export interface IncompleteKey {
   size?: number
 }
 
-export class KeyComparison {
+export async function* snapshotRecords(client: ControlClient): AsyncGenerator<StoreRecord[]> {
+  for await (const part of await client.snapshot()) if ('records' in part) yield part.records
+}
+
+/** Adds what the daemon has of the keys with notes, and returns their groups. Without notes it reads nothing. */
+export async function* compareNotedKeys(
+  client: ControlClient,
+  sorter: KeySorter,
+): AsyncGenerator<KeyGroup & { comparison: KeyComparison }> {
+  if (sorter.noted.isEmpty) return
+  await sorter.addItems('daemon', snapshotRecords(client), (key) => sorter.noted.mayHave(key))
+  for await (const group of sorter.groups())
+    yield { ...group, comparison: new KeyComparison(group.backup, group.daemon) }
+}
+
+class KeyComparison {
   readonly #backup: Replica
   readonly #old: MapView
   readonly #now: MapView
   readonly #wall = Date.now()
   readonly #losses = new Map<string, Loss>()
 
-  /** Reads a snapshot of the daemon, unless all the keys are plain strings in the backup. */
-  static async load(
-    client: ControlClient,
-    backup: Replica,
-    keys: Iterable<string>,
-    scratch: string,
-  ): Promise<KeyComparison> {
-    const wanted = new Set([...keys].filter((key) => mayAccumulate(backup, key)))
-    const records = wanted.size === 0 ? [] : snapshotRecords(client)
-    const now = await loadItems(records, (item) => wanted.has(userKeyOf(item.key)), scratch)
-    return new KeyComparison(backup, now)
-  }
-
-  private constructor(backup: Replica, now: Replica) {
+  constructor(backup: Replica, now: Replica) {
     this.#backup = backup
     this.#old = createCommittedView(backup)
     this.#now = createCommittedView(now)
@@ -92,7 +95,7 @@ export class KeyComparison {
     const [old] = readVisibleValues(this.#backup, key, this.#wall)
     if (old === undefined) return 'expired'
     const type = visibleKeyType(this.#now, key, this.#wall)
-    if (type === undefined) return 'unknown'
+    if (type === undefined || !mayAccumulate(old)) return 'unknown'
     if (isCollection(old.kind)) {
       if (type !== old.kind) return 'type'
       return type === 'list' ? this.#compareList(key) : this.#compareElements(key, type)
@@ -129,8 +132,6 @@ export class KeyComparison {
 }
 
 /** Whether clients add to the value, and do not only replace it. INCR also adds to a string that is a number. */
-function mayAccumulate(backup: Replica, key: string): boolean {
-  const [shown] = readVisibleValues(backup, key, Date.now())
-  if (shown === undefined) return false
-  return shown.kind !== 'register' || parseDecimalBytes(shown.value) !== undefined
+export function mayAccumulate({ kind, value }: { kind: ValueKind; value: Uint8Array }): boolean {
+  return kind !== 'register' || parseDecimalBytes(value) !== undefined
 }

@@ -4,10 +4,10 @@ import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
 import { isMergeable, RESTORE_ID_LENGTH } from '../../api/key-restore.ts'
 import type { ControlClient } from '../../control/client/client.ts'
+import type { ImportedKey } from '../../control/format/import-json.ts'
 import { restorableSiblings } from '../../control/format/export-lines.ts'
 import { paginateElements, toOneWritePerSibling } from '../../control/format/collection-json.ts'
 import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
-import { userKeyOf } from '../../core/data-types/keys/subkeys.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/item-rewrite.ts'
 import { readVisibleValues } from '../../core/data-types/read/visible-values.ts'
 import { DATABASES_PREFIX } from '../../core/data-types/keys/databases.ts'
@@ -27,9 +27,10 @@ import { formatCount } from '../../text/quantities.ts'
 import { createInitialSyncWaiter } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import { compareWithBackup } from './dry-run.ts'
-import { KeyComparison } from './key-comparison.ts'
+import { compareNotedKeys, mayAccumulate } from './key-comparison.ts'
 import type { IncompleteKey } from './key-comparison.ts'
-import { loadItems } from './load-items.ts'
+import { KeyFilter, withKeySorter } from './key-sorter.ts'
+import type { KeySorter } from './key-sorter.ts'
 import { withBackup } from './with-backup.ts'
 
 export interface Revived {
@@ -52,70 +53,94 @@ interface ReviveOptions extends WholeMapOptions {
 export function restoreKeysFromBackup(
   client: ControlClient,
   map: BackedUpMap,
-  { prefix, existing, isOtherMap, ...options }: ReviveOptions,
+  options: ReviveOptions,
 ): Promise<Revived> {
   const awaitWholeMap = createInitialSyncWaiter(options)
-  return withBackup(map, async (backup) => {
-    await client.ready()
-    const replica = await loadBackupKeys(backup, toBinaryString(prefix))
-    await awaitWholeMap(client)
-    if (options.force !== true && !isOtherMap) await throwIfDaemonBehindBackup(client, backup)
-    const skipped = new Set<string>()
-    const run = new ImportRun(client, map.directory, {
-      lines: false,
-      existing,
-      onExists: (key) => skipped.add(toBinaryString(key)),
-      onWarning: (text) => printToStderr(`warning: ${text}`),
-      onClockDoubt: warnIfClockSuspect,
-    })
-    const removeHandler = onInterrupt(() => printToStderr(`interrupted; ${run.progressMessage}`))
-    const progress = new Progress('reviving', undefined)
-    const left = { expired: 0 }
-    let keys: number
-    try {
-      const all = toImportedKeys(replica, toBinaryString(prefix), backup.manifest.checksum, left)
-      keys = await run.run(all, (written) => progress.update(written, written))
-    } finally {
-      progress.stop()
-      removeHandler()
+  const prefix = toBinaryString(options.prefix)
+  return withBackup(map, (backup) =>
+    withKeySorter(backup.scratch, async (sorter) => {
+      await client.ready()
+      // The whole backup is read and checked before the first value is written.
+      await sorter.addItems('backup', backup.records(), (key, item) => {
+        if (!key.startsWith(prefix)) return false
+        if (!KNOWN_KINDS.has(item.kind)) throw unknownTypeError(item)
+        return true
+      })
+      await awaitWholeMap(client)
+      if (options.force !== true && !options.isOtherMap)
+        await throwIfDaemonBehindBackup(client, backup)
+      const revived = await writeKeys(client, backup, sorter, options)
+      const incomplete = await findIncompleteKeys(client, sorter, options.existing === 'merge')
+      return { ...revived, ...(incomplete.length > 0 && { incomplete }) }
+    }),
+  )
+}
+
+/** It notes in `sorter` the keys that may still lack content of the backup: those that were skipped or merged. */
+async function writeKeys(
+  client: ControlClient,
+  backup: Backup,
+  sorter: KeySorter,
+  { prefix, existing }: ReviveOptions,
+): Promise<Revived> {
+  const accumulating = new KeyFilter()
+  const left = { expired: 0 }
+  async function* fileKeys(): AsyncGenerator<FileKey> {
+    let line = 0
+    for await (const { backup: replica } of sorter.groups()) {
+      for (const name of keysWithPrefix(replica, toBinaryString(prefix))) {
+        for (const key of toImportedKeys(replica, name, backup.manifest.checksum, left)) {
+          if (key.continued !== true) {
+            line++
+            const kind = key.kind ?? 'register'
+            if (existing === 'merge' && isMergeable(kind)) sorter.note(name)
+            else if (mayAccumulate({ kind, value: key.siblings[0]!.value })) accumulating.add(name)
+          }
+          yield { line, key }
+        }
+      }
     }
-    const incomplete = await findIncompleteKeys(
-      client,
-      replica,
-      skipped,
-      existing === 'merge',
-      backup.scratch,
-    )
-    return {
-      keys,
-      present: run.skipped.exists,
-      expired: left.expired + run.skipped.expired,
-      ...(incomplete.length > 0 && { incomplete }),
-    }
+  }
+  const run = new ImportRun(client, backup.directory, {
+    lines: false,
+    existing,
+    onExists(key) {
+      const name = toBinaryString(key)
+      if (accumulating.mayHave(name)) sorter.note(name)
+    },
+    onWarning: (text) => printToStderr(`warning: ${text}`),
+    onClockDoubt: warnIfClockSuspect,
   })
+  const removeHandler = onInterrupt(() => printToStderr(`interrupted; ${run.progressMessage}`))
+  const progress = new Progress('reviving', undefined)
+  try {
+    const keys = await run.run(fileKeys(), (written) => progress.update(written, written))
+    return { keys, present: run.skipped.exists, expired: left.expired + run.skipped.expired }
+  } finally {
+    progress.stop()
+    removeHandler()
+  }
 }
 
 /** The keys are written by now, so a failure of this check is only a warning. */
 async function findIncompleteKeys(
   client: ControlClient,
-  backup: Replica,
-  skipped: ReadonlySet<string>,
+  sorter: KeySorter,
   isMerge: boolean,
-  scratch: string,
 ): Promise<IncompleteKey[]> {
-  const isMerged = (key: string): boolean => {
-    const [shown] = isMerge ? readVisibleValues(backup, key, Date.now()) : []
-    return shown !== undefined && isMergeable(shown.kind)
-  }
-  const keys = [...keysWithPrefix(backup, '')].filter((key) => skipped.has(key) || isMerged(key))
+  const incomplete: IncompleteKey[] = []
   try {
-    const comparison = await KeyComparison.load(client, backup, keys, scratch)
-    return keys.flatMap((key) => {
-      const loss = comparison.lossOf(key)
-      // What a merged key lacks now, a client has removed after the merge.
-      const isLost = loss === 'count' || loss === 'type' || (loss === 'elements' && !isMerged(key))
-      return isLost && !comparison.isSameIncarnation(key) ? [comparison.describe(key)] : []
-    })
+    for await (const { notes, comparison } of compareNotedKeys(client, sorter)) {
+      for (const key of new Set(notes.map(({ name }) => name))) {
+        const loss = comparison.lossOf(key)
+        if (loss !== 'count' && loss !== 'type' && loss !== 'elements') continue
+        const described = comparison.describe(key)
+        // What a merged key lacks now, a client has removed after the merge.
+        if (loss === 'elements' && isMerge && isMergeable(described.kind)) continue
+        if (!comparison.isSameIncarnation(key)) incomplete.push(described)
+      }
+    }
+    return incomplete
   } catch (error) {
     if (!(error instanceof HearsayError)) throw error
     printToStderr(
@@ -129,22 +154,12 @@ async function findIncompleteKeys(
 async function throwIfDaemonBehindBackup(client: ControlClient, backup: Backup): Promise<void> {
   if ((await client.ready()).completeness.state === 'complete') return
   if ((await client.id()).cluster.id !== backup.manifest.cluster) return
-  const { unknown } = (await compareWithBackup(client, backup)).counts
+  const { unknown } = await compareWithBackup(client, backup)
   if (unknown === 0) return
   throw new HearsayError(
     'NOT_HERE_YET',
     `this daemon has not caught up with a peer, and has never seen ${formatCount(unknown, 'value')} of the backup, which the fleet may still have: nothing was written. Try again when it has, or add --force`,
   )
-}
-
-/** Loads the keys under a prefix into a replica. The whole backup is read and checked before the first value is written. */
-function loadBackupKeys(backup: Backup, prefix: string): Promise<Replica> {
-  const isWanted = (item: Item): boolean => {
-    if (!userKeyOf(item.key).startsWith(prefix)) return false
-    if (!KNOWN_KINDS.has(item.kind)) throw unknownTypeError(item)
-    return true
-  }
-  return loadItems(backup.records(), isWanted, backup.scratch)
 }
 
 function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {
@@ -156,45 +171,59 @@ function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {
   }
 }
 
-/** Counts in `left` the values that have expired. A counter or a collection is one value. */
+/**
+ * A collection comes element by element, because its values may not fit into memory. Counts in `left`
+ * the values that have expired. A counter or a collection is one value.
+ */
 function* toImportedKeys(
   replica: Replica,
-  prefix: string,
+  name: string,
   checksum: string,
   left: { expired: number },
-): Generator<FileKey> {
-  let line = 0
-  for (const name of keysWithPrefix(replica, prefix)) {
-    const key = fromBinaryString(name)
-    const valuesAt = (wallMs: number) =>
-      restorableSiblings(readVisibleValues(replica, name, wallMs))
-    const shown = valuesAt(Date.now())
-    const kind = shown[0]?.kind
-    const parts = isCollection(kind) ? readCollectionElements(replica, key, kind) : undefined
-    const siblings = (parts?.length === 0 ? [] : shown).map(({ value, expiry, item }) => ({
-      value,
-      ...(expiry === 0 ? {} : { expiresAt: expiry }),
-      ...(item.isFixed && { fixed: true as const }),
-    }))
-    left.expired += Math.max(0, valuesAt(0).length - siblings.length)
-    if (siblings.length === 0) continue
-    const imported: FileKey['key'] = { key, siblings, ...(parts && { parts }) }
-    if (isCollection(kind) || kind === 'counter') imported.kind = kind
-    // With time, a key of a backup can only lose parts. So their number stands for its contents.
-    const { length } = parts ?? siblings
-    if (length > 1) imported.id = restoreId(`${checksum} ${length}`)
-    yield { line: ++line, key: imported }
+): Generator<ImportedKey> {
+  const now = Date.now()
+  const key = fromBinaryString(name)
+  const valuesAt = (wallMs: number) => restorableSiblings(readVisibleValues(replica, name, wallMs))
+  const shown = valuesAt(now)
+  const kind = shown[0]?.kind
+  let [length, size] = [isCollection(kind) ? 0 : shown.length, 0]
+  for (const { beside } of isCollection(kind) ? readElements(replica, key, kind, now) : []) {
+    length++
+    if (beside !== true) size++
   }
+  const siblings = (length === 0 ? [] : shown).map(({ value, expiry, item }) => ({
+    value,
+    ...(expiry === 0 ? {} : { expiresAt: expiry }),
+    ...(item.isFixed && { fixed: true as const }),
+  }))
+  left.expired += Math.max(0, valuesAt(0).length - siblings.length)
+  if (length === 0) return
+  // With time, a key of a backup can only lose parts. So their number stands for its contents.
+  const head = { key, siblings, ...(length > 1 && { id: restoreId(`${checksum} ${length}`) }) }
+  if (!isCollection(kind)) return yield kind === 'counter' ? { ...head, kind } : head
+  yield { ...head, kind, size, parts: [] }
+  for (const part of readElements(replica, key, kind, now))
+    yield { key, siblings, kind, parts: [part], continued: true }
 }
 
 function restoreId(contents: string): string {
   return createHash('sha256').update(contents).digest('base64url').slice(0, RESTORE_ID_LENGTH)
 }
 
-function readCollectionElements(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
+function* readElements(
+  replica: Replica,
+  key: Uint8Array,
+  kind: Collection,
+  wallMs: number,
+): Generator<Part> {
   const type = COLLECTIONS[kind]
-  const pages = paginateElements(new CollectionReader(new EntryReader(), () => replica), key, type)
-  return [...pages].flat().flatMap((part) => toOneWritePerSibling(type, part))
+  const reader = new CollectionReader(
+    new EntryReader(),
+    () => replica,
+    () => wallMs,
+  )
+  for (const page of paginateElements(reader, key, type))
+    for (const element of page) yield* toOneWritePerSibling(type, element)
 }
 
 function unknownTypeError({ kind, key }: Item): HearsayError {

@@ -9,7 +9,9 @@ export async function withBackup<T>(
   task: (backup: Backup) => Promise<T>,
 ): Promise<T> {
   const backup = await Backup.open(map)
-  const removeHandler = onInterrupt(() => rmSync(backup.scratch, { recursive: true, force: true }))
+  const removeHandler = onInterrupt(() =>
+    rmSync(backup.scratch, { recursive: true, force: true, maxRetries: 5 }),
+  )
   try {
     return await task(backup)
   } finally {
