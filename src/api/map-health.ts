@@ -193,7 +193,7 @@ export function storeProblem(
   return `the disk has not finished a write for ${Math.round(commitMs / 1_000)} seconds`
 }
 
-/** The free space that a store needs: during a compaction the old and the new file both exist. */
+/** The free space that the store of a daemon up to 0.7.0 needs: during a compaction the old and the new file both exist. */
 export function freeBytesNeeded(sizeBytes: number): number {
   return Math.max(FREE_BYTES_MIN, sizeBytes / 2)
 }

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { readdir, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
+import { measureVolume, MEMTABLE_BYTES_MAX, planDisk } from './disk-plan.ts'
 import { syncDirectory, writeFileAtomic } from './durable-files.ts'
 import type { Epoch } from './epoch.ts'
 import { openLevelStore } from './level-store.ts'
@@ -75,7 +76,17 @@ async function writeStore(
 ): Promise<void> {
   const store = await openLevelStore(at)
   try {
-    for await (const batch of batches) await store.commit(batch, { sync: true })
+    const volume = await measureVolume(at)
+    const { memtableBytes } = planDisk(volume, volume.freeBytes)
+    for await (const batch of batches) {
+      await store.commit(batch, { sync: true })
+      // On a small disk, full memtables would leave a compaction that never fits (D1 disk-bound).
+      const { space } = store
+      if (memtableBytes === MEMTABLE_BYTES_MAX || (space?.unflushedBytes ?? 0) < memtableBytes)
+        continue
+      await space!.flush()
+      await space!.settle()
+    }
   } finally {
     await store.close()
   }

@@ -48,7 +48,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
       (map === undefined || map === DEFAULT_MAP
         ? ''
         : `To raise its size, where the admin key is: "hearsay map create ${map} --size SIZE". `) +
-      '"hearsay doctor" on the leaf says whether its memory is the limit.',
+      '"hearsay doctor" on the leaf says whether its memory or its disk is the limit.',
   ],
   'journal-gap': [
     'entries of its journal are lost',

@@ -92,9 +92,12 @@ export const heap: Check = {
     const refused = counters['writesRefusedForMemory'] ?? 0
     const leftOut = counters['itemsLeftOut'] ?? 0
     if (refused + leftOut === 0 || memory.boundBy === 'disk') return undefined
+    // `boundBy` names the disk only while it is full.
+    const { mapBytes = 0, mapBytesMax = 0 } = memory
+    const isDiskTighter = mapBytesMax - mapBytes >= 0.9 * (status.store.roomBytes ?? Infinity)
     return (
       `Since its start the daemon has refused ${formatCount(refused, 'write')} and left out ${formatCount(leftOut, 'value')} of peers, ` +
-      `because its memory${status.store.roomBytes === undefined ? '' : ' or its disk'} was nearly full. ${suggestLowMemoryFix(status, memory.boundBy)}`
+      `because its memory${status.store.roomBytes === undefined ? '' : ' or its disk'} was nearly full. ${suggestLowMemoryFix(status, isDiskTighter ? 'disk' : memory.boundBy)}`
     )
   },
   fine({ memory }) {
@@ -114,7 +117,7 @@ function explainValuesInMemory({ valuesOnDisk, boundBy }: Status['memory']): str
   if (valuesOnDisk === undefined)
     return ' No value moves to the disk: store.valuesOnDisk is false, or the daemon is older than 0.7.0.'
   if (valuesOnDisk.roomBytes === 0)
-    return ' No more values can move to the disk: make room on that of the data directory, which must not be a tmpfs.'
+    return ' No more values can move to the disk: make room on that of the data directory. It needs more than 256 MiB free, and must not be a tmpfs.'
   if (valuesOnDisk.bytes === 0) return ''
   return ` ${formatByteSize(valuesOnDisk.bytes)} of values are on disk, but keys and small values must fit into memory.`
 }

@@ -77,16 +77,22 @@ export const rollback: Check = {
   fine: () => 'no sign that this is an old copy of the data',
 }
 
+/** A daemon leaves itself more than this, so another program has taken the rest. */
+const DELETES_BYTES_MIN = 1024 * 1024
+
 export const space: Check = {
   name: 'disk space',
-  problem({ store: { freeBytes, sizeBytes }, memory, dataDir }) {
-    if (memory.boundBy === 'disk') {
+  problem({ store: { freeBytes, sizeBytes, roomBytes, failing }, memory, dataDir }) {
+    if (memory.boundBy === 'disk' || roomBytes === 0) {
+      if (failing !== undefined || freeBytes < DELETES_BYTES_MIN)
+        return `Only ${formatByteSize(freeBytes)} are free for ${dataDir}, so that deletes can fail too. Delete other data (df -h), or use a larger disk.`
       return (
         `The disk of ${dataDir} is nearly full: the ${formatByteSize(freeBytes)} that are free are kept for deletes and compaction. ` +
         'Writes that make a map larger are refused, or will be soon, and new values of peers are skipped. Delete keys or other data (df -h), or use a larger disk.'
       )
     }
-    const wanted = freeBytesNeeded(sizeBytes)
+    // A daemon that reports its room keeps free what it needs. Those up to 0.7.0 do not.
+    const wanted = roomBytes === undefined ? freeBytesNeeded(sizeBytes) : 0
     if (freeBytes >= wanted) return undefined
     return (
       `Only ${formatByteSize(freeBytes)} are free for ${dataDir}, but the store needs ${formatByteSize(wanted)} to rewrite its files. ` +

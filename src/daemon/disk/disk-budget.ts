@@ -14,7 +14,7 @@ import type { Log } from '../../log.ts'
 import { measureVolume, MEMTABLE_BYTES_MAX, planDisk, tableBytesOn } from '../../store/disk-plan.ts'
 import type { Volume } from '../../store/disk-plan.ts'
 import { DiskReserve } from '../../store/disk-reserve.ts'
-import type { Store } from '../../store/store.ts'
+import type { Store, StoreSpace } from '../../store/store.ts'
 import type { ValueFile } from '../../store/value-file.ts'
 import { runEverySecond } from '../base/every-second.ts'
 import { liveBytesOf, StoreAccount, storedBytesOf } from './store-account.ts'
@@ -28,6 +28,8 @@ const ACTIVE_MS = 60_000
 /** A hub has thousands of stores. One whose size cannot matter yet is measured only this often. */
 const MEASURE = { everyMs: 5_000, bytesMin: MiB }
 const SWEEP_RETRY_MS = 30_000
+/** A sweep that did not fit is risked again when the map has shrunk to this share. */
+const RETRY_SHARE = 7 / 8
 const DIP_MS = 3_000
 const STALL_POLL_MS = 50
 const UNMEASURED: Volume = { totalBytes: Infinity, freeBytes: Infinity, isExhausted: false }
@@ -58,6 +60,10 @@ interface Tenant {
   /** What commits have written since a `load` began that has not ended. */
   writtenBesideReader: number
   unmeasuredBytes: number
+  /** The size of the map at which the disk is measured again. A small item has several times the size that it takes there. */
+  measureAtBytes: number
+  /** The live data when a sweep last failed. */
+  liveBytesAtFailure: number
   /** Monotonic times. */
   activeUntil: number
   measuredAt: number
@@ -125,12 +131,14 @@ export class DiskBudget {
       flushing: undefined,
       writtenBesideReader: 0,
       unmeasuredBytes: 0,
+      measureAtBytes: Infinity,
+      liveBytesAtFailure: Infinity,
       activeUntil: now + ACTIVE_MS,
       measuredAt: -Infinity,
       sweepNotBefore: now,
     }
     this.#tenants.add(tenant)
-    this.#setLimits(user)
+    this.#setLimits(tenant)
     return {
       admit: (batch) => this.#admit(tenant, storedBytesOf(batch)),
       onCommitted: (batch) => this.#onCommitted(tenant, storedBytesOf(batch)),
@@ -173,7 +181,7 @@ export class DiskBudget {
     this.#isSwollen &&= this.#isFarAboveRoom(keptBytes)
     this.#creditBytes = Math.max(this.#spareBytes, plan.memtableBytes) / 4
     if (this.#valueFile) this.#valueFile.storeWorkingBytes = plan.workingBytes
-    for (const { user } of this.#tenants) this.#setLimits(user)
+    for (const tenant of this.#tenants) this.#setLimits(tenant)
     if (this.#stopPolling !== undefined) this.#maintainReserve()
   }
 
@@ -204,7 +212,8 @@ export class DiskBudget {
     return total
   }
 
-  #setLimits(user: DiskUser): void {
+  #setLimits(tenant: Tenant): void {
+    const { user } = tenant
     const { bytes, memory } = user.replica()
     const { garbageBytes } = this.#plan
     const margins = user.isNamed ? MARGINS.named : MARGINS.default
@@ -214,6 +223,7 @@ export class DiskBudget {
     const granted = Math.min(room, (room + garbageBytes) / 2)
     const sizeAt = (growth: number, margin: number): number =>
       bytes + Math.max(0, Math.floor(growth + margin * garbageBytes))
+    tenant.measureAtBytes = sizeAt(granted / 4, 0)
     memory.setDiskLimits({
       writes: sizeAt(granted, margins.writes),
       peers: sizeAt(granted, margins.peers),
@@ -236,7 +246,8 @@ export class DiskBudget {
     const isRead = tenant.user.store()?.space?.isBeingRead === true
     tenant.writtenBesideReader = isRead ? tenant.writtenBesideReader + bytes : 0
     this.#creditBytes -= bytes
-    const mustWait = this.#creditBytes < 0 || this.#isBehindFlush(tenant, bytes)
+    const hasGrown = tenant.user.replica().bytes > tenant.measureAtBytes
+    const mustWait = this.#creditBytes < 0 || hasGrown || this.#isBehindFlush(tenant, bytes)
     return mustWait ? this.#waitForRoom(tenant, bytes) : undefined
   }
 
@@ -299,6 +310,9 @@ export class DiskBudget {
     if (memtableBytes === MEMTABLE_BYTES_MAX || tenant.flushing !== undefined) return
     const space = user.store()?.space
     if (space === undefined || space.unflushedBytes <= memtableBytes) return
+    // A start must be able to turn the log into a table.
+    const mayWait = this.#volume.freeBytes > space.unflushedBytes + 2 * (memtableBytes + bytes)
+    if (mayWait && this.#isJammed(account, space)) return
     tenant.flushing = space
       .flush()
       // A store that cannot flush fails its next commit.
@@ -336,11 +350,10 @@ export class DiskBudget {
         isTight &&
         (hasMuch || account.isQuiet(now)) &&
         account.garbageBytesMax > Math.max(account.settledBytes / 64, this.#plan.memtableBytes / 16)
-      if (
-        !(account.isSweepDue(now, isAboveTarget) || isNeeded) ||
-        !this.#canSweep(tenant, now, isStalled)
-      )
-        continue
+      const isDue = account.isSweepDue(now, isAboveTarget)
+      const mayFail =
+        isStalled || (isDue && account.liveBytes < RETRY_SHARE * tenant.liveBytesAtFailure)
+      if (!(isDue || isNeeded) || !this.#canSweep(tenant, now, mayFail)) continue
       if (account.garbageBytesMax > (chosen?.account.garbageBytesMax ?? 0)) chosen = tenant
     }
     if (chosen === undefined) return false
@@ -351,16 +364,30 @@ export class DiskBudget {
     return true
   }
 
-  /** A sweep that does not fit fails the store for a moment, so only a stalled commit risks that. */
-  #canSweep({ user, account, sweepNotBefore }: Tenant, now: number, isStalled: boolean): boolean {
+  /** A sweep that does not fit fails the store for a moment, so only a stalled commit or new deletes risk that. */
+  #canSweep({ user, account, sweepNotBefore }: Tenant, now: number, mayFail: boolean): boolean {
     const space = user.store()?.space
     if (space === undefined || space.isBeingRead || space.isDamaged || now < sweepNotBefore)
       return false
     const keptBytes = account.settledBytes - account.garbageBytesMin
-    const needed = isStalled
+    if (this.#isJammed(account, space)) return false
+    const needed = mayFail
       ? tableBytesOn(this.#volume)
       : Math.min(keptBytes, this.#plan.compactionBytes)
     return this.#volume.freeBytes > space.unflushedBytes + needed
+  }
+
+  /**
+   * Whether the large tables of a release up to 0.7.0 cannot be compacted until keys are deleted. A flush
+   * can make that compaction due, and LevelDB then takes no delete either.
+   */
+  #isJammed({ settledBytes, garbageBytesMin }: StoreAccount, space: StoreSpace): boolean {
+    const neededBytes = Math.min(settledBytes - garbageBytesMin, space.topLevelBytes())
+    const { compactionBytes, workingBytes } = this.#plan
+    return (
+      neededBytes > Math.max(compactionBytes, workingBytes) &&
+      neededBytes + space.unflushedBytes > this.#volume.freeBytes
+    )
   }
 
   /** Never rejects. */
@@ -379,6 +406,7 @@ export class DiskBudget {
     try {
       if ((await run(false)) && (!account.hasHiddenGarbage || (await run(true)))) {
         account.onSwept()
+        tenant.liveBytesAtFailure = Infinity
         // Only a sweep tells garbage from values that compress worse.
         const keptBytesMin = this.#sum((one) => one.settledBytes - one.garbageBytesMax)
         this.#isSwollen ||= this.#isFarAboveRoom(keptBytesMin)
@@ -386,6 +414,7 @@ export class DiskBudget {
       } else undo()
     } catch (err) {
       undo()
+      tenant.liveBytesAtFailure = account.liveBytes
       tenant.sweepNotBefore = performance.now() + SWEEP_RETRY_MS
       // Otherwise the store was closed meanwhile.
       if (this.#tenants.has(tenant) && user.store() === store) {

@@ -5,9 +5,9 @@ import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import type { LeafNetwork } from '../../net/leaves/leaf-network.ts'
 import type { FleetRoster } from '../../roster/fleet-roster.ts'
+import { measureVolume } from '../../store/disk-plan.ts'
 import { VERSION } from '../../version.ts'
 import type { Fleet, FleetHost } from '../fleet/fleet.ts'
-import { freeBytes } from '../health/health-monitor.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
 import { summariseMembers } from '../members/member-states.ts'
@@ -75,7 +75,7 @@ export class LeafNodeFleet implements Fleet {
     await maps.reconcileWithRoster()
     const reporter = new LeafHealthReporter({
       problems: () => survey.problems(),
-      freeBytes: () => freeBytes(config.data).catch(() => undefined),
+      volume: () => measureVolume(config.data).catch(() => undefined),
       send: () => network.sendHealthReport(),
     })
     this.#reporter = reporter

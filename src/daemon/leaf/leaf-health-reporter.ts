@@ -1,7 +1,8 @@
 /** Reports the health of a leaf to its member. It sends only changes, so an idle link stays idle. */
 import type { LeafProblem, MapProblem } from '../../api/daemon.ts'
-import { DISK_NEARLY_FULL, freeBytesNeeded } from '../../api/map-health.ts'
+import { DISK_NEARLY_FULL } from '../../api/map-health.ts'
 import { REPORTED_MAP_PROBLEMS } from '../../api/problems.ts'
+import type { Volume } from '../../store/disk-plan.ts'
 import { formatByteSize } from '../../text/quantities.ts'
 import { VERSION } from '../../version.ts'
 import { runEverySecond } from '../base/every-second.ts'
@@ -9,13 +10,15 @@ import { truncateText, encode } from '../leaves/messages.ts'
 import { readSystemClocks } from '../base/now.ts'
 
 const DISK_EVERY_MS = 10_000
+/** A disk is low with less free than both of these, so that a small one is not low while it is empty. */
+const DISK_LOW = { bytes: 64 * 1024 * 1024, share: 1 / 4 }
 /** A step of the wall clock, such as that of NTP after booting. */
 const CLOCK_STEP_MS = 2_000
 
 export interface LeafHealthReporterHost {
   problems(): readonly MapProblem[]
   /** Undefined if the disk does not tell. */
-  freeBytes(): Promise<number | undefined>
+  volume(): Promise<Volume | undefined>
   /** Sends `buildReport()`. False if that must be tried again. */
   send(): boolean
 }
@@ -24,7 +27,7 @@ export class LeafHealthReporter {
   readonly stop: () => void
   readonly #host: LeafHealthReporterHost
   #sent = { kinds: '', clockBase: 0 }
-  #freeBytes = Infinity
+  #volume = { freeBytes: Infinity, totalBytes: Infinity }
   /** Monotonic; Infinity while the disk is being asked. */
   #diskDueAt = 0
 
@@ -42,16 +45,16 @@ export class LeafHealthReporter {
 
   #sendReportIfChanged(): void {
     const { wall, mono } = readSystemClocks()
-    if (mono >= this.#diskDueAt) void this.#refreshFreeBytes()
+    if (mono >= this.#diskDueAt) void this.#measureDisk()
     const sent = this.#sent
     const hasStepped = Math.abs(wall - mono - sent.clockBase) >= CLOCK_STEP_MS
     if (!hasStepped && joinProblemKinds(this.#collectProblems()) === sent.kinds) return
     if (!this.#host.send()) this.#sent = sent
   }
 
-  async #refreshFreeBytes(): Promise<void> {
+  async #measureDisk(): Promise<void> {
     this.#diskDueAt = Infinity
-    this.#freeBytes = (await this.#host.freeBytes()) ?? this.#freeBytes
+    this.#volume = (await this.#host.volume()) ?? this.#volume
     this.#diskDueAt = performance.now() + DISK_EVERY_MS
   }
 
@@ -65,10 +68,11 @@ export class LeafHealthReporter {
           detail: truncateText(`map ${names.join(', ')}${reason ? `: ${reason}` : ''}`),
         }
       })
-    const isAtBound =
-      this.#freeBytes < Infinity && problems.some(({ reason }) => reason === DISK_NEARLY_FULL)
-    if (!isAtBound && this.#freeBytes >= freeBytesNeeded(0)) return ofMaps
-    return [...ofMaps, { kind: 'disk-low', detail: `${formatByteSize(this.#freeBytes)} free` }]
+    const { freeBytes, totalBytes } = this.#volume
+    if (freeBytes < Math.min(DISK_LOW.bytes, DISK_LOW.share * totalBytes))
+      return [...ofMaps, { kind: 'disk-low', detail: `${formatByteSize(freeBytes)} free` }]
+    if (!problems.some(({ reason }) => reason === DISK_NEARLY_FULL)) return ofMaps
+    return [...ofMaps, { kind: 'disk-low', detail: 'its maps cannot grow' }]
   }
 }
 

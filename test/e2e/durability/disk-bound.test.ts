@@ -1,8 +1,10 @@
 /** A daemon stops growing while its disk has room to delete, to compact and to start, and gives space back. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { statSync } from 'node:fs'
+import { rmSync, statSync } from 'node:fs'
 import path from 'node:path'
+import { restoreDataDirectory } from '../../../src/cli/restore/rejoin.ts'
+import { readBackupMaps } from '../../../src/store/backup-dir.ts'
 import { converged, skipBecause, until, useFleet, WAIT_MS } from '../../harness/daemons.ts'
 import { SCALE } from '../../harness/scale.ts'
 import { SEED } from '../../harness/seed.ts'
@@ -60,6 +62,7 @@ describe('the disk as a bound', function () {
     await hub.client.createMap({ name: 'pump', bytesMax: 64 * MiB })
     const leaf = await fleet().start({ data: path.join(disk.dir, 'data'), settings: { join } })
     const outbox = leaf.client.map('own')
+    assert.match((await typingAt(leaf.socket)('doctor')).out, /ok +disk space/)
     const append = (dropOldest: boolean) =>
       outbox.append(Buffer.from('r/'), [randomBytes(256 * 1024)], { dropOldest })
     await assert.rejects(
@@ -71,7 +74,8 @@ describe('the disk as a bound', function () {
     for (let count = 0; count < 40; count++) await append(true)
     await until('its report', async () => {
       const { problems } = (await hub.client.leaves()).leaves[0]!
-      return problems.some(({ kind, detail }) => kind === 'full' && /disk/.test(detail ?? ''))
+      const detailOf = (wanted: string) => problems.find(({ kind }) => kind === wanted)?.detail
+      return /disk/.test(detailOf('full') ?? '') && detailOf('disk-low') === 'its maps cannot grow'
     })
   })
 
@@ -92,6 +96,23 @@ describe('the disk as a bound', function () {
       { code: 'STORE_FAILED', message: /no space/ },
     )
     await own.check()
+  })
+
+  it('goes on from a backup of a full disk, on a disk of the same size', async function () {
+    const disk = smallDisk(fleet(), 56)
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const a = await fleet().start({ data: path.join(disk.dir, 'data') })
+    const own = new Account(a.client, 'k', random)
+    assert.equal((await own.load(56 * MiB, LARGE))[0]?.code, 'STORE_FAILED')
+    const [backup, type] = [path.join(fleet().dir, 'backup'), typingAt(a.socket)]
+    assert.equal((await type(['backup', backup])).code, 0)
+    await a.stop()
+    rmSync(a.data, { recursive: true })
+    await restoreDataDirectory(await readBackupMaps(backup), a.data, false)
+    await a.start()
+    assert.deepEqual(await own.overwrite([...own.shapes.keys()].slice(0, 100)), [])
+    await own.check()
+    assert.deepEqual(a.logged('the store failed'), [])
   })
 
   it('catches up with more overwrites than one commit has room for', async function () {

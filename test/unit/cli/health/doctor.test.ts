@@ -257,6 +257,20 @@ describe('hearsay doctor', () => {
     assert.match(text, /refused 3 writes and left out 1 value .*--max-old-space-size=8192/)
   })
 
+  it('judges a small disk by the room that the daemon reports', () => {
+    const MiB = 1024 ** 2
+    const store = (freeBytes: number, roomBytes: number) => ({
+      store: { ...status.store, freeBytes, roomBytes },
+    })
+    assert.ok(examine(store(50 * MiB, 30 * MiB)).every(({ level }) => level === 'ok'))
+    assert.match(problem('disk space', store(20 * MiB, 0)), /kept for deletes/)
+    assert.match(problem('disk space', store(13_000, 0)), /deletes can fail too/)
+    const memory = { ...status.memory, mapBytes: 20 * MiB, mapBytesMax: 30 * MiB }
+    const counters = { writesRefusedForMemory: 3 }
+    const { text } = only('note', examine({ ...store(30 * MiB, 10 * MiB), memory, counters }))
+    assert.match(text, /Free some space on the disk/)
+  })
+
   it('reports an unreachable bootstrap address as a note, and as a problem if the daemon is isolated', () => {
     const down = { address: '/ip4/10.0.0.1/tcp/4001', failure: 'nothing listens there' }
     const up = { address: '/ip4/10.0.0.2/tcp/4001', failure: undefined }
