@@ -200,7 +200,10 @@ function* toImportedKeys(
   if (length === 0) return
   // With time, a key of a backup can only lose parts. So their number stands for its contents.
   const head = { key, siblings, ...(length > 1 && { id: restoreId(`${checksum} ${length}`) }) }
-  if (!isCollection(kind)) return yield kind === 'counter' ? { ...head, kind } : head
+  if (!isCollection(kind)) {
+    yield kind === 'counter' ? { ...head, kind } : head
+    return
+  }
   yield { ...head, kind, size, parts: [] }
   for (const part of readElements(replica, key, kind, now))
     yield { key, siblings, kind, parts: [part], continued: true }
