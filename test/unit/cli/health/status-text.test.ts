@@ -98,7 +98,10 @@ All is well: complete, and the connected peer agrees.
         /^! 3 values of the store were damaged.*are sending back .*store\.damaged\.$/,
       )
       const madeUp = { ...store, loss: { at: NOW, madeUp: true } }
-      assert.match(verdict({ store: madeUp }), /^! Records of the store.*sent what they have/)
+      assert.match(
+        verdict({ store: madeUp }),
+        /^! Records of the store.*No connected peer has more/,
+      )
     })
 
     it('suspicious claims by peers: mass deletions, and implausibly many changes', () => {
