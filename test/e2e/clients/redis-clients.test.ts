@@ -92,22 +92,28 @@ describe('on three daemons that have recovered from a partition and a crash,', f
     it(`HEARSAY.STATUS and HEARSAY.CONVERGED report on the fleet in RESP${RESP}`, async () => {
       const client = createClient({ RESP, socket: { path: sockets[0]!, tls: false } })
       await client.connect()
-      await client.set('last', RESP)
-      assert.equal(await client.sendCommand(['HEARSAY.CONVERGED', '30000']), 1)
-      const status = await client.sendCommand(['HEARSAY.STATUS'])
-      const fields =
-        RESP === 2 ? pairsOf(status as unknown as unknown[]) : { ...(status as object) }
-      const { peerId } = daemons[0]!
-      assert.deepEqual(fields, {
-        name: 'a',
-        version: (await daemons[0]!.client.status()).version,
-        peer_id: peerId,
-        completeness: 'complete',
-        peers: 2,
-        missing: 0,
-        behind: 0,
-      })
-      await client.close()
+      try {
+        await client.set('last', RESP)
+        assert.equal(await client.sendCommand(['HEARSAY.CONVERGED', '30000']), 1)
+        // `complete` lapses whenever a daemon stalls for three repair intervals.
+        const fields = await until('a to be complete', async () => {
+          const status = await client.sendCommand(['HEARSAY.STATUS'])
+          const said: Record<string, unknown> =
+            RESP === 2 ? pairsOf(status as unknown as unknown[]) : { ...(status as object) }
+          return said.completeness === 'complete' && said.peers === 2 && said
+        })
+        assert.deepEqual(fields, {
+          name: 'a',
+          version: (await daemons[0]!.client.status()).version,
+          peer_id: daemons[0]!.peerId,
+          completeness: 'complete',
+          peers: 2,
+          missing: 0,
+          behind: 0,
+        })
+      } finally {
+        await client.close()
+      }
     })
   }
 

@@ -52,9 +52,11 @@ describe('store damage:', () => {
     })
     await converged(daemons)
     for (const daemon of daemons) await ledger.check(daemon.client, daemon.name)
-    const { store, completeness } = await a.client.status()
+    const { store } = await until('a to be complete', async () => {
+      const status = await a.client.status()
+      return status.completeness.state === 'complete' && status
+    })
     assert.ok((store.loss?.damage ?? []).length > 0, 'nothing was damaged')
-    assert.equal(completeness.state, 'complete')
     // It is complete on the disk again.
     await a.stop()
     await a.start()

@@ -40,8 +40,10 @@ describe('hearsay doctor against real daemons', () => {
     const [a, b] = await fleet().startMany(2)
     await a!.client.put(bytes('k'), bytes('v'))
     await until('b to be well', async () => (await doctor(b!)).well)
-    const { code, out } = await home.hearsay('--socket', b!.socket, 'doctor')
-    assert.equal(code, 0)
+    const { out } = await until('b to be well in text', async () => {
+      const ran = await home.hearsay('--socket', b!.socket, 'doctor')
+      return ran.code === 0 && ran
+    })
     assert.match(out, /^ok +store +works, /)
     assert.match(out, /\n\nAll is well\.\n$/)
   })
