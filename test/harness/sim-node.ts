@@ -37,6 +37,8 @@ export class SimNode implements Station {
   bandwidth = Infinity
   /** It is a release that keeps no order of writes. */
   isOlder = false
+  /** Whether it knows no pages of a context, as 0.7.0. */
+  pullsInParts = false
   /** The run whose random numbers it has: a process that was set back to an earlier moment draws the same again. */
   sameRunAs: number | undefined
   /** Its memory is bad, so nothing that it says proves anything. */

@@ -5,7 +5,6 @@
 import { isTombstone } from '../../src/core/data-types/counter/item-state.ts'
 import type { ActorId } from '../../src/core/dots/bytes.ts'
 import { estimateItemBytes } from '../../src/core/map/item.ts'
-import { SIZES } from '../../src/core/contract/repair-sizes.ts'
 import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
 import { DIVERGED_MS } from '../../src/core/readers/divergence.ts'
 import type { Completeness } from '../../src/core/self/completeness.ts'
@@ -281,7 +280,7 @@ export class Recovery {
   get #isOrdinary(): boolean {
     const { isFormed, kinds, sizes, settings, endMs, closedActors } = this.#world
     const isPatient = holdBackTimeoutMs(settings) === PATIENT_MS && endMs < PATIENT_MS / 2
-    const isAtomic = sizes.atomic === undefined && sizes.actorsPerPull === SIZES.actorsPerPull
+    const isAtomic = sizes.atomic === undefined && this.#world.pullsInParts !== true
     const isFast = settings.repair.bytesPerSecond === SETTINGS.repair.bytesPerSecond
     // A founder that restarts or withdraws its claim may repeat its first sync, which is not atomic.
     const hasOneSync =

@@ -91,6 +91,7 @@ export class Run extends Simulation {
       leaf.member = present[leaf.index % (members - world.joiners)]
     this.causes.clockErrorMs = world.skewMs
     if (world.kinds.includes(POISON)) fleet.poisonedKey = keyOf(POISONED_KEY)
+    for (const node of fleet.nodes) node.pullsInParts = world.pullsInParts === true
     if (world.kinds.includes('older release')) {
       present[0]!.isOlder = true
       this.causes.strike()

@@ -80,6 +80,8 @@ export interface World {
   skewMs: number
   /** Actors that wrote before the run began, and whose items are all gone. */
   closedActors: number
+  /** Whether the nodes know no pages of a context, as 0.7.0. No seed draws it: `older release` includes it. */
+  pullsInParts?: boolean
   /** Nobody is told the addresses of this many nodes, the last ones: they dial, and are not dialled. None if absent. */
   hidden?: number
   /** When all faults end. */

@@ -8,14 +8,15 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
-import { bucketOf, BUCKETS } from '../dots/context.ts'
+import { BUCKETS } from '../dots/context.ts'
 import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
-import type { DotsByActor, CausalContextSnapshot } from '../dots/context.ts'
-import { decodeContext } from '../dots/codec.ts'
+import type { DotsByActor } from '../dots/context.ts'
+import { decodeContext, encodeContext } from '../dots/codec.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import type { PullRequest } from '../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
+import { BucketComparison } from './pull/bucket-comparison.ts'
 import { countChunkKeys } from './pull/single-value-keys.ts'
 import { PullResponder } from './pull/pull-responder.ts'
 import { respondToRanges } from './ranges/range-reconciliation.ts'
@@ -36,6 +37,11 @@ const NO_DOTS: DotsByActor = new Map()
 const BUSY_RETRY_MS = 1_000
 /** A transfer without progress for this long counts as stalled, and may never complete. */
 const STALLED_MS = 10_000
+/**
+ * An unverified replica lists a watermark for each differing actor. Beyond this many they might not
+ * fit into a leaf's message, so it sends none.
+ */
+const LISTED_WATERMARKS_MAX = 16_384
 
 export interface ResponderHost {
   replica: Replica
@@ -91,12 +97,8 @@ export class Responder {
   hasSkippedGossip = false
   /** Tracks the removals since the latest session began. Discarded when that session times out. */
   #removalTracker: RepairRemovalTracker | undefined
-  /**
-   * The result of the latest comparison of context hashes, kept for the pull request that follows.
-   * `context`: the local context at that time. `differing`: the buckets of actors whose hashes
-   * differed from the initiator's.
-   */
-  #bucketComparison: { context: CausalContextSnapshot; differing: readonly number[] } | undefined
+  /** The latest comparison of context hashes, kept for the pull requests that follow. */
+  #bucketComparison: BucketComparison | undefined
   /**
    * Dots whose items the initiator of the latest pull has skipped for lack of memory
    * (R19 skip-when-full).
@@ -252,13 +254,16 @@ export class Responder {
     if (hasSummary || (buckets === undefined && replica.context.actors > sizes.actorsPerPull)) {
       return this.#sendDifferingBuckets(wire)
     }
+    const page = { theirs, buckets }
+    const compared = buckets && this.#bucketComparison
+    const scope = { ...(compared?.addPage(theirs, buckets!) ?? page), skipped }
+    if (wire.hasMorePages === true && compared?.hasRoomForPage(replica) === true) {
+      const context = encodeContext(compared.answerPage(page))
+      return void this.#host.send('pullOpen', { session, context, awaitsNextPage: true })
+    }
+    this.#bucketComparison = undefined
     this.#skipped = { session, dots: skipped }
-    const { pull, initiator } = this.#planPullResponse(
-      wire,
-      { theirs, buckets, skipped },
-      marks,
-      this.#removalTracker,
-    )
+    const { pull, initiator } = this.#planPullResponse(wire, scope, marks, compared)
     const { windowBytes, isMetered } = this.#host
     const sending = { session, dots: pull.dotsToSend, isPaused: wire.isPaused }
     const transfer = new OutgoingTransfer(sending, windowBytes, this.#host.mono())
@@ -271,7 +276,12 @@ export class Responder {
       ...buildWatermarkResponse(replica, this.#host.peerHash, initiator, pull),
       ...pull.tryPlanAtomicPull(),
     }
-    this.#host.send('pullOpen', { ...pull.buildContextDiffMessage(), ...(order && { order }) })
+    const context = compared?.answerLastPage(pull.differingContext) ?? pull.differingContext
+    this.#host.send('pullOpen', {
+      session,
+      context: encodeContext(context),
+      ...(order && { order }),
+    })
     this.#endPullIfDone()
     // Most pulls have one chunk. Send it at once: an item that is overwritten while the chunk waits
     // may have to be left to the next pull.
@@ -287,16 +297,24 @@ export class Responder {
     { session, fresh, order }: PullRequest,
     scope: PullScope,
     marks: WatermarksByActor,
-    removalTracker: RepairRemovalTracker,
+    compared: BucketComparison | undefined,
   ): { pull: PullResponder; initiator?: InitiatorState } {
     const { replica, sizes } = this.#host
-    const context = order && !replica.watermarks.isOrderingOff && this.#inferInitiatorContext(scope)
-    this.#bucketComparison = undefined
+    const { isOrderingOff, state } = replica.watermarks
+    const hasTooManyMarks =
+      order?.isVerified === true &&
+      !state.isVerified &&
+      (compared?.answeredActors ?? 0) > LISTED_WATERMARKS_MAX
+    const context =
+      order &&
+      !isOrderingOff &&
+      !hasTooManyMarks &&
+      (scope.buckets === undefined ? scope.theirs : compared?.inferInitiatorContext())
     const isFresh = fresh || this.hasSkippedGossip
     if (!context || !isFresh) {
       const pull = new PullResponder(
         replica,
-        removalTracker,
+        this.#removalTracker!,
         scope,
         isFresh ? NO_DOTS : this.#host.recentDots(),
         sizes,
@@ -314,19 +332,6 @@ export class Responder {
       pull: new PullResponder(replica, this.#removalTracker, fullScope, NO_DOTS, sizes),
       initiator,
     }
-  }
-
-  /**
-   * Infers the initiator's full context from a request that has only some buckets of actors. The
-   * other buckets had equal hashes, so they are copied from the local snapshot. Returns undefined
-   * if the request omits a bucket that differed, or there is no snapshot.
-   */
-  #inferInitiatorContext({ theirs, buckets }: PullScope): DotsByActor | undefined {
-    if (buckets === undefined) return theirs
-    const compared = this.#bucketComparison
-    if (compared?.differing.every((bucket) => buckets.has(bucket)) !== true) return undefined
-    const equal = [...compared.context].filter(([actor]) => !buckets.has(bucketOf(actor)))
-    return new Map([...theirs, ...equal])
   }
 
   #abortAsBusy(session: number): void {
@@ -353,8 +358,9 @@ export class Responder {
               .some((byte, i) => byte !== wire.summary[at + i])
       if (differs) differing.push(bucket)
     }
-    this.#bucketComparison = { context: context.snapshot(), differing }
-    this.#removalTracker!.contextOfParts ??= this.#bucketComparison.context
+    const snapshot = context.snapshot()
+    this.#bucketComparison = new BucketComparison(snapshot, differing)
+    this.#removalTracker!.contextOfParts ??= snapshot
     this.#host.send('pullBuckets', {
       session: wire.session,
       buckets: packNumbers(differing),
@@ -394,7 +400,7 @@ export class Responder {
       wasRemovedAfterPull: (dot) => asOfPull && removalTracker.wasRemoved(dot),
       skippedDots: this.#skipped?.session === wire.session ? this.#skipped.dots : NO_DOTS,
       isReader: this.#host.isReader === true,
-      mayLackReplacements: hidesDeletes || this.#host.mayLackReplacements(),
+      withholdsLastValues: hidesDeletes || this.#host.mayLackReplacements(),
       bytesMax: sizes.resolvedBytes,
     })
     if (response === undefined) return this.#host.violation('resolve')

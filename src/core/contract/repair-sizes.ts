@@ -32,8 +32,8 @@ export interface RepairSizes {
    */
   actorsInline: number
   /**
-   * The maximum number of actors in one pull. This bounds the size of the message that carries the
-   * responder's context.
+   * The maximum number of actors in one page of a context. This bounds the size of the messages that
+   * open a pull.
    */
   actorsPerPull: number
   /**
@@ -79,7 +79,7 @@ export const SIZES: RepairSizes = {
   chunkBytes: 32 * 1024,
   chunkRanges: 4096,
   actorsInline: 256,
-  // Keeps the first message of a pull at about 100 KiB.
+  // Keeps a page at about 100 KiB.
   actorsPerPull: 4096,
   listed: 24,
   // Comparing this many items takes a few milliseconds.

@@ -479,11 +479,9 @@ export class RepairSessions {
   }
 
   #abortedStagingMs(peerId: string): number {
-    const { ms = 0, dots = [] } = this.#abortedStaging.get(peerId) ?? {}
-    const { context } = this.#engine.replica
-    for (const [actor, missing] of dots)
-      if (intervals.countMissing(missing, context.get(actor)) > 0) return ms
-    return 0
+    const aborted = this.#abortedStaging.get(peerId)
+    if (aborted === undefined) return 0
+    return this.#engine.replica.context.includes(aborted.dots) ? 0 : aborted.ms
   }
 
   #recordAbortedPull(peerId: string, session: RepairSession): void {

@@ -1,5 +1,4 @@
 /** No node raises an alarm of loss or damage without a cause. `workloads/commands.ts` judges EXTENSION_LOST. */
-import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import { toHex } from '../../../src/core/dots/bytes.ts'
 import { peerHashOfActor } from '../../../src/core/dots/dot.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
@@ -73,7 +72,7 @@ export class AlarmChecker implements Observer {
   get #mayBeUnverified(): boolean {
     // Each fault of an incident can take the watermarks of a node, and a pull passes that on.
     return (
-      this.#causes.incident !== undefined || this.#fleet.sizes.actorsPerPull < SIZES.actorsPerPull
+      this.#causes.incident !== undefined || this.#fleet.nodes.some((node) => node.pullsInParts)
     )
   }
 

@@ -1,5 +1,4 @@
 /** A node that keeps order gives that up only for a cause that docs/concepts/order.md lists, and that holds for it at that moment. */
-import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import type { CoreEvent } from '../../../src/core/contract/events.ts'
 import { holdBackTimeoutMs } from '../../../src/core/contract/settings.ts'
 import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
@@ -65,7 +64,7 @@ export class CatchingUpChecker implements Observer {
       this.#hasShortLogs ||
       // So few changes are too many for one commit.
       sizes.atomic !== undefined ||
-      sizes.actorsPerPull < SIZES.actorsPerPull ||
+      node.pullsInParts ||
       time - lacksSince + clockErrorMs >= holdBackTimeoutMs(settings) ||
       // A pull passes on what the responder shows out of order, and leaves a corrupt item out.
       [...this.#unreliableAt].some(([other, at]) => other !== node && at >= lacksSince)

@@ -331,6 +331,7 @@ export const ALARMS: Regression[] = [
     formedScenario(
       760001586,
       {
+        pullsInParts: true,
         nodes: 5,
         applications: ['log'],
         kinds: ['late gossip', 'slow disk'],

@@ -177,6 +177,7 @@ export const REMOVALS: Regression[] = [
     formedScenario(
       780_002_206,
       {
+        pullsInParts: true,
         nodes: 6,
         isFormed: false,
         joiners: 1,

@@ -61,14 +61,18 @@ export const UNFINISHED_PULLS: readonly Story[] = [
   {
     name: 'a pull in several parts that breaks off loses no key (R3)',
     nodes: 3,
-    world: { sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 } },
+    world: { sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 }, pullsInParts: true },
     steps: `split 2 | put 0 1 1 4 | pass 500 | only 1 | put 1 100 30 8000 | pass 50 | put 1 1 1 5 | pass 500 | ${BROKEN_PULL} | pass 400000`,
   },
   {
     name: 'real deletes raise no alarm behind a full member that has no watermarks (R13)',
     nodes: 3,
     repair: { removalsMax: 3 },
-    world: { logBytes: 0, sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 } },
+    world: {
+      logBytes: 0,
+      sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 },
+      pullsInParts: true,
+    },
     steps:
       'put 2 1 30 400 | pass 2000 | room 1 20000 | only 2 | put 2 100 2 40000 | pass 50 | del 2 1 30 | put 1 50 1 4 | put 0 51 1 4 | pass 50 | only 1 2 | pass 60000 | only 0 1 | pass 60000',
   },
@@ -76,7 +80,11 @@ export const UNFINISHED_PULLS: readonly Story[] = [
     name: 'real deletes raise no alarm after a first sync that began at a stale peer (R13)',
     nodes: 3,
     repair: { removalsMax: 3 },
-    world: { logBytes: 0, sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 } },
+    world: {
+      logBytes: 0,
+      sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 },
+      pullsInParts: true,
+    },
     steps:
       'put 0 1 30 4 | pass 50 | put 0 100 30 8000 | pass 50 | put 1 50 1 4 | pass 2000 | only 0 | del 0 1 30 | wipe 2 | line 2 6000 | only 1 2 | pass 25000 | only 0 2 | line 2 1000000 | pass 60000',
   },
@@ -88,7 +96,7 @@ function deletesAfterBrokenPull(): Story[] {
     `split 2 | put ${oldWriter} 1 1 4 | pass 500 | only 1 | put 1 1 1 5 | pass 50 | put 1 100 30 8000 | pass 500 | line 2 6000 | only 1 2 | pass 25000 | only 2 | session 2`
   const deleted = 'del 2 1 1 | pass 50 | session 2'
   const met = 'line 2 1000000 | only 0 2 | pass 100 | session 0 | pass 20000 | session 2'
-  return Object.entries({
+  const stories = Object.entries({
     'of the same writer': `${pulled(1)} | ${deleted} | ${met}`,
     'of another writer': `${pulled(0)} | ${deleted} | ${met}`,
     'after a crash before the delete': `${pulled(1)} | crash 2 | start 2 | ${deleted} | ${met}`,
@@ -99,4 +107,12 @@ function deletesAfterBrokenPull(): Story[] {
     nodes: 3,
     steps,
   }))
+  // The bucket of the old value's writer comes after that of the backlog.
+  const inPages = {
+    ...stories[1]!,
+    name: 'a delete after a pull that broke off covers an old value whose writer is in a later page (R3)',
+    seed: 1,
+    world: { sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 } },
+  }
+  return [...stories, inPages]
 }

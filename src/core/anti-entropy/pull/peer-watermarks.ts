@@ -35,6 +35,7 @@ import type { ActorWatermarks, WatermarksByActor } from '../../map/watermarks/wa
 import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
 import type { PeerView } from '../peer-view.ts'
 import type { PullInitiator } from './pull-initiator.ts'
+import type { PullResponder } from './pull-responder.ts'
 
 /**
  * What the responder knows of the initiator: the dots that it has seen, and up to which counter it
@@ -57,13 +58,14 @@ export function buildWatermarkResponse(
   replica: Replica,
   peerHash: string,
   initiator: InitiatorState,
-  {
-    differingActors,
-    omitsSkippedItems,
-  }: { differingActors: Iterable<ActorId>; omitsSkippedItems: boolean },
+  { differingContext, omitsSkippedItems }: PullResponder,
 ): Omit<OrderAnswer, 'isAtomic' | 'atomicBytes'> {
   const { state } = replica.watermarks
-  const actors = new Set([...differingActors, ...initiator.marks.keys(), ...state.marks.keys()])
+  const actors = new Set([
+    ...differingContext.keys(),
+    ...initiator.marks.keys(),
+    ...state.marks.keys(),
+  ])
   const { isVerified } = state
   if (!initiator.isVerified) return { marks: encodeWatermarks(state.marks), isVerified }
   const marks = isVerified

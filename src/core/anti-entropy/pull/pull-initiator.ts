@@ -7,13 +7,15 @@
  * assumes that the responder has seen no dots, and therefore has removed none.
  *
  * With hundreds of actors, a pull is narrowed first: the initiator sends one hash per bucket of
- * actors, learns which buckets differ, and requests some of those.
+ * actors, learns which buckets differ, and sends its dots of those, in pages of `actorsPerPull`
+ * (`bucket-comparison.ts`). A responder that takes no further page serves the buckets so far. The
+ * pull then has several parts, each with a record of its own.
  *
  * Rules: docs/internals/order.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { BUCKETS, bucketOf } from '../../dots/context.ts'
-import type { CausalContext, CausalContextSnapshot } from '../../dots/context.ts'
+import type { CausalContext, CausalContextSnapshot, DotsByActor } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Dot } from '../../map/item.ts'
@@ -46,12 +48,16 @@ export class PullInitiator {
    */
   readonly #sentOrderState: WatermarkState | undefined
   readonly #skipped: PullRequest['skipped']
-  #buckets: ReadonlySet<number> | undefined
+  /** The buckets that have been requested; undefined if the request had the whole context. */
+  #buckets: Set<number> | undefined
+  /** The differing buckets that have not, each with the higher of the two sides' actor counts. */
+  #remainingBuckets: { bucket: number; actors: number }[] = []
+  #isFirstPart = true
   /** Actors are grouped into buckets. In these buckets, both sides have seen the same dots. */
   #equalBuckets: ReadonlySet<number> = new Set()
-  #responderContext: ReadonlyMap<ActorId, Intervals> | undefined
-  /** Whether some differing buckets of actors did not fit into this pull. */
-  hasMoreBuckets = false
+  readonly #responderContext = new Map<ActorId, Intervals>()
+  /** Whether the responder's context has arrived with all its pages. */
+  hasResponderContext = false
 
   constructor(session: number, options: PullOptions, replica: Replica, sizes: RepairSizes) {
     const { context, watermarks } = replica
@@ -63,18 +69,18 @@ export class PullInitiator {
     this.#skipped = encodeContext(replica.memory.skipped.dots)
   }
 
-  get hasResponderContext(): boolean {
-    return this.#responderContext !== undefined
+  get hasMoreBuckets(): boolean {
+    return this.#remainingBuckets.length > 0
   }
 
   /** The actors for which the responder has seen different dots than the initiator. */
   get differingActors(): Iterable<ActorId> {
-    return this.#responderContext?.keys() ?? []
+    return this.#responderContext.keys()
   }
 
   /** The dots in the request that the responder's context lacks. */
   *dotsPeerLacks(): Generator<[ActorId, Intervals]> {
-    for (const [actor, theirs] of this.#responderContext ?? []) {
+    for (const [actor, theirs] of this.#responderContext) {
       const dots = intervals.subtract(this.#sentContext.get(actor), theirs)
       if (dots.length > 0) yield [actor, dots]
     }
@@ -133,9 +139,9 @@ export class PullInitiator {
   }
 
   /**
-   * Builds a request for as many differing buckets of actors as fit into one pull. A bucket is
-   * pulled at most once per session. Returns `none` if no bucket is left, or `malformed` if the
-   * responder's list is invalid.
+   * Builds the request for the first page of the differing buckets. A bucket is pulled at most once
+   * per session. Returns `none` if no bucket is left, or `malformed` if the responder's list is
+   * invalid.
    */
   buildBucketRequest(
     wire: PullBuckets,
@@ -147,59 +153,67 @@ export class PullInitiator {
     if (this.#buckets !== undefined || buckets.some((bucket) => bucket >= BUCKETS)) {
       return 'malformed'
     }
-    const chosen = this.#pickActorBucketsToPull(buckets, counts, pulledBuckets)
-    const coversAllActors = pulledBuckets.size === 0 && !this.hasMoreBuckets
-    // Replicas with equal contexts can still have different watermarks. The response to any bucket
-    // request carries the watermarks of all actors, so request bucket 0 to get them.
-    if (chosen.size === 0 && coversAllActors && this.#sentOrderState !== undefined) chosen.add(0)
-    for (const bucket of chosen) pulledBuckets.add(bucket)
-    this.#buckets = chosen
+    this.#buckets = new Set()
+    this.#isFirstPart = pulledBuckets.size === 0
     if (this.#sentContext.actors > this.#sizes.actorsInline)
       this.#equalBuckets = allBucketsExcept(buckets)
-    if (chosen.size === 0) return 'none'
+    this.#remainingBuckets = buckets
+      .map((bucket, at) => ({
+        bucket,
+        actors: Math.max(counts[at]!, this.#sentContext.actorsIn(bucket)),
+      }))
+      .filter(({ bucket }) => !pulledBuckets.has(bucket))
+    // Replicas with equal contexts can still have different watermarks. The response to any bucket
+    // request carries the watermarks of all actors, so request bucket 0 to get them.
+    if (!this.hasMoreBuckets && this.#isFirstPart && this.#sentOrderState !== undefined)
+      this.#remainingBuckets = [{ bucket: 0, actors: 0 }]
+    return this.hasMoreBuckets ? this.buildNextPage(pulledBuckets) : 'none'
+  }
+
+  /** Requests as many of the remaining buckets as fit into one message, and at least one. */
+  buildNextPage(pulledBuckets: Set<number>): PullRequest {
+    const page: number[] = []
     const context = new Map<ActorId, Intervals>()
-    for (const bucket of chosen) {
+    let total = 0
+    for (const { bucket, actors } of this.#remainingBuckets) {
+      total += actors
+      if (page.length > 0 && total > this.#sizes.actorsPerPull) break
+      page.push(bucket)
+      pulledBuckets.add(bucket)
+      this.#buckets!.add(bucket)
       for (const [actor, set] of this.#sentContext.bucket(bucket)) context.set(actor, set)
     }
+    this.#remainingBuckets.splice(0, page.length)
+    const coversAllActors = this.#isFirstPart && !this.hasMoreBuckets
     return {
       session: this.#session,
       ...this.#options,
       // One part may show the effect of a recent write of another part's actor (O4 atomic-pull).
       fresh: this.#options.fresh || !coversAllActors,
       summary: NO_BYTES,
-      buckets: packNumbers([...chosen]),
+      buckets: packNumbers(page),
       context: encodeContext(context),
       skipped: this.#skipped,
+      ...(this.hasMoreBuckets && { hasMorePages: true }),
       ...(coversAllActors && this.#buildWatermarkFields()),
     }
   }
 
-  #pickActorBucketsToPull(
-    buckets: number[],
-    actorCounts: number[],
-    pulledBuckets: ReadonlySet<number>,
-  ): Set<number> {
-    const chosen = new Set<number>()
-    let actors = 0
-    for (const [index, bucket] of buckets.entries()) {
-      if (pulledBuckets.has(bucket)) continue
-      actors += Math.max(actorCounts[index]!, this.#sentContext.actorsIn(bucket))
-      this.hasMoreBuckets = chosen.size > 0 && actors > this.#sizes.actorsPerPull
-      if (this.hasMoreBuckets) break
-      chosen.add(bucket)
-    }
-    return chosen
-  }
-
   /**
-   * Reads the responder's context snapshot from `pullOpen`. Returns `malformed` for an invalid or
-   * repeated message.
+   * Reads a page of the responder's context snapshot from `pullOpen`, and returns the whole after
+   * the last. Returns `malformed` for an invalid or repeated message.
    */
-  readResponderContext(wire: PullOpen): ReadonlyMap<ActorId, Intervals> | 'malformed' {
-    const context = decodeContext(wire.context)
-    if (context === undefined || this.hasResponderContext) return 'malformed'
-    this.#responderContext = context
-    return context
+  readResponderContext(wire: PullOpen): DotsByActor | 'next page' | 'malformed' {
+    const page = decodeContext(wire.context)
+    if (page === undefined || this.hasResponderContext) return 'malformed'
+    for (const [actor, dots] of page) {
+      // A later page can revoke a difference.
+      if (intervals.equals(dots, this.#sentContext.get(actor))) this.#responderContext.delete(actor)
+      else this.#responderContext.set(actor, dots)
+    }
+    if (wire.awaitsNextPage === true) return this.hasMoreBuckets ? 'next page' : 'malformed'
+    this.hasResponderContext = true
+    return this.#responderContext
   }
 
   /** Whether the responder's context is known to cover a dot. */
@@ -213,7 +227,7 @@ export class PullInitiator {
   }
 
   #responderIntervalsOf(actor: ActorId): Intervals {
-    const received = this.#responderContext?.get(actor)
+    const received = this.#responderContext.get(actor)
     if (received !== undefined) return received
     const bucket = bucketOf(actor)
     const known =
@@ -223,7 +237,7 @@ export class PullInitiator {
 
   /** Whether the local context covers the responder's whole context snapshot after this change. */
   isResponderContextCoveredBy(change: Change): boolean {
-    return [...(this.#responderContext ?? [])].every(
+    return [...this.#responderContext].every(
       ([actor, seen]) => change.findUnseenDots(actor, seen).length === 0,
     )
   }
@@ -233,7 +247,7 @@ export class PullInitiator {
    * comes from a faulty peer.
    */
   isRangeInResponderContext(range: DotRange): boolean {
-    const seen = this.#responderContext?.get(range.actor)
+    const seen = this.#responderContext.get(range.actor)
     if (seen === undefined) return false
     return intervals.countWithin(seen, range.from, range.to) === range.to - range.from + 1
   }

@@ -16,6 +16,7 @@ import type { DotRange } from '../../dots/codec.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
+import type { Item } from '../../map/item.ts'
 import { UnfinishedPull } from '../../map/unfinished-pulls.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
@@ -39,6 +40,10 @@ interface ReceivedChunk {
   bytes: number
   /** Monotonic time of its arrival. */
   at: number
+}
+
+function itemsOf(chunks: readonly ReceivedChunk[]): Item[] {
+  return chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
 }
 
 export class PullPhase {
@@ -70,9 +75,8 @@ export class PullPhase {
   readonly #onDone: () => void
   #pull: PullInitiator | undefined
   /**
-   * With many actors, each pull covers only some hash buckets of actors. These are the buckets
-   * requested so far. None is requested twice, or ongoing writes could keep the session running
-   * forever.
+   * The hash buckets of actors that have been requested so far. None is requested twice, or ongoing
+   * writes could keep a pull in several parts running forever.
    */
   readonly #pulledBuckets = new Set<number>()
   /** The responder's dots that this replica lacked, over all pulls of this phase. */
@@ -111,10 +115,7 @@ export class PullPhase {
 
   /** Whether this replica still lacks any dot of the context that the peer sent for this pull. */
   get isAnyDotStillMissing(): boolean {
-    const { context } = this.#channel.host.replica
-    return [...this.missingDots].some(
-      ([actor, missing]) => intervals.countMissing(missing, context.get(actor)) > 0,
-    )
+    return !this.#channel.host.replica.context.includes(this.missingDots)
   }
 
   /** The mutations that the peer has told of, and of which not even the dot is here. */
@@ -163,6 +164,8 @@ export class PullPhase {
     const { host } = this.#channel
     const peerContext = pull.readResponderContext(wire)
     if (peerContext === 'malformed') return this.#channel.abortAsMalformed('opening')
+    if (peerContext === 'next page')
+      return this.#channel.sendRequest('pullRequest', pull.buildNextPage(this.#pulledBuckets))
     for (const [actor, theirs] of peerContext) {
       this.#peerView.recordSeenCounters(actor, theirs)
       const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
@@ -213,7 +216,7 @@ export class PullPhase {
     const { chunks = [], since = 0 } = this.#buffered ?? {}
     const elapsedMs = (chunks.at(-1)?.at ?? since) - since
     if (elapsedMs < SLOW_PULL_AGE_MIN_MS) return
-    const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
+    const items = itemsOf(chunks)
     const arrivedBytes = items.reduce((sum, item) => sum + item.envelopeBytes, 0)
     const neededMs = (elapsedMs * this.peerWatermarks!.atomicBytes) / arrivedBytes
     const overdueBefore = this.#peerView.clock - host.orderWaitMs
@@ -344,9 +347,8 @@ export class PullPhase {
     const limit = { items: (sizes.atomic ?? ATOMIC).items, bytes: staging.bytesMax }
     let hasMore = false
     const run = (change: Change): void => {
-      const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
       change.addItemsCheckingMemoryOnce(
-        items,
+        itemsOf(chunks),
         () => peerWatermarks.findSupersededItems(change, limit).items,
         () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
       )

@@ -33,9 +33,9 @@ import type { Removal } from '../../map/removal-log.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
 import type { DotsByActor } from '../../dots/context.ts'
 import type { Replica } from '../../map/replica.ts'
-import { ActorTable, encodeContext, encodeRanges, groupRangesByActor } from '../../dots/codec.ts'
+import { ActorTable, encodeRanges, groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
-import type { Chunk, OrderAnswer, KeyState as WireKeyState, PullOpen } from '../../wire/messages.ts'
+import type { Chunk, OrderAnswer, KeyState as WireKeyState } from '../../wire/messages.ts'
 import { encodeKeyState, estimateKeyStateBytes, estimateSingleValueKeyBytes } from '../key-state.ts'
 import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
 import { packSingleValueKeys } from './single-value-keys.ts'
@@ -59,7 +59,8 @@ export class PullResponder {
   readonly session: number
   readonly #replica: Replica
   readonly #scope: PullScope
-  readonly #differingContext = new Map<ActorId, Intervals>()
+  /** The responder's dots, for each actor of which the two sides have seen different dots. */
+  readonly differingContext: DotsByActor
   /**
    * The dots whose items this replica stores, but the initiator has skipped for lack of memory.
    * They are left out of the dot ranges, or the initiator would treat them as removed.
@@ -85,35 +86,20 @@ export class PullResponder {
     this.#scope = scope
     this.#omittedDots = replica.heldDotsOf(scope.skipped ?? new Map())
     const snapshot = removalTracker.contextOfParts ?? replica.context.snapshot()
-    for (const [actor, mine] of actorsInScope(snapshot, scope.buckets)) {
-      const theirs = intervalsOfActor(scope.theirs, actor)
-      if (intervals.equals(mine, theirs)) continue
-      this.#differingContext.set(actor, mine)
-    }
-    for (const actor of scope.theirs.keys()) {
-      if (snapshot.get(actor).length === 0) this.#differingContext.set(actor, intervals.EMPTY)
-    }
+    this.differingContext = findDifferingActors(snapshot, scope)
     this.#pendingRanges = this.#rangesToSend(recentDots)
   }
 
   /** The ranges to send, in reverse order because they are popped from the end. */
   #rangesToSend(recentDots: DotsByActor): DotRange[] {
     const ranges: DotRange[] = []
-    for (const [actor, mine] of this.#differingContext) {
+    for (const [actor, mine] of this.differingContext) {
       const unseen = intervals.subtract(mine, intervalsOfActor(this.#scope.theirs, actor))
       const missing = intervals.subtract(unseen, intervalsOfActor(this.#omittedDots, actor))
       const due = intervals.subtract(missing, intervalsOfActor(recentDots, actor))
       for (const range of intervals.rangesOf(due)) ranges.push({ actor, ...range })
     }
     return ranges.reverse()
-  }
-
-  /**
-   * Builds the pull's first message. It has the responder's dots for each actor of which the two
-   * sides have seen different dots.
-   */
-  buildContextDiffMessage(): PullOpen {
-    return { session: this.session, context: encodeContext(this.#differingContext) }
   }
 
   /** The dots that this pull sends. Valid only before the first chunk. */
@@ -130,11 +116,6 @@ export class PullResponder {
       ([actor, set]) =>
         intervals.subtract(set, intervalsOfActor(this.#scope.theirs, actor)).length > 0,
     )
-  }
-
-  /** The actors for which the initiator and the responder have seen different dots. */
-  get differingActors(): Iterable<ActorId> {
-    return this.#differingContext.keys()
   }
 
   /** Plans all chunks at once, if the pull is small enough for the initiator to apply in one commit. */
@@ -223,12 +204,20 @@ export class PullResponder {
   }
 }
 
-function* actorsInScope(
+/** The dots in `context` of those actors in `scope` for which the initiator has other dots. */
+export function findDifferingActors(
   context: CausalContextSnapshot,
-  buckets: ReadonlySet<number> | undefined,
-): Generator<readonly [ActorId, Intervals]> {
-  if (buckets === undefined) yield* context
-  else for (const bucket of buckets) yield* context.bucket(bucket)
+  { theirs, buckets }: PullScope,
+): DotsByActor {
+  const differing = new Map<ActorId, Intervals>()
+  const inScope = buckets ? Array.from(buckets, (bucket) => context.bucket(bucket)) : [context]
+  for (const actors of inScope) {
+    for (const [actor, mine] of actors)
+      if (!intervals.equals(mine, intervalsOfActor(theirs, actor))) differing.set(actor, mine)
+  }
+  for (const actor of theirs.keys())
+    if (context.get(actor).length === 0) differing.set(actor, intervals.EMPTY)
+  return differing
 }
 
 interface ChunkKey extends KeyStateFields {

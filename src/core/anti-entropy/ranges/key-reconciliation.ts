@@ -85,8 +85,11 @@ export interface KeyStateResponseOptions {
   wasRemovedAfterPull(dot: Dot): boolean
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skippedDots: DotsByActor
-  /** Whether a dot may be dead at the responder although its replacement is still to come. */
-  mayLackReplacements: boolean
+  /**
+   * Whether to withhold the second-hand removal of a key's last value: its replacement may still be
+   * to come, or the initiator cannot know of the delete.
+   */
+  withholdsLastValues: boolean
   /**
    * Whether the initiator is a read-only leaf. If so, its dots are not checked for conflicts with
    * items that the responder removed. Resolving such a conflict requires fetching the initiator's
@@ -198,7 +201,7 @@ class KeyStateResponseBuilder {
       }
       const isSecondHand = this.#replica.hearsay.has(dot.actor, dot.counter)
       if (isSecondHand) hearsay.push(dot)
-      if (isSecondHand && held.length === 0 && this.#options.mayLackReplacements) continue
+      if (isSecondHand && held.length === 0 && this.#options.withholdsLastValues) continue
       removed.push(dot)
     }
     const known = new Set(theirs.map(dotToLookupKey))
@@ -219,7 +222,7 @@ class KeyStateResponseBuilder {
       actors: this.#table.actors,
       wanted: this.#unseenDotCount,
       answered: this.#answeredCount,
-      catchingUp: this.#options.mayLackReplacements,
+      catchingUp: this.#options.withholdsLastValues,
     }
   }
 

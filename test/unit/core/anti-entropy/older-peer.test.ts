@@ -41,14 +41,14 @@ function replicaWith(...items: Item[]): Replica {
 }
 
 /** How many values the initiator has left after it has asked the responder about the key. */
-function reconcile(initiator: Replica, responder: Replica, mayLackReplacements: boolean): number {
+function reconcile(initiator: Replica, responder: Replica, withholdsLastValues: boolean): number {
   const response = buildKeyStateResponse(
     responder,
     encodeKeyStateRequest(initiator, 1, ['key'], [], false),
     {
       wasRemovedAfterPull: () => false,
       skippedDots: new Map(),
-      mayLackReplacements,
+      withholdsLastValues,
       bytesMax: 1024,
     },
   )!

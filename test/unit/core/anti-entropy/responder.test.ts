@@ -143,3 +143,91 @@ describe('core: in an anti-entropy pull,', () => {
     assert.equal(only.body.code, 'BUSY')
   })
 })
+
+/** Two replicas that have seen the first write of each of `shared` actors, and a pull between them. */
+class PagedPull {
+  readonly side = new Side()
+  readonly initiator = new Replica(hash)
+  readonly actors: string[]
+  readonly #random = new Seeded(1, 'pages')
+
+  constructor(shared: number) {
+    this.actors = this.addActors(shared, this.initiator, this.side.replica)
+  }
+
+  addActors(count: number, ...replicas: Replica[]): string[] {
+    const actors = Array.from({ length: count }, () => toBinaryString(this.#random.bytes(16)))
+    for (const { context } of replicas) for (const actor of actors) context.add(actor, [1, 1])
+    return actors.sort()
+  }
+
+  /** Exchanges pages until the pull begins. */
+  open(betweenPages = (): void => undefined) {
+    const pull = new PullInitiator(7, { fresh: true, isPaused: false }, this.initiator, SIZES)
+    const [differing] = this.side.answer(pull.buildFirstRequest(this.initiator.context))
+    assert.ok(differing?.type === 'pullBuckets')
+    const pulled = new Set<number>()
+    let request = pull.buildBucketRequest(differing.body, pulled)
+    for (let pages = 1; ; pages++) {
+      assert.ok(typeof request === 'object' && request.context.length <= SIZES.actorsPerPull)
+      const [answer, ...chunks] = this.side.answer(request)
+      assert.ok(answer?.type === 'pullOpen')
+      const context = pull.readResponderContext(answer.body)
+      assert.notEqual(context, 'malformed')
+      if (typeof context === 'object') return { pull, pages, context, answer: answer.body, chunks }
+      assert.deepEqual(chunks, [])
+      betweenPages()
+      request = pull.buildNextPage(pulled)
+    }
+  }
+}
+
+describe('core: a pull whose differing buckets have more actors than a page', () => {
+  it('is one atomic pull with watermarks (O4)', () => {
+    const world = new PagedPull(10_000)
+    const ahead = world.addActors(1_000, world.side.replica)
+    const { pull, pages, context, answer } = world.open()
+    assert.ok(pages > 2)
+    assert.deepEqual([...context.keys()].sort(), ahead)
+    assert.equal(pull.hasMoreBuckets, false)
+    assert.equal(answer.order?.isAtomic, true)
+  })
+
+  it('is served from the context of its last page (R2)', () => {
+    const world = new PagedPull(10_000)
+    const { context: mine } = world.side.replica
+    const ahead = world.addActors(1_000, world.side.replica)
+    // These are in the first page. The responder overtakes in one, and draws level in the other.
+    const [overtaken, levelled] = world.actors as [string, string]
+    world.initiator.context.add(levelled, [2, 2])
+    const { context } = world.open(() => {
+      for (const actor of [overtaken, levelled, ahead[0]!]) mine.add(actor, [2, 2])
+    })
+    const expected = new Map([...ahead, overtaken].map((actor) => [actor, mine.get(actor)]))
+    assert.deepEqual(context, expected)
+  })
+
+  it('has several parts if the pages would take more memory than the responder allows', () => {
+    const world = new PagedPull(0)
+    world.addActors(80_000, world.initiator)
+    const { pull, pages, answer } = world.open()
+    assert.ok(pages > 16)
+    assert.equal(pull.hasMoreBuckets, true)
+    assert.equal(answer.order, undefined)
+  })
+
+  it('brings no watermarks if those of an unverified responder would not fit into a message', () => {
+    const listed = [10_000, 30_000].map((actors) => {
+      const world = new PagedPull(300)
+      world.addActors(actors, world.side.replica)
+      const change = new Change(world.initiator)
+      change.watermarks.markWriteOrderKnown(new Map())
+      change.apply()
+      assert.equal(world.side.replica.watermarks.state.isVerified, false)
+      const { context, answer } = world.open()
+      assert.equal(context.size, actors)
+      return answer.order?.marks.length
+    })
+    assert.deepEqual(listed, [10_000, undefined])
+  })
+})

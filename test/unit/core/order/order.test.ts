@@ -464,6 +464,7 @@ describe('causal write order:', () => {
       settings.repair.pullDelay = 2 * MINUTE_MS
     })
     const { a, b, c } = world
+    b.pullsInParts = true
     world.partition(a, b)
     world.lose(a, put('old'))
     world.shows(c, ['old'], 5 * MINUTE_MS)

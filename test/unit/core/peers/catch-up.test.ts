@@ -68,6 +68,7 @@ describe('core: the catch-up phase of a replica', () => {
     const sizes = { ...SIZES, actorsInline: 0, actorsPerPull: 1 }
     const fleet = new SimCluster({ seed: 1, nodes: 2, sizes })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
+    a.pullsInParts = true
     fleet.startAll()
     fleet.partition(a, b)
     for (let run = 0; run < 4; run++) {
