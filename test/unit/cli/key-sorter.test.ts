@@ -1,6 +1,6 @@
 /** How `restore` reads a backup a few keys at a time. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { withKeySorter } from '../../../src/cli/restore/key-sorter.ts'
@@ -69,7 +69,7 @@ describe('the sorter of the keys of a backup', () => {
       assert.deepEqual(got[part].sort(), given[part].sort())
   })
 
-  it('keeps most values of a large collection on disk', async () => {
+  it('keeps most values of a large collection in a file that has no name', async () => {
     const fields = Array.from({ length: 48 }, (_, at) => encodeSubkey('big', 'f', `${at}`))
     const sizes: number[] = []
     await withKeySorter(scratch, async (sorter) => {
@@ -77,6 +77,7 @@ describe('the sorter of the keys of a backup', () => {
       for await (const { backup } of sorter.groups()) {
         sizes.push(backup.size)
         assert.ok(backup.bytes - backup.diskBytes < 20 * MiB)
+        assert.deepEqual(readdirSync(scratch), ['sorted'])
         for (const item of backup.fromKey(''))
           assert.ok(Buffer.alloc(MiB, item.counter).equals(item.value()))
       }
