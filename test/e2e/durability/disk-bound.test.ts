@@ -183,6 +183,22 @@ describe('the disk as a bound', function () {
     await own.check()
   })
 
+  it('moves the values that a start had no room for, once deletes have made some', async function () {
+    const disk = ext4Disk(fleet(), 200)
+    if ('reason' in disk) skipBecause(this, `no ext4 volume here: ${disk.reason}`)
+    const data = path.join(disk.dir, 'data')
+    const a = await fleet().start({ data, settings: { limits: { memory: '1GiB' } } })
+    const own = new Account(a.client, 'k', random)
+    assert.equal((await own.load(200 * MiB, LARGE))[0]?.code, 'STORE_FAILED')
+    await a.stop()
+    // Half of the values are still more than this limit.
+    await a.start({ limits: { memory: '64MiB' } })
+    assert.deepEqual(await own.delete([...own.shapes.keys()].filter((_, at) => at % 2 === 0)), [])
+    await until('room', async () => (await own.load(MiB, LARGE)).length === 0, LONG_WAIT)
+    await own.check()
+    assert.deepEqual(a.logged('the store failed'), [])
+  })
+
   it('keeps every write, starts and recovers through the steps of the campaign', async function () {
     const ext4 = ext4Disk(fleet(), 64)
     const disk = 'dir' in ext4 ? ext4 : smallDisk(fleet(), 64)

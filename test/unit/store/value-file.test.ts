@@ -106,6 +106,14 @@ describe('the value file', () => {
     assert.deepEqual([inMemory.roomBytes, inMemory.freeBytes], [0, 0])
   })
 
+  it('has room for what loads have asked for, as far as the stores can work', () => {
+    const file = open({}, { type: EXT4, bavail: 256 })
+    file.wantedBytes = 100 * MiB
+    assert.equal(file.roomBytes, 100 * MiB)
+    file.storeWorkingBytes = 200 * MiB
+    assert.equal(file.roomBytes, 56 * MiB)
+  })
+
   const noSpace = (): never => {
     throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' })
   }

@@ -39,16 +39,17 @@ export async function runTrial(fleet: ProcessCluster, options: TrialOptions): Pr
     clientTimeoutMs: LONG_WAIT.waitMs,
   }
   const networkKey = fleet.networkKey().file
+  const memory = random.pick(MEMORY_LIMITS)
   const daemon = await fleet.start({
     ...common,
     data: path.join(options.volume, 'data'),
-    settings: { networkKey, first: true, limits: { memory: random.pick(MEMORY_LIMITS) } },
+    settings: { networkKey, first: true, limits: { memory } },
   })
   await daemon.client.initRoster()
   await daemon.client.createMap({ name: 'named', bytesMax: options.volumeBytes })
   const { ticket: join } = await daemon.client.invite({ name: 'peer' })
   const peer = await fleet.start({ ...common, name: 'peer', settings: { join } })
-  await new Trial(daemon, peer, random, options).run()
+  await new Trial(daemon, peer, random, { ...options, memory }).run()
 }
 
 class Trial {
@@ -59,8 +60,15 @@ class Trial {
   /** What the daemon writes to `default` and to the named map. */
   readonly #own: Account[]
   readonly #ofPeer: Account
+  #memoryLimit: string
 
-  constructor(daemon: TestDaemon, peer: TestDaemon, random: Seeded, options: TrialOptions) {
+  constructor(
+    daemon: TestDaemon,
+    peer: TestDaemon,
+    random: Seeded,
+    options: TrialOptions & { memory: string },
+  ) {
+    this.#memoryLimit = options.memory
     this.#daemon = daemon
     this.#peer = peer
     this.#random = random
@@ -83,7 +91,7 @@ class Trial {
       const { store, memory } = await this.#restartAndCheck()
       const sizes = [store.sizeBytes, memory.valuesOnDisk?.fileBytes ?? 0, store.freeBytes]
       say?.(
-        `${step}: ${outcome}; store, value file, free: ${sizes.map((n) => Math.round(n / MiB)).join(', ')} MiB`,
+        `${step}: ${outcome}; store, value file, free: ${sizes.map((n) => Math.round(n / MiB)).join(', ')} MiB; limits.memory ${this.#memoryLimit}`,
       )
       if (step === 'foreign') await this.#removeForeignFile()
       if (this.#random.chance(0.4) && (await this.#probe()).length > 0)
@@ -173,6 +181,7 @@ class Trial {
     const limits = { memory: random.pick(MEMORY_LIMITS) }
     if (daemon.running) await (kills ? daemon.kill() : daemon.stop())
     await daemon.start(changesLimits ? { limits } : {})
+    if (changesLimits) this.#memoryLimit = limits.memory
     for (const account of this.#own) await account.check()
     const status = await daemon.client.status()
     assert.equal(status.store.loss, undefined)
