@@ -21,8 +21,8 @@ export const LEVEL_1_BYTES_MAX = 10 * MiB
 
 /**
  * The space that the value file leaves to the stores. While maps grow, that is `bytes` and a `share`
- * of the file's size. A load, an overwrite or a compaction of the logs leaves only `bytesMin`
- * (V6 full-disk).
+ * of the file's size. A load that does not fit into memory, an overwrite or a compaction of the logs
+ * leaves only `bytesMin` (V6 full-disk).
  */
 export const BESIDE_VALUE_FILE = { bytes: 256 * MiB, share: 1 / 2, bytesMin: 32 * MiB }
 /** This many times the size of an image stays free, for compactions and for other programs. */

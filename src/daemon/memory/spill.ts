@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/store.md#values-on-disk
  */
-import { SPILL_SHARES } from '../../core/map/memory-shares.ts'
+import { FILL_SHARES, SPILL_SHARES } from '../../core/map/memory-shares.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import type { SpillPlan, ValueDisk } from '../../core/map/value-disk.ts'
 import type { Log } from '../../log.ts'
@@ -16,6 +16,8 @@ const MiB = 1024 * 1024
 const BACKGROUND_BYTES_MAX = 4 * MiB
 /** Compaction keeps logs below twice their live size. Beyond this, the rest waits for a garbage collection. */
 const FILE_BYTES_MAX = { factor: 2.25, margin: 16 * MiB }
+/** The program's part of `limits.memory`. A measurement during a load would also count garbage. */
+const IDLE_PROGRAM_BYTES = 30 * MiB
 
 const CREATED =
   'memory nears its bound, so the oldest values move to a file in the data directory. Reading them is slower: "hearsay status" shows how much has moved'
@@ -46,8 +48,26 @@ export function planFirstSpill(
   })
   disk.inherit()
   const used = processMemory.heapUsed() + processMemory.external()
-  const bytesMax = SPILL_SHARES.background * (memoryLimit(limits.memory) - used)
-  return { disk, excessBytes: (bytes) => bytes - bytesMax }
+  const limit = memoryLimit(limits.memory)
+  const bytesMax = SPILL_SHARES.background * (limit - used)
+  return { disk, excessBytes: (bytes) => excessOfLoad(disk, bytes, bytesMax, limit) }
+}
+
+/**
+ * What a load must move to the disk, of maps that have `bytes` of memory and should keep `bytesMax`.
+ * They may take the room of the stores only if they are larger than a daemon with this `limit` lets them
+ * become (V6 full-disk). Otherwise each restart would take more of it, until no overwrite has room.
+ */
+export function excessOfLoad(
+  disk: Pick<ValueFile, 'roomBytes' | 'wantedBytes'>,
+  bytes: number,
+  bytesMax: number,
+  limit: number,
+): number {
+  if (bytes <= bytesMax) return bytes - bytesMax
+  const fits = bytes + IDLE_PROGRAM_BYTES <= (FILL_SHARES.peers / FILL_SHARES.writes) * limit
+  if (!fits) disk.wantedBytes = Infinity
+  return Math.min(bytes - bytesMax, disk.roomBytes)
 }
 
 export interface SpillingReplica {

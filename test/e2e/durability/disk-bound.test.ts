@@ -183,6 +183,20 @@ describe('the disk as a bound', function () {
     await own.check()
   })
 
+  it('leaves the store its room at a start whose values fit into memory', async function () {
+    const disk = ext4Disk(fleet(), 200)
+    if ('reason' in disk) skipBecause(this, `no ext4 volume here: ${disk.reason}`)
+    const data = path.join(disk.dir, 'data')
+    const a = await fleet().start({ data, settings: { limits: { memory: '1GiB' } } })
+    const own = new Account(a.client, 'k', random)
+    assert.deepEqual(await own.load(60 * MiB, LARGE), [])
+    await a.kill()
+    // On a large disk, a part of the values would leave this memory.
+    await a.start({ limits: { memory: '104MiB' } })
+    assert.equal((await a.client.status()).memory.valuesOnDisk?.fileBytes, 0)
+    await own.check()
+  })
+
   it('moves the values that a start had no room for, once deletes have made some', async function () {
     const disk = ext4Disk(fleet(), 200)
     if ('reason' in disk) skipBecause(this, `no ext4 volume here: ${disk.reason}`)
