@@ -112,15 +112,19 @@ export class Recovery {
     const items = fleet.running.flatMap(({ live }) => [...live.replica.fromKey('')])
     const needed = Math.max(2 * liveBytes, ...items.filter(isTombstone).map(estimateItemBytes))
     const hasRoom = fleet.running.every(({ live }) => live.replica.memory.capacity > needed)
+    const syncing = fleet.running.filter((node) => this.#stateOf(node) === 'syncing')
+    // Evicting a tombstone is a write, so a reader needs room for all that its member has.
+    const isSmallReader = ({ role, live, member }: SimNode): boolean =>
+      role === 'reader' && live.replica.memory.capacity < (member?.engine?.replica.bytes ?? 0)
     const isExcused = (): boolean =>
       fleet.audit.excuses({
-        'memory-full': !hasRoom,
+        'memory-full': !hasRoom || syncing.every(isSmallReader),
         'no-complete-copy': this.#hasNoCompleteCopy,
         'format-1':
           this.#world.format !== 'format 2' &&
           fleet.running.every(({ live }) => live.replica.format === 1),
       })
-    if (fleet.running.some((node) => this.#stateOf(node) === 'syncing') && !isExcused()) {
+    if (syncing.length > 0 && !isExcused()) {
       this.#sim.eventuallyAll(
         'first sync beside tombstones',
         SETTLE_MS,

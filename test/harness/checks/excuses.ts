@@ -92,7 +92,8 @@ export const EXCUSES = {
   },
   'memory-full': {
     checkers: ['Redis replies', 'recovery'],
-    covers: 'one refused command; a first sync, while a node has no room for the live data',
+    covers:
+      'one refused command; a first sync, while a node has no room for the live data, or a reader none for the tombstones',
     limit: 'a-daemon-refuses-writes',
     mutant: 'E11',
   },

@@ -357,4 +357,12 @@ export const EDGES_OF_CHECKS: Regression[] = [
       ],
     ),
   ],
+  [
+    'a reader without room for the tombstones of its member does not finish its first sync',
+    formedScenario(917_004_164, { nodes: 2, readers: 1, joiners: 1, endMs: 11_109 }, [
+      [31, 44, { do: 'limitMemory', node: 2, bytes: 4_000 }],
+      [23, 1_837, { do: 'churn', node: 0, counters: 60 }],
+      [24, 3_842, { do: 'damage', node: 2, how: 'flip', records: 1, downMs: 500 }],
+    ]),
+  ],
 ]

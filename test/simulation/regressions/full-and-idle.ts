@@ -7,7 +7,7 @@ export const FULL_AND_IDLE: readonly Story[] = [
     name: 'an unverified replica does not repeat a pull from a full peer that brings no watermarks (R19)',
     nodes: 2,
     repair: { interval: 5_000 },
-    world: { sizes: { ...SIZES, actorsInline: 1, actorsPerPull: 1 } },
+    world: { sizes: { ...SIZES, actorsInline: 1, actorsPerPull: 1 }, pullsInParts: true },
     steps: [
       'put 0 1 1 4 | pass 500 | room 0 600',
       ...[2, 3, 4, 5].map((key) => `put 1 ${key} 1 20000 | pass 500 | nologs 1 | pass 5000`),
