@@ -25,8 +25,8 @@ const MiB = 1024 * 1024
 const MARGINS = { default: { writes: 0, peers: 1 / 4 }, named: { writes: -1 / 4, peers: -1 / 8 } }
 /** A store is measured for this long after its latest commit, because compactions follow that. */
 const ACTIVE_MS = 60_000
-/** A hub has thousands of stores. One whose size cannot matter yet is measured only this often. */
-const MEASURE = { everyMs: 5_000, bytesMin: MiB }
+/** A hub has thousands of stores. One is measured less often if it is small or the disk is ample, and rarely if both hold. */
+const MEASURE = { intervalsMs: [0, 5_000, ACTIVE_MS], smallBytes: MiB }
 const SWEEP_RETRY_MS = 30_000
 /** A sweep that did not fit is risked again when the map has shrunk to this share. */
 const RETRY_SHARE = 7 / 8
@@ -162,8 +162,9 @@ export class DiskBudget {
     const now = performance.now()
     const active = [...this.#tenants].filter(
       ({ account, activeUntil, measuredAt, unmeasuredBytes }) => {
-        const mayMatter = !isAmple && account.settledBytes + unmeasuredBytes >= MEASURE.bytesMin
-        return measuredAt < activeUntil && (mayMatter || now >= measuredAt + MEASURE.everyMs)
+        const isSmall = account.settledBytes + unmeasuredBytes < MEASURE.smallBytes
+        const intervalMs = MEASURE.intervalsMs[Number(isSmall) + Number(isAmple)]!
+        return measuredAt < activeUntil && now >= measuredAt + intervalMs
       },
     )
     for (const tenant of active) await measureStore(tenant, !isAmple)
