@@ -9,11 +9,15 @@ const MiB = 1024 * 1024
 /** With at most this much memory, V8 takes the smallest semi-space. */
 const LOW_MEMORY_BYTES = 512 * MiB
 
+/** V8 chooses it at the start. Asking again would read the files of the cgroup every second. */
+let defaultSemiSpace: number | undefined
+
 export function oldGenerationLimit(): number {
   const whole = getHeapStatistics().heap_size_limit
   const given = readNodeSizeFlag('max-old-space-size')
   if (given !== undefined && given < whole) return given
-  const semiSpace = readNodeSizeFlag('max-semi-space-size') ?? defaultSemiSpaceBytes()
+  const semiSpace =
+    readNodeSizeFlag('max-semi-space-size') ?? (defaultSemiSpace ??= defaultSemiSpaceBytes())
   return Math.max(whole - 3 * 2 ** Math.ceil(Math.log2(semiSpace)), whole / 3)
 }
 
