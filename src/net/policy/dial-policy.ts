@@ -83,6 +83,9 @@ export class DialPolicy {
   #writes: number[] = []
   #local: { addresses: ReadonlySet<string>; wallMs: number } | undefined
   #localChangeAt = -Infinity
+  #wokeAt = -Infinity
+  /** The links are pinged in the next step, because their samples are from before the sleep. */
+  #hasJustWoken = false
   #busyUntil = -Infinity
 
   constructor(targets: Targets, tuning: PolicyTuning, { now }: Pick<Environment, 'now'>) {
@@ -107,12 +110,12 @@ export class DialPolicy {
     const before = this.#local ?? { addresses, wallMs }
     this.#local = { addresses, wallMs }
     const hasSlept = wallMs - before.wallMs > SLEEP_MS
+    if (hasSlept) [this.#wokeAt, this.#hasJustWoken] = [this.#now(), true]
     for (const watch of this.#links.values()) {
       const { localAddress = '' } = watch.sample
       const wasThere = before.addresses.has(localAddress)
       watch.hasLostAddress = !addresses.has(localAddress) && (wasThere || watch.hasLostAddress)
       if (watch.hasLostAddress && wasThere) this.#localChangeAt = this.#now()
-      if (hasSlept) this.#ping(watch)
     }
     if (!hasSlept && [...addresses].every((one) => before.addresses.has(one))) return false
     // Containers come and go on a machine that is online, and that changes nothing.
@@ -122,7 +125,8 @@ export class DialPolicy {
     // An answer on the old network no longer counts: its socket is dead, and it may have come from a captive portal.
     for (const { address } of this.#missing) this.#paths.hurry(address, 'down')
     for (const [{ addresses }, dial] of this.#dials) dial.silent = new Set(addresses.map(pathOf))
-    for (const { sample } of this.#links.values()) this.#paths.hurry(sample.address ?? '')
+    for (const { sample } of this.#links.values())
+      this.#paths.hurry(sample.address ?? '', hasSlept ? 'down' : undefined)
     return true
   }
 
@@ -168,6 +172,8 @@ export class DialPolicy {
     const now = this.#now()
     if (this.#writes.length > 0) this.#busyUntil = now + CHECK_AFTER_WRITE_MS
     this.#updateLinks(links, now)
+    if (this.#hasJustWoken) for (const watch of this.#links.values()) this.#ping(watch)
+    this.#hasJustWoken = false
     if (now >= this.#missingDueAt) this.#updateMissingPeers(now)
     this.#watchPaths(now)
     const nextLinkAt = Math.min(this.#checkAfterWrite(now), this.#tendStalledLinks(now))
@@ -268,7 +274,9 @@ export class DialPolicy {
         continue
       }
       const { address = '', unansweredSince = now } = link
-      if (!stall.isProbed) this.#paths.hurry(address, watch.hasLostAddress ? 'down' : 'unknown')
+      // A sleeping machine acknowledges nothing, so its peers have backed off as in an outage.
+      const wasAway = watch.hasLostAddress || unansweredSince < this.#wokeAt + SLEEP_MS
+      if (!stall.isProbed) this.#paths.hurry(address, wasAway ? 'down' : 'unknown')
       stall.isProbed = true
       const path = this.#paths.stateOf(address)
       if (path === 'down' && !stall.wasDown) {

@@ -75,6 +75,7 @@ export class History {
       partition: () => this.partition(this.#drawOutageMs()),
       'change of address': () => this.unplug(this.#drawOutageMs() - 2_000, true),
       'pulled cable': () => this.unplug(this.#drawOutageMs(), false),
+      suspend: () => this.suspend(5_000 + this.#drawOutageMs()),
       'stopped hub': () => this.stopPeers(this.#drawOutageMs()),
       refusal: () => this.refuse(),
       'slow line': () => this.slowDown(),
@@ -138,6 +139,20 @@ export class History {
     this.assertHeals(1_000 + (ms < this.setting.writeEveryMs ? 1_000 : 0), this.peers)
   }
 
+  /** Its peers write on in vain, so their ends of the links back off although nothing is retransmitted here. */
+  suspend(ms: number): void {
+    const { daemon, clock } = this
+    daemon.isAsleep = true
+    for (const peer of this.peers) peer.cut = 'both'
+    this.pass(ms)
+    for (const peer of this.peers) peer.cut = 'none'
+    daemon.isAsleep = false
+    const wokeAt = clock.now
+    this.pass(1_000 + (HANDSHAKE_ROUND_TRIPS + 8) * this.setting.roundTripMs)
+    const hears = [...daemon.links.values()].some(({ sample }) => sample.receivedAt >= wokeAt)
+    assert.ok(hears, `it hears no peer ${clock.now - wokeAt} ms after it woke up`)
+  }
+
   stopPeers(ms: number): void {
     const began = this.clock.now
     for (const peer of this.peers) peer.process = 'stopped'
@@ -167,8 +182,12 @@ export class History {
     const perPeer = (this.daemon.probes - probes) / this.peers.length
     // A probe of a peer that never had a link may end before a distant answer.
     const isNear = this.setting.roundTripMs < 900
+    // An answer lets the next probe leave at once.
+    const answers = [...this.daemon.handshakes.values()]
+      .flat()
+      .filter((at) => at > began + MINUTE_MS)
     assert.ok(
-      perPeer <= (isNear ? 10 : (3 * 4 * 60) / this.peers.length),
+      perPeer <= (isNear ? 10 : (3 * 4 * 60 + answers.length) / this.peers.length),
       `${perPeer} probes for each peer that answers`,
     )
     for (const peer of this.peers) peer.process = 'running'
@@ -269,8 +288,10 @@ export class History {
 
   #write(): void {
     const { writeEveryMs, receives } = this.setting
-    this.#wroteAt = this.clock.now
-    this.daemon.write()
+    if (!this.daemon.isAsleep) {
+      this.#wroteAt = this.clock.now
+      this.daemon.write()
+    }
     for (const link of this.daemon.links.values()) {
       if (!receives || link.peer.process !== 'running') continue
       this.clock.schedule(this.#random.int(0, writeEveryMs), () => link.receive())

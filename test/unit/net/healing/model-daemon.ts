@@ -47,6 +47,8 @@ export class ModelDaemon {
   pings = 0
   /** How far the wall clock is ahead of the monotonic one. */
   sleptMs = 0
+  /** It neither writes nor decides anything. Its monotonic clock runs on, as on some systems. */
+  isAsleep = false
   readonly #options: ModelOptions
   readonly #byAddress: ReadonlyMap<string, ModelPeer>
   readonly #targets: MemberTargets | LeafTargets
@@ -150,6 +152,7 @@ export class ModelDaemon {
     const { clock } = this.#options
     const { address } = this.line
     this.#stepAt = Infinity
+    if (this.isAsleep) return this.#stepSoon(clock.now + 50)
     this.#policy.onLocalNetwork(
       new Set([...(address ? [address] : []), ...this.otherAddresses]),
       clock.now + this.sleptMs,
