@@ -126,6 +126,19 @@ export class RoamingDevice {
     this.#filter(1, `tcp sport { ${ports.join()} }`)
   }
 
+  /**
+   * The process stands still, and no packet arrives. Unlike in a real suspend, its kernel and its
+   * monotonic clock run on. Returns the function that wakes it.
+   */
+  sleep(): () => void {
+    this.device.pause()
+    const endOutage = this.dropPackets()
+    return () => {
+      endOutage()
+      this.device.resume()
+    }
+  }
+
   /** Returns the function that puts it back. */
   pullCable(): () => void {
     this.#run(DEVICE, 'ip', 'link', 'set', 'eth', 'down')

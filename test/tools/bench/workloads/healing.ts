@@ -136,6 +136,7 @@ async function inWindows(roaming: RoamingDevice, outages: readonly number[]): Pr
 const DROPS = { goal: '≤ 2', measure: afterEach((roaming) => roaming.dropPackets()) }
 const CABLE = { goal: '≤ 1', measure: afterEach((roaming) => roaming.pullCable()) }
 const MOVE = { goal: '≤ 1', measure: afterEach((roaming) => roaming.leaveNetwork()) }
+const WAKE = { goal: '≤ 1', measure: afterEach((roaming) => roaming.sleep()) }
 const LEAF = { role: 'leaf', profile: 'default' } as const
 const WAN_SPOKE = { role: 'spoke', profile: 'wan', isWebSocket: true, hasNamedMap: true } as const
 
@@ -146,6 +147,8 @@ const DEVICE_CASES: DeviceCase[] = [
   { name: 'a member, new address', role: 'member', profile: 'default', ...MOVE },
   { name: 'a spoke, new address', ...WAN_SPOKE, ...MOVE },
   { name: 'a leaf, new address', ...LEAF, ...MOVE },
+  { name: 'a leaf, woken up', ...LEAF, ...WAKE },
+  { name: 'a spoke, woken up', ...WAN_SPOKE, ...WAKE },
   { name: 'a leaf, hub restarted', ...LEAF, goal: '≤ 2', measure: afterRestart },
   { name: 'a spoke, hub restarted', ...WAN_SPOKE, goal: '≤ 2', measure: afterRestart },
   {
