@@ -31,4 +31,13 @@ export const FULL_AND_IDLE: readonly Story[] = [
       `0: PEXPIRE feed 5000 | pass 500 | 1: RPUSH feed ${'# '.repeat(60)}| pass 1000`,
     ].join(' | '),
   },
+  {
+    name: 'a full collector with a fast clock keeps the expiry record of values that it has skipped (E6)',
+    nodes: 3,
+    expiry: { purgeInterval: 2_000 },
+    steps: [
+      'put 1 1 3 8000 | pass 500 | room 0 600 | 1: HSET k a * | pass 500 | 1: PEXPIRE k 500000',
+      'pass 1000 | split 2 | clock 0 86400000 | pass 30000 | 2: PEXPIRE k 200000 | heal | pass 5000',
+    ].join(' | '),
+  },
 ]

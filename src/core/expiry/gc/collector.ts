@@ -34,6 +34,7 @@ import {
   GARBAGE_HIGH_FRACTION,
   selectKeyIncarnationsToDelete,
   dropParticipantsWithSlowClocks,
+  earliestClockOf,
   findGarbage,
   isLeftToWriters,
 } from './deletion-rules.ts'
@@ -491,8 +492,8 @@ export class GarbageCollector {
   }
 
   /**
-   * The garbage that this GC round may delete. A key that was written after the round began is left
-   * out, because the participants may not have seen that write.
+   * The garbage that this GC round may delete, by the clocks of all participants. A key that was
+   * written after the round began is left out, because they may not have seen that write.
    */
   #findGcCandidates(
     indexVersion: number,
@@ -500,14 +501,16 @@ export class GarbageCollector {
     hasAllMembers: boolean,
   ): GcCandidate[] {
     const { replica, clock } = this.#engine
-    const now = this.#engine.now()
 
     // A wrong clock can make live keys look expired. So if the clock is in doubt and no peer can
     // check it, collect only keys that this daemon created after the last clock jump. Their
     // deadlines came from the same clock, so the clock's error cancels out.
     const distrustsClock =
-      present.length === 1 && clock.state(now).doubt && !(hasAllMembers && present[0]!.isFull)
-    return [...findGarbage(replica, now.wall, this.#members.isOtherMemberSkipping)].filter(
+      present.length === 1 &&
+      clock.state(this.#engine.now()).doubt &&
+      !(hasAllMembers && present[0]!.isFull)
+    const wall = earliestClockOf(present)
+    return [...findGarbage(replica, wall, this.#members.isOtherMemberSkipping)].filter(
       ({ incarnation: { id, valueCount: values, changedInVersion: changedAt } }) =>
         changedAt <= indexVersion &&
         (values === 0 ||

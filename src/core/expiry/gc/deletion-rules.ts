@@ -122,6 +122,11 @@ export function dropParticipantsWithSlowClocks(
   return distinct.filter(({ clock }) => clock >= median - skewMs)
 }
 
+/** The time of a GC round: what has expired by then has expired for every participant. */
+export function earliestClockOf(present: readonly Participant[]): number {
+  return Math.min(...present.map(({ clock }) => clock))
+}
+
 /**
  * If the participants are exactly one isolated group (`isolated-group.ts`), returns the last
  * counter that each one's actor used before the isolation. Absent members cannot have seen later
@@ -147,14 +152,13 @@ export function selectKeyIncarnationsToDelete(
   { present, confirmations, memberCount }: GcRoundAttendance,
   { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
 ): { safe: KeyIncarnation[]; forced: KeyIncarnation[] } {
-  const earliestClock = Math.min(...present.map(({ clock }) => clock))
+  const earliestClock = earliestClockOf(present)
   const maxCounters = lastDotCountersBeforeIsolation(present)
   const safe: KeyIncarnation[] = []
   const confirmedByQuorum: GcCandidate[] = []
   let waitingBytes = 0
   for (const candidate of candidates) {
-    const { incarnation, garbageSince } = candidate
-    if (incarnation.valueCount > 0 && garbageSince > earliestClock) continue
+    const { incarnation } = candidate
     let [votes, sameListVotes] = [0, 0]
     for (const confirmation of confirmations) {
       if (!isExpiryConfirmed(confirmation, incarnation)) continue
