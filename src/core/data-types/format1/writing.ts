@@ -17,7 +17,7 @@ import {
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { visibleKeyType, mergeSiblings } from '../read/reading.ts'
+import { latestExpiryOf, mergeSiblings, visibleKeyType } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import { NO_SHARDS, mergeCounterStates } from '../counter/shards.ts'
 import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
@@ -75,7 +75,7 @@ export function resolveCounterItemsAndTtl(
 ): { items: Item[]; expiry: number } {
   const { expiry, isNew } = joinOrStartKeyIncarnation(txn, key)
   const items = isNew ? [] : filterUnexpiredItems(txn, internalKey)
-  return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegister(items) : expiry }
+  return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegisters(items) : expiry }
 }
 
 /**
@@ -313,14 +313,14 @@ function isPlainRegister(item: Item): boolean {
 }
 
 /**
- * Returns the expiry of the winning string value (register) among `items`; 0 if there is none. INCR
+ * Returns the latest expiry of the string values (registers) among `items`; 0 if there is none. INCR
  * uses it to keep the TTL of a string.
  *
  * A counter item that arrived before its key's TTL item has an expiry too. That expiry is ignored,
  * because it is not the key's deadline (see `makeExpireCommand`).
  */
-function expiryOfRegister(items: readonly Item[]): number {
-  return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
+function expiryOfRegisters(items: readonly Item[]): number {
+  return latestExpiryOf(items.filter(({ kind }) => kind === KIND_REGISTER))
 }
 
 /**

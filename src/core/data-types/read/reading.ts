@@ -279,12 +279,17 @@ function findVisibleFormat1Element(view: MapView, key: string, wallMs: number): 
 export function keyExpiryTime(view: MapView, key: string, wallMs: number): number {
   if (visibleKeyType(view, key, wallMs) === undefined) return 0
   if (view.format === 1) {
-    return (
-      keyTtlOf(view, key)?.until ?? readMergedValue(view, key, key, wallMs)?.register?.expiry ?? 0
-    )
+    const registers = readMergedValue(view, key, key, wallMs)?.registers ?? []
+    return keyTtlOf(view, key)?.until ?? latestExpiryOf(registers)
   }
   const latest = Math.max(0, ...expiryTimesByIncarnation(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
+}
+
+/** When the last of these siblings expires; 0 if one never does, or there are none. */
+export function latestExpiryOf(siblings: readonly Item[]): number {
+  const latest = siblings.reduce((ms, { expiry }) => Math.max(ms, expiry || Infinity), 0)
+  return latest === Infinity ? 0 : latest
 }
 
 interface CollectionRef {

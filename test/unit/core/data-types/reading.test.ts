@@ -15,7 +15,9 @@ import {
 } from '../../../../src/core/data-types/index.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
+import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'
+import { DAY_MS } from '../../../simulation/scenario.ts'
 
 const KEY = binary('online')
 const LIFE_MS = 20_000
@@ -149,4 +151,28 @@ describe('within a transaction that has modified a set, the members', () => {
     })
     assert.ok(reads! < 50, `${reads} reads`)
   })
+})
+
+describe('the TTL of two concurrent strings', () => {
+  for (const format of [1, 2]) {
+    it(`is the time until both have expired, also after an increment, in format ${format}`, () => {
+      const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS, isOld: format === 1 })
+      const [a, b] = fleet.nodes as [SimNode, SimNode]
+      const run = (node: SimNode, line: string): void => {
+        fleet.send(node, [line.split(' ')], () => undefined)
+        fleet.pass(100)
+      }
+      fleet.form(format === 1)
+      fleet.split([a])
+      run(a, 'SET k 1 PX 600000')
+      const { deadline } = fleet.view(a, 'k')
+      run(b, 'SET k 2 PX 300000')
+      fleet.heal()
+      fleet.agree()
+      assert.equal(b.live.replica.format, format)
+      assert.equal(fleet.view(b, 'k').deadline, deadline)
+      run(b, 'INCRBY k 1')
+      assert.equal(fleet.view(b, 'k').deadline, deadline)
+    })
+  }
 })
