@@ -25,8 +25,8 @@ const MiB = 1024 * 1024
 const MARGINS = { default: { writes: 0, peers: 1 / 4 }, named: { writes: -1 / 4, peers: -1 / 8 } }
 /** A store is measured for this long after its latest commit, because compactions follow that. */
 const ACTIVE_MS = 60_000
-/** A hub has thousands of stores. One is measured less often if it is small or the disk is ample, and rarely if both hold. */
-const MEASURE = { intervalsMs: [0, 5_000, ACTIVE_MS], smallBytes: MiB }
+const SMALL_STORE_BYTES = MiB
+const RELAXED_MEASURE_MS = 5_000
 const SWEEP_RETRY_MS = 30_000
 /** A sweep that did not fit is risked again when the map has shrunk to this share. */
 const RETRY_SHARE = 7 / 8
@@ -162,8 +162,7 @@ export class DiskBudget {
     const now = performance.now()
     const active = [...this.#tenants].filter(
       ({ account, activeUntil, measuredAt, unmeasuredBytes }) => {
-        const isSmall = account.settledBytes + unmeasuredBytes < MEASURE.smallBytes
-        const intervalMs = MEASURE.intervalsMs[Number(isSmall) + Number(isAmple)]!
+        const intervalMs = measureIntervalMs(account.settledBytes + unmeasuredBytes, isAmple)
         return measuredAt < activeUntil && now >= measuredAt + intervalMs
       },
     )
@@ -430,6 +429,13 @@ export class DiskBudget {
     tenant.measuredAt = -Infinity
     await this.measure()
   }
+}
+
+/** A hub has thousands of stores, so it measures in each round only those that can soon fill the disk. */
+function measureIntervalMs(storeBytes: number, isDiskAmple: boolean): number {
+  const isSmall = storeBytes < SMALL_STORE_BYTES
+  if (isSmall && isDiskAmple) return ACTIVE_MS
+  return isSmall || isDiskAmple ? RELAXED_MEASURE_MS : 0
 }
 
 /** A store that is closed or has failed keeps its figures. */
