@@ -35,6 +35,7 @@ import {
   selectKeyIncarnationsToDelete,
   dropParticipantsWithSlowClocks,
   earliestClockOf,
+  FRACTION_TO_FREE,
   findGarbage,
   isLeftToWriters,
 } from './deletion-rules.ts'
@@ -131,8 +132,12 @@ export class GarbageCollector {
     // on its peers. Raise the `ForcedGcHighWaterMark`, stored in `forcedAt`, to the time of the
     // restore, so that the peers log such losses (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
-    replica.memory.membersBlockingGc = () =>
-      this.garbageState(engine.now().wall).waitsFor.map(({ peer, name }) => name || peer)
+    const membersBlockingGc = (garbageBytesMin = 0): string[] => {
+      const { bytes, waitsFor } = this.garbageState(engine.now().wall)
+      return bytes < garbageBytesMin ? [] : waitsFor.map(({ peer, name }) => name || peer)
+    }
+    // A refusal advises to remove them, which can lose writes, so that must be worth it.
+    replica.memory.membersBlockingGc = () => membersBlockingGc(FRACTION_TO_FREE * replica.bytes)
     this.#members = new GcMembers(engine, history)
     this.#isolatedGroup = new IsolatedGroup(options.peerId, NO_ROUND_ID)
     this.#lostExtensions = new LostTtlExtensionDetector(engine)
@@ -140,6 +145,7 @@ export class GarbageCollector {
     this.#evictor = new GarbageEvictor(engine, writes, this.#forcedGcMark, {
       isAwaitingPeerClockCheck: () => this.isAwaitingPeerClockCheck,
       createOwnGarbageFilter: () => this.#createOwnGarbageFilter(),
+      membersBlockingGc,
     })
     this.#memberWatcher = options.members && new MemberWatcher(options.members)
     this.#reconnectRound = new ReconnectRound(engine)
@@ -365,6 +371,7 @@ export class GarbageCollector {
     const { replica, options, peers } = this.#engine
     const { mono, wall } = this.#engine.now()
     if (changes.hasRemovedMember) this.#members.onMemberRemoved()
+    this.#members.forgetAbsences(changes.reconnectedPeers)
     // A forgotten member may return with a TTL extension for a key that GC has deleted without it.
     // Raise `#forcedGcMark`, so that the member logs the loss (E17 lost-extension-alarm). A writing
     // leaf skips this: it stores no member list, and would forget the same members on each restart.

@@ -17,7 +17,7 @@ export class GcMembers {
   readonly #history: GcHistory
   readonly #confirmations = new ExpiryConfirmations()
   /** The state at this daemon's last GC round: the absent members, and whether another skipped items. */
-  #absentMembers: ReadonlySet<string> = new Set()
+  #absentMembers = new Set<string>()
   #isOtherMemberSkipping = false
 
   constructor(engine: EngineContext, history: GcHistory) {
@@ -46,9 +46,9 @@ export class GcMembers {
     this.#confirmations.markMemberListChanged()
   }
 
-  /** Another daemon runs the rounds now, so the absences of this daemon's last round are stale. */
-  forgetAbsences(): void {
-    this.#absentMembers = new Set()
+  /** An absence from this daemon's last round is stale when the member reconnects, or another daemon runs the rounds. */
+  forgetAbsences(peers: Iterable<string> = this.#absentMembers): void {
+    for (const peer of peers) this.#absentMembers.delete(peer)
   }
 
   setHadOtherMembers(hadFleet: boolean): void {

@@ -270,6 +270,33 @@ describe('garbage collection', () => {
     assert.equal(a.live.replica.size, 0)
   })
 
+  it('is no reason to remove an offline member, if it would free next to nothing', () => {
+    const world = new ExpiryFixture(2)
+    const [a, b] = world.nodes
+    world.do(b, `SET large ${'v'.repeat(100_000)}`, 'SET old v EX 10')
+    world.fleet.crash(b)
+    world.fleet.pass(ROUNDS_MS)
+    world.limit(a, 0)
+    world.do(a, 'SET new v')
+    world.fleet.pass(5_000)
+    assert.deepEqual([world.refusals(), world.waitsFor(a)], [['MEMORY_FULL'], ['node1']])
+    assert.doesNotMatch(JSON.stringify(world.effects), /hearsay remove/)
+  })
+
+  it('does not wait for a member that has returned since the last round', () => {
+    const world = new ExpiryFixture(3)
+    const [a, b, c] = world.nodes
+    world.do(a, 'SET old v EX 10')
+    for (const node of [b, c]) world.fleet.crash(node)
+    world.fleet.pass(ROUNDS_MS)
+    assert.deepEqual(world.waitsFor(a).sort(), ['node1', 'node2'])
+    world.fleet.restart(b)
+    assert.ok(
+      world.fleet.until(() => world.fleet.roster.lists.reachableFrom(a).length === 2, ROUNDS_MS),
+    )
+    assert.deepEqual(world.waitsFor(a), ['node2'])
+  })
+
   for (const [evict, creator] of [
     ['own', 0],
     ['all', 1],
