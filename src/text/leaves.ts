@@ -47,7 +47,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
       (map === DEFAULT_MAP ? '' : `${suggestForwarding(map)} `) +
       (map === undefined || map === DEFAULT_MAP
         ? ''
-        : `To raise its size, where the admin key is: "hearsay map create ${map} --size SIZE". `) +
+        : `If its size is the limit, raise it where the admin key is: "hearsay map create ${map} --size SIZE". `) +
       '"hearsay doctor" on the leaf says whether its memory or its disk is the limit.',
   ],
   'journal-gap': [

@@ -97,7 +97,7 @@ export const heap: Check = {
     const isDiskTighter = mapBytesMax - mapBytes >= 0.9 * (status.store.roomBytes ?? Infinity)
     return (
       `Since its start the daemon has refused ${formatCount(refused, 'write')} and left out ${formatCount(leftOut, 'value')} of peers, ` +
-      `because its memory${status.store.roomBytes === undefined ? '' : ' or its disk'} was nearly full. ${suggestLowMemoryFix(status, isDiskTighter ? 'disk' : memory.boundBy)}`
+      `because its memory${status.store.roomBytes === undefined ? '' : ' or its disk'} was nearly full. If that recurs: ${suggestLowMemoryFix(status, isDiskTighter ? 'disk' : memory.boundBy)}`
     )
   },
   fine({ memory }) {

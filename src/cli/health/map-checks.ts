@@ -156,7 +156,7 @@ const openFiles: Check = {
     `about ${formatNumber(maps!.openFiles!.needed)} are needed, of ${formatNumber(maps!.openFiles!.limit)}`,
 }
 
-/** In these texts, NAME stands for the first map that has the problem. */
+/** In these texts, NAME stands for a map that has the problem. */
 const ASK = '"hearsay --map NAME doctor" says what to do.'
 
 const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
@@ -201,7 +201,9 @@ function mapProblemToCheck(
   status: Status,
 ): Check {
   const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [sanitizeForTerminal(kind), ASK]
-  const map = formatShellWord(names[0] ?? '')
+  // The other checks have said what to do about the status's own map.
+  const own = status.map?.name ?? DEFAULT_MAP
+  const map = formatShellWord(names.find((name) => name !== own) ?? names[0] ?? '')
   const cure =
     kind === 'unlisted' && status.leaf !== undefined
       ? `Their keys are kept. With the admin key, "hearsay fleet grant ${formatShellWord(status.name)} --write ${map}" serves one again.`

@@ -181,7 +181,7 @@ const LOGGED: Record<string, string> = {
   EXPIRY_REVOKED:
     'This daemon freed values as expired while it could not compare its clock, and by the clock of a peer they have not expired. Peers send back what they have. Values that no peer had received are lost. Run NTP on both machines.',
   EXTENSION_LOST:
-    'Keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired. Keys that clients deleted meanwhile can be among them. Write them again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
+    'Keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired. Keys that clients deleted meanwhile can be among them, so check each before you write it again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
   STORE_ROLLED_BACK:
     'The store is an old copy: it was restored or copied, or rolled back by its disk. Peers send back what they have.',
   WATCHDOG_WITHHELD:
