@@ -29,7 +29,7 @@ groups:
 
       - alert: HearsayDiskNearlyFull
         # The store rewrites its files: for a while, the old and the new file both exist.
-        expr: hearsay_store_free_bytes < hearsay_store_size_bytes / 2 or hearsay_store_free_bytes < 64 * 1024 * 1024
+        expr: hearsay_store_free_bytes < hearsay_store_size_bytes / 2 or hearsay_store_free_bytes < 64 * 1024 * 1024 or hearsay_store_room_bytes == 0
         for: 5m
         labels: { severity: page }
         annotations:

@@ -35,6 +35,8 @@ export async function releaseReserveIfDiskFull(data: string): Promise<void> {
 }
 
 export class DiskReserve {
+  /** How much free space the reserve has taken since the start. */
+  takenBytes = 0
   readonly #data: string
   /** The size that was last asked for and provided. */
   #bytes = 0
@@ -84,10 +86,11 @@ export class DiskReserve {
     const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW
     const file = await open(path.join(this.#data, RESERVE_FILE), flags, 0o600)
     try {
-      await allocate(
+      const takenBytes = await allocate(
         file,
         Math.min(bytes, Math.max(RESERVE_SHARE_MAX * blocks * bsize, STEP_BYTES)),
       )
+      this.takenBytes += takenBytes
       await file.sync()
     } finally {
       await file.close()
@@ -97,12 +100,13 @@ export class DiskReserve {
   }
 }
 
-/** Node has no fallocate. The bytes are random, because a file system may compress. */
-async function allocate(file: FileHandle, bytes: number): Promise<void> {
+/** Returns how much it has added. Node has no fallocate. The bytes are random, because a file system may compress. */
+async function allocate(file: FileHandle, bytes: number): Promise<number> {
   const { size, blocks } = await file.stat()
   const allocated = Math.min(size, blocks * BLOCK_BYTES)
   for (let at = allocated; at < Math.max(size, bytes);) {
     const chunk = randomBytes(Math.min(STEP_BYTES, Math.ceil(Math.max(size, bytes) - at)))
     at += (await file.write(chunk, 0, chunk.length, at)).bytesWritten
   }
+  return Math.max(size, bytes) - allocated
 }

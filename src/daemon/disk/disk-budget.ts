@@ -18,11 +18,17 @@ import type { Store, StoreSpace } from '../../store/store.ts'
 import type { ValueFile } from '../../store/value-file.ts'
 import { runEverySecond } from '../base/every-second.ts'
 import { liveBytesOf, StoreAccount, storedBytesOf } from './store-account.ts'
+import { UsableSpace } from './usable-space.ts'
 import { ValueFileUpkeep } from './value-file-upkeep.ts'
 
 const MiB = 1024 * 1024
 /** What each writer may take of the room for garbage, or must leave beyond it. `default` stays writable longest (N4 map-isolation). */
-const MARGINS = { default: { writes: 0, peers: 1 / 4 }, named: { writes: -1 / 4, peers: -1 / 8 } }
+const MARGINS = {
+  default: { writes: 0, peers: 1 / 4 },
+  named: { writes: -1 / 4, peers: -1 / 8 },
+  /** TTL changes and tombstones of any map lead to free space. */
+  exempt: { writes: 3 / 8, peers: 1 / 2 },
+}
 /** A store is measured for this long after its latest commit, because compactions follow that. */
 const ACTIVE_MS = 60_000
 const SMALL_STORE_BYTES = MiB
@@ -30,7 +36,6 @@ const RELAXED_MEASURE_MS = 5_000
 const SWEEP_RETRY_MS = 30_000
 /** A sweep that did not fit is risked again when the map has shrunk to this share. */
 const RETRY_SHARE = 7 / 8
-const DIP_MS = 3_000
 const STALL_POLL_MS = 50
 const UNMEASURED: Volume = { totalBytes: Infinity, freeBytes: Infinity, isExhausted: false }
 
@@ -49,7 +54,7 @@ export interface DiskShare {
   admit(batch: RawBatch): Promise<void> | undefined
   /** Call it when the map has this batch. */
   onCommitted(batch: RawBatch): void
-  /** By how much all stores together may still grow. */
+  /** By how much all stores together may grow, until the first map refuses to. */
   roomBytes(): number
   stop(): void
 }
@@ -78,6 +83,7 @@ export class DiskBudget {
   readonly #valueFile: ValueFile | undefined
   readonly #valueFileUpkeep: ValueFileUpkeep | undefined
   readonly #tenants = new Set<Tenant>()
+  readonly #usableSpace = new UsableSpace()
   #volume = UNMEASURED
   #plan = planDisk(UNMEASURED, Infinity)
   /** By how much the live data may grow. Negative beyond the bound. */
@@ -90,7 +96,6 @@ export class DiskBudget {
   #isSwollen = false
   /** What commits may write before the disk is measured again. */
   #creditBytes = Infinity
-  #usablePeak = { bytes: 0, at: -Infinity }
   #largestBatchBytes = 0
   #measuring: Promise<void> | undefined
   #sweeping: Promise<void> | undefined
@@ -143,9 +148,15 @@ export class DiskBudget {
     return {
       admit: (batch) => this.#admit(tenant, storedBytesOf(batch)),
       onCommitted: (batch) => this.#onCommitted(tenant, storedBytesOf(batch)),
-      roomBytes: () => Math.max(0, Math.floor(this.#roomBytes)),
+      roomBytes: () => this.#roomOfFirstMapToFill(),
       stop: () => void this.#tenants.delete(tenant),
     }
+  }
+
+  #roomOfFirstMapToFill(): number {
+    const hasNamed = [...this.#tenants].some(({ user }) => user.isNamed)
+    const { writes } = hasNamed ? MARGINS.named : MARGINS.default
+    return Math.max(0, Math.floor(this.#roomBytes + writes * this.#plan.garbageBytes))
   }
 
   /** Updates the plan and the limits of all maps. If the disk does not tell, they stay. Never rejects. */
@@ -166,12 +177,19 @@ export class DiskBudget {
         return measuredAt < activeUntil && now >= measuredAt + intervalMs
       },
     )
+    if (active.some(({ account }) => account.fileBytes === 0)) this.#usableSpace.expectRise()
     for (const tenant of active) await measureStore(tenant, !isAmple)
     const after = isAmple || active.length === 0 ? before : await measureVolume(this.#directory)
     this.#volume = after
 
     const freeBytes = Math.min(before.freeBytes, after.freeBytes)
-    const usableBytes = this.#smoothed(freeBytes + this.#sum((account) => account.fileBytes), now)
+    // What the reserve has taken is gone for good, so it must not pass for a dip.
+    const { takenBytes } = this.reserve
+    const measuredBytes = freeBytes + takenBytes + this.#sum((account) => account.fileBytes)
+    const usableBytes = Math.max(
+      0,
+      this.#usableSpace.update(measuredBytes, this.#plan.workingBytes / 2, now) - takenBytes,
+    )
     const plan = (this.#plan = planDisk(after, usableBytes))
     const keptBytes = this.#sum((account) => account.settledBytes - account.garbageBytesMin)
     this.#roomBytes = usableBytes - plan.workingBytes - plan.garbageBytes - keptBytes
@@ -186,17 +204,6 @@ export class DiskBudget {
     if (this.#stopPolling !== undefined) this.#maintainReserve()
   }
 
-  /**
-   * The file system frees a deleted table with a delay, and a compaction changes files between two
-   * looks. So a brief and small dip of the usable space does not count.
-   */
-  #smoothed(usableBytes: number, now: number): number {
-    const { bytes, at } = this.#usablePeak
-    if (usableBytes >= bytes || now > at + DIP_MS)
-      this.#usablePeak = { bytes: usableBytes, at: now }
-    return Math.min(this.#usablePeak.bytes, usableBytes + this.#plan.workingBytes / 2)
-  }
-
   /** The free space beyond what the plan keeps free. Garbage takes from it. */
   get #spareBytes(): number {
     return this.#volume.freeBytes - this.#plan.workingBytes - this.#plan.garbageBytes
@@ -204,7 +211,7 @@ export class DiskBudget {
 
   /** Peers and TTLs may take less than this margin. */
   #isFarAboveRoom(keptBytes: number): boolean {
-    return keptBytes > this.#keptBytesMax + this.#plan.garbageBytes / 2
+    return keptBytes > this.#keptBytesMax + MARGINS.exempt.peers * this.#plan.garbageBytes
   }
 
   #sum(of: (account: StoreAccount) => number): number {
@@ -228,6 +235,10 @@ export class DiskBudget {
     memory.setDiskLimits({
       writes: sizeAt(granted, margins.writes),
       peers: sizeAt(granted, margins.peers),
+      exempt: {
+        writes: sizeAt(granted, MARGINS.exempt.writes),
+        peers: sizeAt(granted, MARGINS.exempt.peers),
+      },
       forecast: sizeAt(room, margins.writes),
       commitBytes: Math.max(MiB, garbageBytes / 2, (this.#spareBytes + garbageBytes) / 4),
       isSwollen: this.#isSwollen && !this.#volume.isExhausted,

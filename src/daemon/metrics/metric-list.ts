@@ -109,7 +109,7 @@ export const GAUGES = gauges([
   },
   {
     name: 'hearsay_store_room_bytes',
-    help: 'By how much the stores of all maps may still grow; at 0, writes that enlarge a map are refused (STORE_FAILED).',
+    help: 'By how much the stores of all maps may still grow; at 0, writes that enlarge a map are refused (STORE_FAILED), in named maps first.',
     read: (s) => s.store.roomBytes ?? s.store.freeBytes,
   },
   {

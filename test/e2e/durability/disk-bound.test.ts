@@ -46,6 +46,15 @@ describe('the disk as a bound', function () {
     assert.doesNotMatch(doctor.out, /memory is nearly full/)
     assert.match(await a.client.metrics(), /^hearsay_store_room_bytes\b/m)
 
+    // The values of the peer have taken their margin, and TTLs have one beyond that.
+    const [first, second] = [...own.shapes.keys()] as [string, string]
+    await until('a TTL', async () => (await typingAt(a.socket)(['expire', first, '1h'])).code === 0)
+    assert.equal((await typingAt(b.socket)(['expire', second, '1h'])).code, 0)
+    await until('the TTL of the peer', async () => {
+      const result = await a.client.get(Buffer.from(second))
+      return result.found && result.expiresAt !== undefined
+    })
+
     assert.deepEqual(await own.delete([...own.shapes.keys()]), [])
     await converged([a, b])
     await ofPeer.check(a.client)
@@ -71,6 +80,10 @@ describe('the disk as a bound', function () {
       },
       { code: 'STORE_FAILED', message: /nearly full/ },
     )
+    await until('a status without room for another', async () => {
+      await append(false).catch(() => undefined)
+      return (await leaf.client.status()).store.roomBytes! < 300 * 1024
+    })
     for (let count = 0; count < 40; count++) await append(true)
     await until('its report', async () => {
       const { problems } = (await hub.client.leaves()).leaves[0]!
@@ -183,34 +196,36 @@ describe('the disk as a bound', function () {
     await own.check()
   })
 
-  it('leaves the store its room at a start whose values fit into memory', async function () {
-    const disk = ext4Disk(fleet(), 200)
-    if ('reason' in disk) skipBecause(this, `no ext4 volume here: ${disk.reason}`)
-    const data = path.join(disk.dir, 'data')
-    const a = await fleet().start({ data, settings: { limits: { memory: '1GiB' } } })
-    const own = new Account(a.client, 'k', random)
-    assert.deepEqual(await own.load(60 * MiB, LARGE), [])
-    await a.kill()
-    // On a large disk, a part of the values would leave this memory.
-    await a.start({ limits: { memory: '104MiB' } })
-    assert.equal((await a.client.status()).memory.valuesOnDisk?.fileBytes, 0)
-    await own.check()
-  })
+  describe('at a start with less memory', () => {
+    async function startWithMuchMemory(context: Mocha.Context) {
+      const disk = ext4Disk(fleet(), 200)
+      if ('reason' in disk) skipBecause(context, `no ext4 volume here: ${disk.reason}`)
+      const data = path.join(disk.dir, 'data')
+      const a = await fleet().start({ data, settings: { limits: { memory: '1GiB' } } })
+      return { a, own: new Account(a.client, 'k', random) }
+    }
 
-  it('moves the values that a start had no room for, once deletes have made some', async function () {
-    const disk = ext4Disk(fleet(), 200)
-    if ('reason' in disk) skipBecause(this, `no ext4 volume here: ${disk.reason}`)
-    const data = path.join(disk.dir, 'data')
-    const a = await fleet().start({ data, settings: { limits: { memory: '1GiB' } } })
-    const own = new Account(a.client, 'k', random)
-    assert.equal((await own.load(200 * MiB, LARGE))[0]?.code, 'STORE_FAILED')
-    await a.stop()
-    // Half of the values are still more than this limit.
-    await a.start({ limits: { memory: '64MiB' } })
-    assert.deepEqual(await own.delete([...own.shapes.keys()].filter((_, at) => at % 2 === 0)), [])
-    await until('room', async () => (await own.load(MiB, LARGE)).length === 0, LONG_WAIT)
-    await own.check()
-    assert.deepEqual(a.logged('the store failed'), [])
+    it('leaves the store its room, if the values fit into memory', async function () {
+      const { a, own } = await startWithMuchMemory(this)
+      assert.deepEqual(await own.load(60 * MiB, LARGE), [])
+      await a.kill()
+      // On a large disk, a part of the values would leave this memory.
+      await a.start({ limits: { memory: '104MiB' } })
+      assert.equal((await a.client.status()).memory.valuesOnDisk?.fileBytes, 0)
+      await own.check()
+    })
+
+    it('moves the values that had no room, once deletes have made some', async function () {
+      const { a, own } = await startWithMuchMemory(this)
+      assert.equal((await own.load(200 * MiB, LARGE))[0]?.code, 'STORE_FAILED')
+      await a.stop()
+      // Half of the values are still more than this limit.
+      await a.start({ limits: { memory: '64MiB' } })
+      assert.deepEqual(await own.delete([...own.shapes.keys()].filter((_, at) => at % 2 === 0)), [])
+      await until('room', async () => (await own.load(MiB, LARGE)).length === 0, LONG_WAIT)
+      await own.check()
+      assert.deepEqual(a.logged('the store failed'), [])
+    })
   })
 
   it('keeps every write, starts and recovers through the steps of the campaign', async function () {

@@ -278,3 +278,24 @@ tests:
             exp_annotations:
               summary: The redis certificate of a expires within a week
               description: Renew it. "hearsay doctor" there says when it expires.
+
+  - name: named maps fill a large disk
+    interval: 1m
+    input_series:
+      - series: hearsay_store_size_bytes{instance="hub", job="h", env="prod"}
+        values: 1000000x20
+      - series: hearsay_store_free_bytes{instance="hub", job="h", env="prod"}
+        values: 1400000000x20
+      - series: hearsay_store_room_bytes{instance="hub", job="h", env="prod"}
+        values: 5000000x9 0x10
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: HearsayDiskNearlyFull
+        exp_alerts: []
+      - eval_time: 16m
+        alertname: HearsayDiskNearlyFull
+        exp_alerts:
+          - exp_labels: { severity: page, instance: hub, job: h, env: prod }
+            exp_annotations:
+              summary: The disk of hub is nearly full
+              description: 0B are left for its store.
