@@ -403,6 +403,16 @@ export const STORIES: readonly Story[] = [
       '1: HINCRBY profile b * | 0: HSET profile b * | pass 6 | 1: HDEL profile b | 0: PEXPIRE profile 4000 | pass 50 | split 0 | 0: PEXPIRE profile 300000 | ignore 0 0 1 | pass 40000',
   },
   {
+    name: 'an alarm is raised when a string expires despite a concurrent PEXPIRE, even if it has a later sibling that has expired',
+    nodes: 2,
+    hold: 15_000,
+    expiry: { grace: 600_000 },
+    steps: [
+      'split 0 | 1: SET sensor * | pass 20 | 0: SET sensor * PX 18000 | pass 100 | heal | pass 28000 | 0: PEXPIRE sensor 4000',
+      'pass 50 | split 0 | 0: PEXPIRE sensor 300000 | pass 3000 | ignore 0 0 1 | pass 37000 | heal | pass 5000',
+    ].join(' | '),
+  },
+  {
     name: 'an RPUSH survives a concurrent LTRIM, even during a type conflict between the list and a hash',
     nodes: 3,
     steps:

@@ -18,9 +18,11 @@ import {
   keyIncarnationIdOf,
 } from '../../data-types/incarnations/key-incarnation.ts'
 import { isExpiryRecordSubkey, userKeyOf } from '../../data-types/keys/subkeys.ts'
+import { isVisible } from '../../data-types/read/reading.ts'
 import { fromBinaryString } from '../../dots/bytes.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Change } from '../../map/change.ts'
+import type { Item } from '../../map/item.ts'
 
 /** The maximum number of keys that one log line lists. */
 const LOGGED_KEYS_MAX = 20
@@ -64,12 +66,12 @@ export class LostTtlExtensionDetector {
       const key = userKeyOf(item.key)
       const name = expiryRecordSubkey(key, keyIncarnationIdOf(item))
       if (!(isExtended || ownExtensions.has(name)) || this.#alreadyLogged.has(name)) continue
-      // If a later write has replaced the item, no TTL extension was lost. A counter tombstone
-      // counts as such a write only if this change adds it. One that was already stored is a
-      // sibling of the item, not its successor.
+      // If a later write has replaced the item, no TTL extension was lost. A counter tombstone or
+      // an expired value counts as such a write only if this change adds it. One that was already
+      // stored may be a mere sibling, and leaves the key without a value.
       const successors = change
         .siblings(item.key)
-        .filter((one) => !isTombstone(one) || change.added.has(one))
+        .filter((one) => change.added.has(one) || (!isTombstone(one) && !hasExpired(change, one)))
       if (isSupersededBy(item, successors)) continue
       if (this.#alreadyLogged.size >= REMEMBERED_MAX) this.#alreadyLogged.clear()
       this.#alreadyLogged.add(name)
@@ -98,4 +100,8 @@ export class LostTtlExtensionDetector {
     }
     return names
   }
+}
+
+function hasExpired({ replica, wall }: Change, item: Item): boolean {
+  return !isVisible(item, wall) || (replica.incarnations.of(item)?.deadline ?? Infinity) <= wall
 }
