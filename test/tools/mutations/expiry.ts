@@ -131,8 +131,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E6 clock',
     what: 'the latest clock decides what has expired',
     file: 'expiry/gc/deletion-rules.js',
-    find: `const earliestClock = Math.min(`,
-    replace: `const earliestClock = Math.max(`,
+    find: `return Math.min(...present`,
+    replace: `return Math.max(...present`,
     also: [
       { file: 'expiry/gc/gc-members.js', find: `Math.min(clock, `, replace: `Math.max(clock, ` },
     ],
