@@ -85,6 +85,8 @@ interface InFlightRequest {
   /** Rejects with every failure until the headers have arrived. */
   answered: Promise<Answer>
   timeout: RequestTimeout
+  /** Whether it has got a connection that could still be written to. If not, none of it was sent. */
+  hadOpenConnection: boolean
   status?: number | undefined
 }
 
@@ -139,11 +141,11 @@ function sendRequestWithBody(
  * became of a write that was sent.
  */
 function isSafeToResend(request: InFlightRequest, call: Call, error: unknown): boolean {
-  const { sent, timeout, status } = request
+  const { sent, timeout, hadOpenConnection, status } = request
   if (call.signal?.aborted === true) return false
   const code = ((error as Error).cause as { code?: string } | undefined)?.code
-  // Node 24 fails a request like this, before it gives it the connection, if unasked data waits there.
-  if (code === 'ECONNRESET' && sent.socket === null) return true
+  // The agent may hand out a connection that is destroyed, or on which unasked data waits.
+  if (code === 'ECONNRESET' && !hadOpenConnection) return true
   if (call.isIncremental === true || !(sent.reusedSocket || timeout.hasPaused)) return false
   if (code === 'ECONNRESET') return call.method === 'GET'
   return code === 'EPIPE' || status === REQUEST_TIMEOUT
@@ -189,7 +191,8 @@ export function send(endpoint: Endpoint, call: Call, keepAliveAgent?: Agent): In
     sent.on('error', (error) => reject(connectionError(endpoint, error, sent)))
     sent.once('response', (message) => resolve(validateResponse(endpoint, message, call)))
   })
-  const request: InFlightRequest = { sent, answered, timeout }
+  const request: InFlightRequest = { sent, answered, timeout, hadOpenConnection: false }
+  sent.once('socket', ({ writable }) => (request.hadOpenConnection = writable))
   sent.once('response', ({ statusCode }) => (request.status = statusCode))
   return request
 }

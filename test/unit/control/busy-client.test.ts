@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { ControlClient } from '../../../src/control/client/client.ts'
 import { endpointOf } from '../../../src/control/client/endpoint.ts'
-import { sendAndAwaitHeaders } from '../../../src/control/client/http.ts'
+import { readBody, sendAndAwaitHeaders } from '../../../src/control/client/http.ts'
 import { utf8 } from '../../harness/control.ts'
 import { ScriptedSocket } from '../../harness/scripted-socket.ts'
 import { turns } from '../../harness/turns.ts'
@@ -47,6 +47,21 @@ describe('a client in a busy process', () => {
     request.socket.destroy()
     const again = daemon.answer(written, '{"token":"t"}')
     assert.equal((await Promise.race([written, again])).token, 't')
+  })
+
+  it('sends a write on a new connection if the agent hands out one that it has just destroyed', async () => {
+    const endpoint = endpointOf({ socketPath: daemon.socketPath })
+    const agent = endpoint.newAgent({ keepAlive: true })
+    const call = { method: 'PUT', path: '/v1/keys/k', body: 'v', timeoutMs: 300_000 } as const
+    const firsts = [0, 1].map(() => sendAndAwaitHeaders(endpoint, call, agent).then(readBody))
+    for (const { response } of [await daemon.next(), await daemon.next()]) response.end('{}')
+    await Promise.all(firsts)
+    await turns()
+    // That is what a farewell causes. The agent skips only the destroyed connections that are the oldest.
+    Object.values(agent.freeSockets)[0]![1]!.destroy()
+    const answer = sendAndAwaitHeaders(endpoint, call, agent)
+    assert.equal((await Promise.race([answer, daemon.answer(answer, '{}')])).status, 200)
+    agent.destroy()
   })
 
   it('still gives up on a silent daemon after a pause', async () => {
