@@ -51,6 +51,8 @@ export interface CoreSettings {
     removalHold: number
   }
   gossip: {
+    /** If false, nothing is published, and changes arrive only by the periodic anti-entropy. */
+    enabled?: boolean
     /** Largest item that is sent in a broadcast. A larger one is announced and pulled. */
     inlineBytes: number
   }

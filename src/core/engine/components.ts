@@ -13,6 +13,7 @@ import { KeyDeadlines } from '../expiry/key-deadlines.ts'
 import { GossipBroadcaster } from '../gossip/broadcaster.ts'
 import { MemberGossip } from '../gossip/member-gossip.ts'
 import { NeighbourTracker } from '../gossip/neighbours.ts'
+import { DigestPush } from '../links/digest-push.ts'
 import { DataFormatSwitch } from '../links/format-switch.ts'
 import { PeerLinks } from '../links/peer-links.ts'
 import { AntiEntropySchedule } from '../links/schedule.ts'
@@ -107,8 +108,13 @@ export function createEngineComponents(
   const reader = engine.policy.followsUpstream ? createReader(engine, catchUpChecks) : undefined
   const order = new WriteOrderMonitor(engine)
   const linked = { writes, trust: reportGuard, reader, schedule }
+  const digestPush = new DigestPush(engine, {
+    buildDigest: (clock, peer) => sessions.buildDigest(clock, peer),
+    unmeteredReaders: () => links.readers.unmetered,
+  })
   const sessions: RepairSessions = new RepairSessions(engine, {
     ...linked,
+    digestPush,
     order,
     catchUpChecks,
     completeness: () => links.completeness(engine.now()),
@@ -172,6 +178,7 @@ export function createEngineComponents(
     collector,
     expiredArrivals,
     sessions,
+    digestPush,
     order,
     neighbours,
     metaWriter,

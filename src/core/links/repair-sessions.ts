@@ -29,6 +29,7 @@ import { RollbackDetector } from '../self/rollback.ts'
 import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
 import type { LinkBodies } from '../wire/link.ts'
 import type { LocalWrites } from '../writes/local-writes.ts'
+import type { DigestPush } from './digest-push.ts'
 import type { AntiEntropySchedule } from './schedule.ts'
 import { TentativeRemovalChecker } from './tentative-removal-checker.ts'
 
@@ -44,6 +45,7 @@ interface Dependencies {
   /** Absent unless this replica is a read-only leaf. */
   reader: { divergence: DivergenceDetector; earlyRemovals: DeferredRemovals } | undefined
   schedule: AntiEntropySchedule
+  digestPush: DigestPush
   order: WriteOrderMonitor
   catchUpChecks: CatchUpChecks
   completeness: () => Completeness
@@ -417,9 +419,10 @@ export class RepairSessions {
 
   #onSessionEnded(peer: Peer, receipt: RepairResult): void {
     const { peers } = this.#engine
-    const { schedule, catchUpChecks } = this.#deps
+    const { schedule, digestPush, catchUpChecks } = this.#deps
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.promptPeersToPullLargeItems(peer)
+    if (receipt.itemsReceived + receipt.itemsRemoved > 0) digestPush.onChangesPulled(peer)
     // Only range reconciliation finds such removals, so other sessions must not end its backoff.
     if (session?.hasReconciledRanges === true) {
       peer.foundOnlyDeferredRemovals = session.foundOnlyDeferredRemovals

@@ -102,6 +102,8 @@ interface ReaderLink {
 
 export class ReaderLinks {
   readonly converge: ReaderConvergenceCheck
+  /** The ids of the leaves whose hello has arrived, and does not ask for rare digests. */
+  readonly unmetered = new Set<string>()
   readonly #engine: EngineContext
   readonly #deps: Dependencies
   readonly #linksById = new Map<string, ReaderLink>()
@@ -172,6 +174,7 @@ export class ReaderLinks {
     const reader = this.#linksById.get(id)
     if (reader === undefined) return
     this.#linksById.delete(id)
+    this.unmetered.delete(id)
     this.#awaitingHello.delete(reader)
     this.#inSession.delete(reader)
     this.#delayedRequests.delete(reader)
@@ -268,6 +271,7 @@ export class ReaderLinks {
       return this.#closeForViolation(reader, 'another map')
     reader.hello = sanitizeHello({ ...hello, nonce: new Uint8Array(0) })
     this.#awaitingHello.delete(reader)
+    if ((hello.idleMs ?? 0) === 0) this.unmetered.add(reader.id)
   }
 
   #handleRequest(reader: ReaderLink, message: LinkMessage, bytes: number): void {
