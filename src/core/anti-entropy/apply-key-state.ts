@@ -47,8 +47,8 @@ export interface RemovalChecks {
   ): MassDeletionVerdict
   /** Whether the responder may still lack the replacements of dots that it takes for dead. */
   isPeerCatchingUp: boolean
-  /** Whether an item has expired by the responder's clock. */
-  hasExpired(item: Item): boolean
+  /** Whether the responder may have purged an item as expired. */
+  mayHavePurged(item: Item): boolean
   /** The pull in whose chunk the key came, if any. */
   pull?: UnfinishedPull
 }
@@ -74,7 +74,7 @@ export interface KeyMergeResult {
   /** Whether removals of this key were postponed until the peer has been queried about the key. */
   needsPeerQuery: boolean
   /**
-   * Local items that the responder no longer stores, and that have expired by its clock. This
+   * Local items that the responder no longer stores, and may have purged as expired. This
    * replica keeps them until they expire by the local clock.
    */
   expiredAtPeer: Item[]
@@ -138,8 +138,8 @@ interface KeyComparison {
  * Removes the local siblings that the responder no longer stores. There are three cases:
  * - The responder names the delete, or stores a value that supersedes the sibling, directly or
  *   transitively. The sibling is removed at once.
- * - The sibling has expired by the responder's clock. It stays, because each replica purges by its
- *   own clock. Peers with fast clocks must not delete items everywhere (R12 deferred-purge), and
+ * - The responder may have purged the sibling as expired. It stays, because each replica purges by
+ *   its own clock. Peers with fast clocks must not delete items everywhere (R12 deferred-purge), and
  *   ordinary expiry must not look like a mass deletion.
  * - Nothing explains the removal. The mass-deletion guard decides (R13 removal-guard).
  */
@@ -155,7 +155,7 @@ function removeMissingSiblings(
   for (const own of removedAtPeer) {
     const mutation = mutations.get(dotToLookupKey(own))
     if (mutation === undefined && !isSupersededBy(own, commonSiblings)) {
-      const left = checks.hasExpired(own) ? result.expiredAtPeer : inferred
+      const left = checks.mayHavePurged(own) ? result.expiredAtPeer : inferred
       left.push(own)
       continue
     }

@@ -14,6 +14,9 @@ import { PLAUSIBLE_JUMP_MAX } from '../dots/dot.ts'
 import type { PullInitiator } from './pull/pull-initiator.ts'
 import type { RepairHost } from './repair-host.ts'
 
+/** Every release keeps an expired item for longer than this, whatever its settings. */
+const RETENTION_MS_MIN = 60_000
+
 export class PeerView {
   readonly #host: RepairHost
   /** The finished pulls of this session. They show which dots the peer has seen. */
@@ -106,8 +109,8 @@ export class PeerView {
     return Math.floor(this.#host.mono() + this.clockOffsetMs)
   }
 
-  /** Whether an item has expired by the peer's clock. */
-  hasExpired({ expiry }: Item): boolean {
-    return expiry !== 0 && expiry <= this.clock
+  /** Whether an item expired so long ago by the peer's clock that it may be purged there (R12 deferred-purge). */
+  mayHavePurged({ expiry }: Item): boolean {
+    return expiry !== 0 && expiry + Math.min(this.#host.skewMs, RETENTION_MS_MIN) <= this.clock
   }
 }

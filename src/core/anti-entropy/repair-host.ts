@@ -84,6 +84,8 @@ export interface RepairHost extends PeerReportChecks {
   staging: StagingMemory
   /** `order.wait` */
   orderWaitMs: number
+  /** `expiry.skew` */
+  skewMs: number
   /**
    * How long a pull may buffer its chunks in order to commit them together. If negative, each chunk
    * is committed on arrival.

@@ -251,6 +251,7 @@ export class RepairSessions {
       peerHash: this.#engine.peerHash,
       staging: this.#engine.staging,
       orderWaitMs: holdBackTimeoutMs(options.settings),
+      skewMs: options.settings.expiry.skew,
       bufferingBudgetMs: this.#stagingTimeLeftMs(peer),
       get divergenceListener() {
         return peer.complete ? reader?.divergence : undefined

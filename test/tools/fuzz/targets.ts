@@ -70,7 +70,7 @@ const BELIEVER: RemovalChecks = {
   isDead: () => true,
   checkMassDeletionGuard: () => 'heard',
   isPeerCatchingUp: false,
-  hasExpired: () => false,
+  mayHavePurged: () => false,
 }
 
 /** From the name of a tour. */

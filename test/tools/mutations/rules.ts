@@ -316,7 +316,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['leases', 'format 1', 'skew'],
     what: 'what a peer has purged counts as removed where the clock is slow',
     file: 'anti-entropy/apply-key-state.js',
-    find: `checks.hasExpired(own) ? result.expiredAtPeer : inferred`,
+    find: `checks.mayHavePurged(own) ? result.expiredAtPeer : inferred`,
     replace: `inferred`,
   },
   {

@@ -290,7 +290,7 @@ export class PullPhase {
       isDead: (dot) => pull.responderCovers(dot),
       checkMassDeletionGuard: () => 'ask',
       isPeerCatchingUp: false,
-      hasExpired: (item) => this.#peerView.hasExpired(item),
+      mayHavePurged: (item) => this.#peerView.mayHavePurged(item),
     })
     const undelivered = states.flatMap((state) =>
       this.#progress.mergePeerKeyState(change, state, checks),

@@ -135,7 +135,7 @@ export class KeyReconciliationPhase {
         checkMassDeletionGuard: (items, isFirstHand) =>
           this.#channel.host.judgeUnprovenRemovals({ change, items, isFirstHand, possibleDeletes }),
         isPeerCatchingUp,
-        hasExpired: (item) => this.#peerView.hasExpired(item),
+        mayHavePurged: (item) => this.#peerView.mayHavePurged(item),
       })
       this.#progress.mergePeerKeyState(change, state, checks)
     }

@@ -58,7 +58,7 @@ function reconcile(initiator: Replica, responder: Replica, withholdsLastValues: 
     isDead: (dot) => state.removed.some((one) => compareDots(one, dot) === 0),
     checkMassDeletionGuard: () => 'heard',
     isPeerCatchingUp: response.catchingUp,
-    hasExpired: () => false,
+    mayHavePurged: () => false,
   })
   return change.siblings('key').length
 }

@@ -127,7 +127,7 @@ class ReplicaSet {
       isDead,
       checkMassDeletionGuard: () => 'heard',
       isPeerCatchingUp: false,
-      hasExpired: () => false,
+      mayHavePurged: () => false,
     })
     site.naive.keyState(state, isDead)
   }
@@ -193,7 +193,7 @@ describe('CRDT laws of the map:', () => {
         isDead: () => true,
         checkMassDeletionGuard: () => 'heard',
         isPeerCatchingUp: false,
-        hasExpired: () => false,
+        mayHavePurged: () => false,
       })
       assert.equal(applied.missingDots.length, held.length - items.length)
       const counters = change.siblings('k').map(({ counter }) => counter)

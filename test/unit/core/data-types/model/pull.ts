@@ -75,6 +75,6 @@ function take(
     isDead,
     checkMassDeletionGuard: () => 'heard',
     isPeerCatchingUp: false,
-    hasExpired: () => false,
+    mayHavePurged: () => false,
   })
 }
