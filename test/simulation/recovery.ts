@@ -241,12 +241,11 @@ export class Recovery {
     const { running } = fleet
     sim.eventually('members', this.#agreeMs, () => fleet.roster.lists.difference(fleet))
     sim.eventuallyAll('never complete', ms, running, (node) => this.#stateOf(node) === 'complete')
-    sim.eventuallyAll(
-      'never kept',
-      ms,
-      running,
-      ({ live }) => live.replica.watermarks.isOrderGuaranteed,
-    )
+    // A write that still waits for a lost one ends the order when `order.wait` is over.
+    const keepsOrder = (node: SimNode): boolean =>
+      node.live.replica.watermarks.isOrderGuaranteed &&
+      node.live.status(fleet.now(node)).order.waitingWrites === 0
+    sim.eventuallyAll('never kept', ms, running, keepsOrder)
     sim.eventuallyAll(
       'lasting alarm',
       ms,
