@@ -56,17 +56,20 @@ describe('CLI automation:', () => {
       exit: once(child, 'close'),
       says: (text: string) => until(text, () => seen.err.includes(text), { onFailure }),
       prints: (text: string) => until(text, () => seen.out.includes(text), { onFailure }),
+      /** The input of `--exec` is written in pieces, so a line may have arrived in part. */
+      printsLine: (text: string) =>
+        until(text, () => seen.out.includes(text) && seen.out.endsWith('\n'), { onFailure }),
     }
   }
 
   describe('hearsay watch --exec', () => {
     it('runs the command at startup and once per batch of changes, but not if only a TTL changes', async () => {
       const watch = start('watch', 'w/', '--debounce', '500ms', '--exec', '--', 'cat')
-      await watch.prints('[]\n')
+      await watch.printsLine('[]')
       const keys = Array.from({ length: 20 }, (_, i) => `w/${i + 10}`)
       const value = '$(touch x); `touch x`'
       await map.batch(keys.map((key) => ({ op: 'put', key, value })))
-      await watch.prints('w/29')
+      await watch.printsLine('w/29')
       await map.put('w/10', value, { ttlMs: 600_000 })
       await map.put('elsewhere', '1')
       await map.batch([
@@ -76,9 +79,9 @@ describe('CLI automation:', () => {
         { op: 'hset', key: 'w/hash', field: 'f', value: '1' },
         { op: 'sadd', key: 'w/set', member: 'm' },
       ])
-      await watch.prints('w/set')
+      await watch.printsLine('w/set')
       await map.hset('w/hash', { f: 'two' })
-      await watch.prints('two')
+      await watch.printsLine('two')
       const kinds = (field: string) => [
         { key: 'w/bytes', valueBase64: '/w==' },
         { key: 'w/counter', kind: 'counter', value: '1' },
@@ -104,10 +107,10 @@ describe('CLI automation:', () => {
       const script =
         'trap "echo stopped; exit" TERM; cat; until rm go 2>&-; do sleep 0.05; done; echo end; exit 7'
       const watch = start('watch', '--debounce', '0s', '--exec', '--', 'sh', '-c', script)
-      await watch.prints('[]')
+      await watch.printsLine('[]')
       for (const value of ['1', '2', '3']) await map.put('k', value)
       writeFileSync(home.path('go'), '')
-      await watch.prints('"3"')
+      await watch.printsLine('"3"')
       await watch.says('sh exited with code 7')
       watch.child.kill('SIGTERM')
       assert.deepEqual(await watch.exit, [null, 'SIGTERM'])
@@ -117,7 +120,7 @@ describe('CLI automation:', () => {
     it('does not run the command while a daemon that restarted empty is syncing', async () => {
       await map.put('k', 'old')
       const watch = start('watch', '--exec', '--', 'cat')
-      await watch.prints('old')
+      await watch.printsLine('old')
       await daemons.stop()
       await startSyncing()
       await watch.says('waiting for the daemon to finish syncing')
@@ -125,7 +128,7 @@ describe('CLI automation:', () => {
       await startDaemon()
       await watch.says('the daemon is ready')
       await map.put('k', 'new')
-      await watch.prints('new')
+      await watch.printsLine('new')
       assert.deepEqual(parseLines(watch.seen.out), [
         [{ key: 'k', value: 'old' }],
         [{ key: 'k', value: 'new' }],
