@@ -8,7 +8,7 @@ import type { Action, PolicyTuning } from '../policy/dial-policy.ts'
 import type { LinkSample } from '../policy/link-watch.ts'
 import type { Dial, DialOutcome, Environment, Targets } from '../policy/targets.ts'
 import type { PeerId } from '../transport.ts'
-import { isRetransmitting, localAddresses } from './local-network.ts'
+import { isRetransmitting, sampleMachine } from './local-network.ts'
 import { Prober } from './prober.ts'
 
 export const REAL_ENVIRONMENT: Environment = {
@@ -115,7 +115,7 @@ export class Dialler {
   }
 
   #decideAndAct(): number {
-    if (this.#policy.onLocalNetwork(localAddresses(), Date.now())) this.#host.networkChanged?.()
+    if (this.#policy.onMachineSampled(sampleMachine())) this.#host.networkChanged?.()
     const links = new Map(this.#host.links().map((link) => [link.peer, link]))
     const { actions, nextAt } = this.#policy.step(
       Array.from(links.values(), (one) => this.#sample(one)),

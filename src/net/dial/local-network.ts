@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import type { MachineSample } from '../policy/dial-policy.ts'
 
 /** Listing the interfaces takes at most this share of the time. A machine with containers has hundreds. */
 const LISTING_SHARE = 1 / 200
@@ -16,8 +17,13 @@ const [LOCAL, REMOTE, RETRANSMISSIONS] = [1, 2, 6]
 let listing = { addresses: new Set<string>(), freshUntil: -Infinity }
 let table = { rows: Promise.resolve<string[]>([]), readAt: -Infinity }
 
+export function sampleMachine(): MachineSample {
+  const { user, system } = process.cpuUsage()
+  return { addresses: localAddresses(), wallMs: Date.now(), cpuMs: (user + system) / 1_000 }
+}
+
 /** The IP addresses of the interfaces that are up and have a carrier. Link-local IPv6 addresses lead to no peer. */
-export function localAddresses(): ReadonlySet<string> {
+function localAddresses(): ReadonlySet<string> {
   const now = performance.now()
   if (now < listing.freshUntil) return listing.addresses
   let { addresses } = listing

@@ -36,8 +36,9 @@ const PROBE_INTERVAL_SHARE = 1 / 1_200
 const REPLACE_GRACE_MS = 50
 /** A metered daemon probes only for this long after a change of its own network. A route may follow its address by seconds. */
 const METERED_PROBING_MS = 5_000
-/** A longer gap between two looks at the own network means that the machine has slept. */
-const SLEEP_MS = 5_000
+/** The machine has slept if two looks at its network are further apart, and the process was not busy meanwhile. */
+const SLEEP_MS = 2_000
+const SLEEP_CPU_SHARE = 1 / 10
 /** How often `step` runs while a write, a ping or a probe waits, and otherwise. */
 const BUSY_STEP_MS = 250
 const IDLE_STEP_MS = 1_000
@@ -54,6 +55,14 @@ export type Action =
   | { type: 'probe'; probe: Probe }
   /** `inspect`: find out whether the kernel retransmits on this link. `replace`: reset its connection. */
   | { type: 'ping' | 'inspect' | 'replace'; link: LinkSample }
+
+export interface MachineSample {
+  addresses: ReadonlySet<string>
+  /** The monotonic clock of Linux stops during a suspend. */
+  wallMs: number
+  /** The CPU time of this process. */
+  cpuMs: number
+}
 
 /** The last link with a peer. */
 interface Loss extends Pick<LinkSample, 'address' | 'roundTripMs'> {
@@ -81,7 +90,7 @@ export class DialPolicy {
   #synsDrainedAt = -Infinity
   /** The first and the last write since the previous step. */
   #writes: number[] = []
-  #local: { addresses: ReadonlySet<string>; wallMs: number } | undefined
+  #machine: MachineSample | undefined
   #localChangeAt = -Infinity
   #wokeAt = -Infinity
   /** The links are pinged in the next step, because their samples are from before the sleep. */
@@ -105,11 +114,13 @@ export class DialPolicy {
     if (!this.#tuning.isMetered) this.#writes[Math.min(this.#writes.length, 1)] = this.#now()
   }
 
-  /** The addresses of this machine, and its wall clock. Returns whether it may be on another network now. */
-  onLocalNetwork(addresses: ReadonlySet<string>, wallMs: number): boolean {
-    const before = this.#local ?? { addresses, wallMs }
-    this.#local = { addresses, wallMs }
-    const hasSlept = wallMs - before.wallMs > SLEEP_MS
+  /** Returns whether the machine may be on another network now. */
+  onMachineSampled(machine: MachineSample): boolean {
+    const before = this.#machine ?? machine
+    this.#machine = machine
+    const { addresses } = machine
+    const gapMs = machine.wallMs - before.wallMs
+    const hasSlept = gapMs > SLEEP_MS && machine.cpuMs - before.cpuMs < gapMs * SLEEP_CPU_SHARE
     if (hasSlept) [this.#wokeAt, this.#hasJustWoken] = [this.#now(), true]
     for (const watch of this.#links.values()) {
       const { localAddress = '' } = watch.sample

@@ -75,7 +75,7 @@ export class History {
       partition: () => this.partition(this.#drawOutageMs()),
       'change of address': () => this.unplug(this.#drawOutageMs() - 2_000, true),
       'pulled cable': () => this.unplug(this.#drawOutageMs(), false),
-      suspend: () => this.suspend(5_000 + this.#drawOutageMs()),
+      suspend: () => this.suspend(this.#drawOutageMs()),
       'stopped hub': () => this.stopPeers(this.#drawOutageMs()),
       refusal: () => this.refuse(),
       'slow line': () => this.slowDown(),
@@ -222,11 +222,19 @@ export class History {
     })
   }
 
+  /** On an overloaded machine the daemon is busy, too, and wakes before its peers. */
   stall(): void {
     this.#assertKeepsLinks(true, () => {
       const linked = this.#linkedPeers()
       const stalled = this.#random.some(linked, this.#random.int(1, linked.length))
       for (const peer of stalled) peer.process = 'stalled'
+      if (this.#random.chance(0.5)) {
+        const busyMs = this.#random.int(500, 8_000)
+        this.daemon.isAsleep = true
+        this.pass(busyMs)
+        this.daemon.cpuMs += busyMs / 4
+        this.daemon.isAsleep = false
+      }
       this.pass(this.#random.int(500, 10_000))
       for (const peer of stalled) peer.process = 'running'
     })

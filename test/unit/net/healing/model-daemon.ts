@@ -47,6 +47,8 @@ export class ModelDaemon {
   pings = 0
   /** How far the wall clock is ahead of the monotonic one. */
   sleptMs = 0
+  /** The CPU time of its process. */
+  cpuMs = 0
   /** It neither writes nor decides anything. Its monotonic clock runs on, as on some systems. */
   isAsleep = false
   readonly #options: ModelOptions
@@ -153,10 +155,11 @@ export class ModelDaemon {
     const { address } = this.line
     this.#stepAt = Infinity
     if (this.isAsleep) return this.#stepSoon(clock.now + 50)
-    this.#policy.onLocalNetwork(
-      new Set([...(address ? [address] : []), ...this.otherAddresses]),
-      clock.now + this.sleptMs,
-    )
+    this.#policy.onMachineSampled({
+      addresses: new Set([...(address ? [address] : []), ...this.otherAddresses]),
+      wallMs: clock.now + this.sleptMs,
+      cpuMs: this.cpuMs,
+    })
     const samples = Array.from(this.links.values(), ({ sample }) => ({ ...sample }))
     const { actions, nextAt } = this.#policy.step(samples)
     for (const action of actions) this.#act(action)
