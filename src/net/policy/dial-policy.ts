@@ -256,8 +256,7 @@ export class DialPolicy {
       const intervalMs = isQuiet ? Infinity : this.#isCutOff ? PROBE_INTERVAL_MS : onlineMs
       interests.push({ address, roundTripMs, intervalMs, isUrgent: isNeeded })
     }
-    // While the budget holds dials back, the first answer of a path must release its dial.
-    this.#paths.watch(interests, now, this.#dialsHeldUntil > now ? 'down' : 'unknown')
+    this.#paths.watch(interests, now)
   }
 
   /** Returns when the next check is due. */
@@ -313,11 +312,14 @@ export class DialPolicy {
 
   #onAnswer(address: string, roundTripMs: number): void {
     const now = this.#now()
-    if (!this.#paths.onAnswer(address, now)) return
+    const before = this.#paths.stateOf(address)
+    this.#paths.onAnswer(address, now)
     for (const { stall, sample } of this.#links.values()) {
-      if (stall !== undefined && sample.address === address)
+      if (before === 'down' && stall !== undefined && sample.address === address)
         stall.replaceAt = now + REPLACE_GRACE_MS + roundTripMs
     }
+    // While the budget holds dials back, the first answer of a path must release its dial.
+    if (before === 'up' || (before === 'unknown' && this.#dialsHeldUntil <= now)) return
     const missing = this.#missing.find((one) => one.address === address)
     if (missing !== undefined) this.#dialAtOnce(missing)
   }

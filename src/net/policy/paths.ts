@@ -60,7 +60,7 @@ export class Paths {
   }
 
   /** Keeps exactly these paths. A new one is first probed an interval from now. Of two interests in one address, the first counts. */
-  watch(interests: readonly PathInterest[], now: number, initialState: PathState): void {
+  watch(interests: readonly PathInterest[], now: number): void {
     const watched = new Set<string>()
     for (const interest of interests) {
       if (watched.has(interest.address)) continue
@@ -69,7 +69,7 @@ export class Paths {
       if (path !== undefined) Object.assign(path, interest)
       else {
         const fresh = { answeredAt: -Infinity, probedAt: now, probes: 0, isRefused: false }
-        this.#paths.set(interest.address, { ...interest, ...fresh, state: initialState })
+        this.#paths.set(interest.address, { ...interest, ...fresh, state: 'unknown' })
       }
     }
     for (const address of this.#paths.keys()) if (!watched.has(address)) this.#paths.delete(address)
@@ -92,15 +92,13 @@ export class Paths {
     if (path?.state === 'up') path.state = 'unknown'
   }
 
-  /** A probe or a dial has connected. Returns whether the path was down. */
-  onAnswer(address: string, now: number): boolean {
+  /** A probe or a dial has connected. */
+  onAnswer(address: string, now: number): void {
     const path = this.#paths.get(address)
-    if (path === undefined) return false
-    const wasDown = path.state === 'down'
-    Object.assign(path, { state: 'up', answeredAt: now, isRefused: false })
+    if (path === undefined) return
     // The other paths have probably returned, too.
-    if (wasDown) this.refundBudget()
-    return wasDown
+    if (path.state === 'down') this.refundBudget()
+    Object.assign(path, { state: 'up', answeredAt: now, isRefused: false })
   }
 
   onNoAnswer({ address, beganAt }: Probe, isRefused: boolean): void {
