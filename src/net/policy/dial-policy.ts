@@ -92,9 +92,10 @@ export class DialPolicy {
   #writes: number[] = []
   #machine: MachineSample | undefined
   #localChangeAt = -Infinity
-  #wokeAt = -Infinity
-  /** The links are pinged in the next step, because their samples are from before the sleep. */
-  #hasJustWoken = false
+  /** When the machine woke up, or got an address while it was cut off. */
+  #returnedAt = -Infinity
+  /** The links are pinged in the next step, when their samples are fresh. */
+  #hasJustReturned = false
   #busyUntil = -Infinity
 
   constructor(targets: Targets, tuning: PolicyTuning, { now }: Pick<Environment, 'now'>) {
@@ -121,7 +122,6 @@ export class DialPolicy {
     const { addresses } = machine
     const gapMs = machine.wallMs - before.wallMs
     const hasSlept = gapMs > SLEEP_MS && machine.cpuMs - before.cpuMs < gapMs * SLEEP_CPU_SHARE
-    if (hasSlept) [this.#wokeAt, this.#hasJustWoken] = [this.#now(), true]
     for (const watch of this.#links.values()) {
       const { localAddress = '' } = watch.sample
       const wasThere = before.addresses.has(localAddress)
@@ -131,13 +131,13 @@ export class DialPolicy {
     if (!hasSlept && [...addresses].every((one) => before.addresses.has(one))) return false
     // Containers come and go on a machine that is online, and that changes nothing.
     if (!this.#isCutOff && !hasSlept) return false
-    this.#localChangeAt = this.#now()
+    this.#localChangeAt = this.#returnedAt = this.#now()
+    this.#hasJustReturned = true
     this.#paths.refundBudget()
     // An answer on the old network no longer counts: its socket is dead, and it may have come from a captive portal.
     for (const { address } of this.#missing) this.#paths.hurry(address, 'down')
     for (const [{ addresses }, dial] of this.#dials) dial.silent = new Set(addresses.map(pathOf))
-    for (const { sample } of this.#links.values())
-      this.#paths.hurry(sample.address ?? '', hasSlept ? 'down' : undefined)
+    for (const { sample } of this.#links.values()) this.#paths.hurry(sample.address ?? '', 'down')
     return true
   }
 
@@ -183,8 +183,8 @@ export class DialPolicy {
     const now = this.#now()
     if (this.#writes.length > 0) this.#busyUntil = now + CHECK_AFTER_WRITE_MS
     this.#updateLinks(links, now)
-    if (this.#hasJustWoken) for (const watch of this.#links.values()) this.#ping(watch)
-    this.#hasJustWoken = false
+    if (this.#hasJustReturned) for (const watch of this.#links.values()) this.#ping(watch)
+    this.#hasJustReturned = false
     if (now >= this.#missingDueAt) this.#updateMissingPeers(now)
     this.#watchPaths(now)
     const nextLinkAt = Math.min(this.#checkAfterWrite(now), this.#tendStalledLinks(now))
@@ -284,8 +284,8 @@ export class DialPolicy {
         continue
       }
       const { address = '', unansweredSince = now } = link
-      // A sleeping machine acknowledges nothing, so its peers have backed off as in an outage.
-      const wasAway = watch.hasLostAddress || unansweredSince < this.#wokeAt + SLEEP_MS
+      // A machine that was away has acknowledged nothing, so its peers have backed off as in an outage.
+      const wasAway = watch.hasLostAddress || unansweredSince < this.#returnedAt + SLEEP_MS
       if (!stall.isProbed) this.#paths.hurry(address, wasAway ? 'down' : 'unknown')
       stall.isProbed = true
       const path = this.#paths.stateOf(address)

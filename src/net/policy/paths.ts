@@ -76,7 +76,7 @@ export class Paths {
   }
 
   /** Probes a path without waiting for its interval. */
-  hurry(address: string, state: PathState = this.stateOf(address)): void {
+  hurry(address: string, state: PathState): void {
     const path = this.#paths.get(address)
     if (path !== undefined) Object.assign(path, { state, probedAt: -Infinity })
   }
