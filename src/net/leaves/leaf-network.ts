@@ -28,6 +28,7 @@ import type { DialControl, WatchedLink } from '../dial/dialler.ts'
 import { socketOf } from '../libp2p/patches/sockets.ts'
 import { LeafTargets } from '../policy/leaf-targets.ts'
 import { shuffled } from '../policy/neighbourhood.ts'
+import { LINK_STABLE_MS } from '../policy/targets.ts'
 import { CHECKS_PER_SILENCE } from '../failure-detection/keep-alive.ts'
 import { rawTransport } from '../libp2p/raw-transport.ts'
 import type { RawTransport } from '../libp2p/raw-transport.ts'
@@ -43,8 +44,6 @@ import { createLeafEncrypter } from './handshake.ts'
 
 /** Members, and other addresses, that one search tries. A roster may have thousands. */
 const CANDIDATES_MAX = 4
-/** If a link lasted this long, the next backoff begins from the shortest wait. */
-const LINK_STABLE_MS = 10_000
 
 export interface LeafNetworkOptions {
   privateKey: PrivateKey

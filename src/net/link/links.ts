@@ -16,6 +16,7 @@ import type { LinkTuning } from './link.ts'
 import type { Log } from '../../log.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
 import { answerTimeoutMs } from '../policy/link-watch.ts'
+import { LINK_STABLE_MS } from '../policy/targets.ts'
 import type { Lane, PeerId, TransportCounters } from '../transport.ts'
 import type { GossipPayload } from './gossip-window.ts'
 
@@ -28,8 +29,6 @@ export interface LinksTuning extends LinkTuning {
 
 /** After this many failures in a row to open a link, the connection itself is closed. */
 const REOPEN_ATTEMPTS_MAX = 5
-/** If a link lasted this long, the next backoff begins from the shortest wait. */
-const LINK_STABLE_MS = 10_000
 /** Two connections that began within this time come from two peers that dialled each other at the same moment. */
 const SIMULTANEOUS_DIAL_MS = 5_000
 /** How long a peer may take to read the reason why its link ends. */

@@ -162,7 +162,7 @@ export class MemberTargets implements Targets {
       Object.assign(this.#fallback, { rounds: 0, pauseMs: 0 })
       this.#searchSoon()
     }
-    for (const target of this.#dialTargetsForPeer(peer)) {
+    for (const target of this.#allTargets().filter((one) => one.peer === peer)) {
       target.isProven = true
       if (stable) target.failures = 0
       else target.failures++
@@ -173,7 +173,10 @@ export class MemberTargets implements Targets {
 
   /** The book has new addresses of these peers. They are tried soon, even if the old ones have failed for long. */
   onAddressesLearned(peers: Iterable<PeerId>): void {
-    for (const peer of peers) this.#retrySoon(peer)
+    for (const peer of peers) {
+      const target = this.#byPeer.get(peer)
+      if (target !== undefined && !this.#deps.linked().has(peer)) this.#retrySoon(target)
+    }
     this.#deps.changed()
   }
 
@@ -196,16 +199,11 @@ export class MemberTargets implements Targets {
 
   /** A peer that was refused may be admitted now, so it is dialled without waiting for a long backoff. */
   resetBackoff(): void {
-    for (const target of [...this.#bootstrap, ...this.#byPeer.values()]) {
-      target.failures = 0
-      target.dueAt = Math.min(target.dueAt, this.#deps.now() + this.#backoffMs(0))
-    }
+    for (const target of this.#allTargets()) this.#retrySoon(target)
     this.#deps.changed()
   }
 
-  #retrySoon(peer: PeerId): void {
-    const target = this.#byPeer.get(peer)
-    if (target === undefined || this.#deps.linked().has(peer)) return
+  #retrySoon(target: Target): void {
     target.failures = 0
     target.dueAt = Math.min(target.dueAt, this.#deps.now() + this.#backoffMs(0))
   }
@@ -227,10 +225,8 @@ export class MemberTargets implements Targets {
     this.#deps.changed()
   }
 
-  *#dialTargetsForPeer(peer: PeerId): Generator<Target> {
-    for (const target of this.#bootstrap) if (target.peer === peer) yield target
-    const target = this.#byPeer.get(peer)
-    if (target !== undefined) yield target
+  #allTargets(): Target[] {
+    return [...this.#bootstrap, ...this.#byPeer.values()]
   }
 
   takeDueDials(most: number): { dials: Dial[]; nextAt: number } {
@@ -265,7 +261,7 @@ export class MemberTargets implements Targets {
     const links = linked()
     const isDirectory = this.#bootstrap.length > SEARCHED_BOOTSTRAP_MAX
     const missing = new Map<string, MissingPeer>()
-    for (const target of [...this.#bootstrap, ...this.#byPeer.values()]) {
+    for (const target of this.#allTargets()) {
       const { bootstrap, peer, isProven = false } = target
       if (!isCutOff && !isProven && (bootstrap === undefined || isDirectory)) continue
       const name = peer ?? bootstrap ?? ''
@@ -415,7 +411,7 @@ export class MemberTargets implements Targets {
   /** Those that are linked, or being dialled. */
   #busyPeers(): Set<PeerId> {
     const busy = new Set(this.#deps.linked())
-    for (const { dial, peer } of [...this.#bootstrap, ...this.#byPeer.values()])
+    for (const { dial, peer } of this.#allTargets())
       if (dial !== undefined && peer !== undefined) busy.add(peer)
     return busy
   }

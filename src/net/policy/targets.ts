@@ -1,6 +1,9 @@
 /** What `DialPolicy` needs to know of the peers that a member or a leaf wants links with. */
 import type { PeerId } from '../transport.ts'
 
+/** If a link lasted this long, the next backoff begins from the shortest wait. */
+export const LINK_STABLE_MS = 10_000
+
 export interface BackoffTuning {
   /** Backoff after the first failure; doubles with each. */
   dialBackoffMinMs: number

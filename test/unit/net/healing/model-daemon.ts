@@ -7,7 +7,7 @@ import type { Action } from '../../../../src/net/policy/dial-policy.ts'
 import { LeafTargets } from '../../../../src/net/policy/leaf-targets.ts'
 import { MemberTargets } from '../../../../src/net/policy/member-targets.ts'
 import { shuffled } from '../../../../src/net/policy/neighbourhood.ts'
-import { pathOf } from '../../../../src/net/policy/targets.ts'
+import { LINK_STABLE_MS, pathOf } from '../../../../src/net/policy/targets.ts'
 import type { Dial, DialOutcome } from '../../../../src/net/policy/targets.ts'
 import type { Libp2pTransportTuning } from '../../../../src/net/tuning.ts'
 import type { Seeded } from '../../../harness/seeded.ts'
@@ -17,7 +17,6 @@ import type { ModelPeer } from './model-network.ts'
 
 /** After the connect, until the writes of the outage have crossed. */
 export const HANDSHAKE_ROUND_TRIPS = 6
-const LINK_STABLE_MS = 10_000
 /** As `FailureDetector` does, so that gossip can go around a link. */
 const PROBE_AFTER_PUBLISH_MS = 3_000
 const LEAF_CANDIDATES = 4
