@@ -123,6 +123,7 @@ export class DialPolicy {
     const gapMs = machine.wallMs - before.wallMs
     const hasSlept = gapMs > SLEEP_MS && machine.cpuMs - before.cpuMs < gapMs * SLEEP_CPU_SHARE
     for (const watch of this.#links.values()) {
+      if (hasSlept) watch.sleptMs = gapMs
       const { localAddress = '' } = watch.sample
       const wasThere = before.addresses.has(localAddress)
       watch.hasLostAddress = !addresses.has(localAddress) && (wasThere || watch.hasLostAddress)

@@ -43,6 +43,8 @@ export class LinkWatch {
   wroteAt: number | undefined
   /** Its local address has disappeared, so nothing that is queued can arrive. */
   hasLostAddress = false
+  /** The machine has slept for this long since the last answer, so a queue has had that time to drain. */
+  sleptMs = 0
   /** What is known of the current stall. */
   stall:
     | {
@@ -62,7 +64,10 @@ export class LinkWatch {
 
   update(sample: LinkSample, writes: readonly number[], now: number): void {
     if (sample.receivedBytes - this.sample.receivedBytes >= STREAMING_BYTES) this.#streamedAt = now
-    if (sample.unansweredSince !== this.sample.unansweredSince) this.stall = undefined
+    if (sample.unansweredSince !== this.sample.unansweredSince) {
+      this.stall = undefined
+      if (this.sample.unansweredSince !== undefined) this.sleptMs = 0
+    }
     this.sample = sample
     if (this.wroteAt !== undefined && sample.receivedAt >= this.wroteAt) this.wroteAt = undefined
     this.wroteAt ??= writes.find((at) => at > sample.receivedAt)
@@ -81,7 +86,8 @@ export class LinkWatch {
     const { address, unansweredSince = Infinity, roundTripMs, patienceMs } = this.sample
     if (address === undefined) return Infinity
     if (this.hasLostAddress) return unansweredSince
-    const overdueAt = unansweredSince + answerTimeoutMs(roundTripMs) + patienceMs
+    const overdueAt =
+      unansweredSince + answerTimeoutMs(roundTripMs) + Math.max(0, patienceMs - this.sleptMs)
     return Math.max(overdueAt, this.#streamedAt + STREAMING_PAUSE_MS)
   }
 }

@@ -80,6 +80,14 @@ describe('the dial policy on a model network', function () {
       assert.equal(history.daemon.pings, pings + 1)
     })
 
+    it(`lets a ${role} hear its hub a second after a suspend of any length`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, receives: true })
+      for (let ms = 2_000; ms <= 20_000; ms += 750) {
+        history.suspend(ms)
+        history.pass(15_000)
+      }
+    })
+
     it(`lets containers come and go on a ${role} without a ping, a probe or a dial`, () => {
       const history = History.begin(SEED, { ...NEAR, role, peers: 1, profile: 'metered' })
       const { daemon } = history

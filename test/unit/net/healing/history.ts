@@ -143,12 +143,14 @@ export class History {
   suspend(ms: number): void {
     const { daemon, clock } = this
     daemon.isAsleep = true
+    daemon.line.unconfirmedMs = this.#random.int(0, 1_000)
     for (const peer of this.peers) peer.cut = 'both'
     this.pass(ms)
     for (const peer of this.peers) peer.cut = 'none'
     daemon.isAsleep = false
     const wokeAt = clock.now
     this.pass(1_000 + (HANDSHAKE_ROUND_TRIPS + 8) * this.setting.roundTripMs)
+    daemon.line.unconfirmedMs = 0
     const hears = [...daemon.links.values()].some(({ sample }) => sample.receivedAt >= wokeAt)
     assert.ok(hears, `it hears no peer ${clock.now - wokeAt} ms after it woke up`)
   }

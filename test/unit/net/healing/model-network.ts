@@ -38,6 +38,8 @@ export class ModelLine {
   loss = 0
   /** How long the data of a link waits in a queue. */
   queueMs = 0
+  /** Writes that have crossed, but are not acknowledged yet, look like a queue of this length. */
+  unconfirmedMs = 0
   /** Whether a SYN waits in that queue too, and is often dropped from it. Otherwise it overtakes. */
   isFifo = false
   /** When each SYN was sent. */
@@ -168,9 +170,12 @@ export class ModelLink {
   }
 
   ping(): void {
-    const { clock, queueMs } = this.#line
+    const { clock, queueMs, unconfirmedMs } = this.#line
     if (this.#pings++ === 0)
-      Object.assign(this.sample, { unansweredSince: clock.now, patienceMs: queueMs })
+      Object.assign(this.sample, {
+        unansweredSince: clock.now,
+        patienceMs: queueMs + unconfirmedMs,
+      })
     this.send(() =>
       this.receive(() => {
         const isWaiting = --this.#pings > 0
