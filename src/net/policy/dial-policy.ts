@@ -67,7 +67,6 @@ export interface MachineSample {
 /** The last link with a peer. */
 interface Loss extends Pick<LinkSample, 'address' | 'roundTripMs'> {
   at: number
-  isReplaced: boolean
 }
 
 export class DialPolicy {
@@ -77,6 +76,8 @@ export class DialPolicy {
   readonly #paths = new Paths()
   readonly #links = new Map<PeerId, LinkWatch>()
   readonly #losses = new Map<PeerId, Loss>()
+  /** Their links have ended since the previous step, and they are dialled in this one. */
+  readonly #replaced = new Set<PeerId>()
   /** The dials in progress, with the addresses that have not answered. */
   readonly #dials = new Map<Dial, { beganAt: number; silent: Set<string> }>()
   readonly #startedAt: number
@@ -207,8 +208,8 @@ export class DialPolicy {
       if (upAt.get(peer) === sample.upAt) continue
       this.#links.delete(peer)
       const { address, roundTripMs } = sample
-      const isReplaced = stall !== undefined && stall.replaceAt < Infinity
-      this.#losses.set(peer, { address, roundTripMs, at: now, isReplaced })
+      this.#losses.set(peer, { address, roundTripMs, at: now })
+      if (stall !== undefined && stall.replaceAt < Infinity) this.#replaced.add(peer)
       this.onTargetsChanged()
     }
     let isCutOff = true
@@ -228,17 +229,21 @@ export class DialPolicy {
   #updateMissingPeers(now: number): void {
     // Whether another path leads to a peer changes without an event.
     this.#missingDueAt = now + IDLE_STEP_MS
-    this.#missing = this.#targets.missingPeers(this.#isCutOff).map((missing) => ({
+    this.#missing = this.#missingPeers(this.#isCutOff)
+    // Its other links may be stalled too, so the peer of a replaced link is dialled even if there are enough.
+    if (this.#replaced.size > 0)
+      for (const one of this.#missingPeers(true))
+        if (this.#replaced.delete(one.peer ?? '')) this.#dialAtOnce(one)
+    this.#replaced.clear()
+    const peers = new Set(this.#missing.map(({ peer }) => peer))
+    for (const peer of this.#losses.keys()) if (!peers.has(peer)) this.#losses.delete(peer)
+  }
+
+  #missingPeers(isCutOff: boolean): MissingPeer[] {
+    return this.#targets.missingPeers(isCutOff).map((missing) => ({
       ...missing,
       address: this.#losses.get(missing.peer ?? '')?.address ?? missing.address,
     }))
-    const byPeer = new Map(this.#missing.map((missing) => [missing.peer, missing]))
-    for (const [peer, loss] of this.#losses) {
-      const missing = byPeer.get(peer)
-      if (missing === undefined) this.#losses.delete(peer)
-      else if (loss.isReplaced) this.#dialAtOnce(missing)
-      loss.isReplaced = false
-    }
   }
 
   #watchPaths(now: number): void {

@@ -101,6 +101,16 @@ describe('the dial policy on a model network', function () {
     })
   }
 
+  it('dials the peer of a replaced link although it has more links than it wants', () => {
+    const history = History.begin(SEED, { ...NEAR, role: 'member', profile: 'wan', peers: 40 })
+    const { daemon } = history
+    for (const peer of history.peers) daemon.adopt(peer)
+    for (let ms = 3_000; ms <= 8_000; ms += 250) {
+      history.pass(15_000)
+      history.outage(ms)
+    }
+  })
+
   it('spends less than a probe a minute on a member that has been gone for a day', () => {
     const history = History.begin(SEED, {
       ...NEAR,

@@ -195,7 +195,7 @@ export class ModelDaemon {
     const peer = this.#byAddress.get(pathOf(address))!
     const end = (outcome: DialOutcome): void => {
       if (!this.#cancel.delete(dial)) return
-      if (outcome !== 'cancelled' && 'peer' in outcome) this.#adopt(peer)
+      if (outcome !== 'cancelled' && 'peer' in outcome) this.adopt(peer)
       this.#policy.onDialEnded(dial, outcome)
       this.#stepSoon()
     }
@@ -232,7 +232,8 @@ export class ModelDaemon {
     return targets instanceof MemberTargets || (!this.links.has(id) && targets.isSearching)
   }
 
-  #adopt(peer: ModelPeer): void {
+  /** A dial of either side has succeeded. */
+  adopt(peer: ModelPeer): void {
     if (this.links.has(peer.id)) return
     if (this.#options.role === 'leaf')
       for (const other of this.links.values()) this.endLinkWith(other.peer)
