@@ -318,14 +318,14 @@ export class DialPolicy {
 
   #onAnswer(address: string, roundTripMs: number): void {
     const now = this.#now()
-    const before = this.#paths.stateOf(address)
-    this.#paths.onAnswer(address, now)
+    const wasDown = this.#paths.stateOf(address) === 'down'
+    const isFirst = this.#paths.onAnswer(address, now)
     for (const { stall, sample } of this.#links.values()) {
-      if (before === 'down' && stall !== undefined && sample.address === address)
+      if (wasDown && stall !== undefined && sample.address === address)
         stall.replaceAt = now + REPLACE_GRACE_MS + roundTripMs
     }
     // While the budget holds dials back, the first answer of a path must release its dial.
-    if (before === 'up' || (before === 'unknown' && this.#dialsHeldUntil <= now)) return
+    if (!wasDown && !(isFirst && this.#dialsHeldUntil > now)) return
     const missing = this.#missing.find((one) => one.address === address)
     if (missing !== undefined) this.#dialAtOnce(missing)
   }

@@ -92,13 +92,15 @@ export class Paths {
     if (path?.state === 'up') path.state = 'unknown'
   }
 
-  /** A probe or a dial has connected. */
-  onAnswer(address: string, now: number): void {
+  /** A probe or a dial has connected. Returns whether that is the first answer of the path. */
+  onAnswer(address: string, now: number): boolean {
     const path = this.#paths.get(address)
-    if (path === undefined) return
+    if (path === undefined) return false
+    const isFirst = path.answeredAt === -Infinity
     // The other paths have probably returned, too.
     if (path.state === 'down') this.refundBudget()
     Object.assign(path, { state: 'up', answeredAt: now, isRefused: false })
+    return isFirst
   }
 
   onNoAnswer({ address, beganAt }: Probe, isRefused: boolean): void {
