@@ -56,14 +56,18 @@ export class LinkWatch {
         replaceAt: number
       }
     | undefined
-  #streamedAt = -Infinity
+  /** The latest span in which data streamed in. */
+  readonly #stream = { since: -Infinity, until: -Infinity }
 
   constructor(sample: LinkSample) {
     this.sample = sample
   }
 
   update(sample: LinkSample, writes: readonly number[], now: number): void {
-    if (sample.receivedBytes - this.sample.receivedBytes >= STREAMING_BYTES) this.#streamedAt = now
+    if (sample.receivedBytes - this.sample.receivedBytes >= STREAMING_BYTES) {
+      if (now - this.#stream.until > STREAMING_PAUSE_MS) this.#stream.since = now
+      this.#stream.until = now
+    }
     if (sample.unansweredSince !== this.sample.unansweredSince) {
       this.stall = undefined
       if (this.sample.unansweredSince !== undefined) this.sleptMs = 0
@@ -88,6 +92,9 @@ export class LinkWatch {
     if (this.hasLostAddress) return unansweredSince
     const overdueAt =
       unansweredSince + answerTimeoutMs(roundTripMs) + Math.max(0, patienceMs - this.sleptMs)
-    return Math.max(overdueAt, this.#streamedAt + STREAMING_PAUSE_MS)
+    const { since, until } = this.#stream
+    // One burst is no stream: it is all that comes when only the peer's direction has recovered.
+    const pauseMs = until - since > ANSWER_MS ? STREAMING_PAUSE_MS : ANSWER_MS
+    return Math.max(overdueAt, until + pauseMs)
   }
 }

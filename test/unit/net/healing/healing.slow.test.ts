@@ -88,6 +88,14 @@ describe('the dial policy on a model network', function () {
       }
     })
 
+    it(`does not let a ${role} wait for a link on which only its hub's direction has recovered`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, receives: true })
+      for (let ms = 2_000; ms <= 7_000; ms += 20) {
+        history.unplug(ms, false)
+        history.pass(15_000 + ms)
+      }
+    })
+
     it(`lets containers come and go on a ${role} without a ping, a probe or a dial`, () => {
       const history = History.begin(SEED, { ...NEAR, role, peers: 1, profile: 'metered' })
       const { daemon } = history

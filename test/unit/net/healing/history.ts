@@ -79,6 +79,7 @@ export class History {
       'stopped hub': () => this.stopPeers(this.#drawOutageMs()),
       refusal: () => this.refuse(),
       'slow line': () => this.slowDown(),
+      'slow download': () => this.download(),
       'longer round trip': () => this.lengthenRoundTrip(),
       'stalled peer': () => this.stall(),
       windows: () => this.passHotspots(),
@@ -207,6 +208,25 @@ export class History {
         this.pass(this.#random.int(1_000, 10_000))
       }
       Object.assign(line, { loss: 0, queueMs: 0 })
+    })
+  }
+
+  /** At 16 to 64 kbit/s. Answers wait behind it, which only the bytes that stream in can tell. */
+  download(): void {
+    const { line, links } = this.daemon
+    const segmentMs = this.#random.int(175, 700)
+    const queueMs = this.#random.pick([500, 2_000, 10_000])
+    const stream = (ms: number): void => {
+      for (let left = ms; left > 0; left -= segmentMs) {
+        for (const link of links.values()) link.receiveSegment()
+        this.pass(segmentMs)
+      }
+    }
+    this.#assertKeepsLinks(true, () => {
+      Object.assign(line, { downloadQueueMs: queueMs, isFifo: this.#random.chance(0.5) })
+      stream(this.#random.int(1_000, 60_000))
+      line.downloadQueueMs = 0
+      stream(queueMs)
     })
   }
 

@@ -10,6 +10,7 @@ const SYN_TIMES_MS = [0, 1_000, 3_000, 7_000]
 const RETRANSMIT_MS_MIN = 200
 const RETRANSMIT_MS_MAX = 120_000
 const MESSAGE_BYTES = 300
+const SEGMENT_BYTES = 1_400
 
 export class ModelPeer {
   readonly id: string
@@ -38,9 +39,11 @@ export class ModelLine {
   loss = 0
   /** How long the data of a link waits in a queue. */
   queueMs = 0
+  /** How long the messages of a peer wait behind a download. */
+  downloadQueueMs = 0
   /** Writes that have crossed, but are not acknowledged yet, look like a queue of this length. */
   unconfirmedMs = 0
-  /** Whether a SYN waits in that queue too, and is often dropped from it. Otherwise it overtakes. */
+  /** Whether a SYN waits in these queues too, and is often dropped from them. Otherwise it overtakes. */
   isFifo = false
   /** When each SYN was sent. */
   readonly syns: number[] = []
@@ -66,11 +69,11 @@ export class ModelLine {
       this.clock.schedule(ms, () => {
         if (!isOpen) return
         this.syns.push(this.clock.now)
-        const isQueued = this.isFifo && this.queueMs > 0
+        const fullMs = this.isFifo ? this.queueMs + this.downloadQueueMs : 0
         if (!this.passes(peer.cut !== 'none') || !this.passes(false)) return
-        if (isQueued && this.#random.chance(0.5)) return
+        if (fullMs > 0 && this.#random.chance(0.5)) return
         const result = peer.process === 'stopped' ? 'refused' : 'answered'
-        const queueMs = isQueued ? this.#random.int(0, this.queueMs) : 0
+        const queueMs = fullMs > 0 ? this.#random.int(0, fullMs) : 0
         this.clock.schedule(this.roundTripMs + queueMs, () => end(result))
       })
     }
@@ -187,11 +190,18 @@ export class ModelLink {
 
   /** The peer sends a small message. */
   receive(arrived = (): void => undefined): void {
-    this.#in.send(() => {
+    const { clock, downloadQueueMs } = this.#line
+    const read = (): void => {
       this.sample.receivedBytes += MESSAGE_BYTES
-      this.sample.receivedAt = this.#line.clock.now
+      this.sample.receivedAt = clock.now
       arrived()
-    })
+    }
+    this.#in.send(downloadQueueMs > 0 ? () => clock.schedule(downloadQueueMs, read) : read)
+  }
+
+  /** A part of a download leaves the queue. */
+  receiveSegment(): void {
+    this.#in.send(() => (this.sample.receivedBytes += SEGMENT_BYTES))
   }
 
   close(): void {
