@@ -21,7 +21,9 @@ export function watchMemberLinks(
         dialled.set(connection, addressWithoutPeerId(String(connection.remoteAddr)))
       const progress = link.sampleProgress()
       // The named maps have a link of their own on this connection, and would lose their transfers with it.
-      progress.patienceMs += channels.linkTo(peer)?.sampleProgress().patienceMs ?? 0
+      const ofMaps = channels.linkTo(peer)?.sampleProgress()
+      progress.patienceMs += ofMaps?.patienceMs ?? 0
+      progress.receivedAt = Math.max(progress.receivedAt, ofMaps?.receivedAt ?? -Infinity)
       return {
         peer,
         address: dialled.get(connection) ?? book.lastMetAddress(peer),

@@ -9,7 +9,7 @@
  * Rules: docs/internals/protocol.md#healing
  */
 import type { PeerId } from '../transport.ts'
-import { LinkWatch } from './link-watch.ts'
+import { LinkWatch, SILENCE_MS } from './link-watch.ts'
 import type { LinkSample } from './link-watch.ts'
 import { Paths } from './paths.ts'
 import type { PathInterest, Probe, ProbeResult } from './paths.ts'
@@ -23,8 +23,6 @@ import type {
   Targets,
 } from './targets.ts'
 
-/** A link is pinged if nothing has arrived for this long after a write. TCP's own retries cover a shorter outage. */
-const CHECK_AFTER_WRITE_MS = 1_250
 /** Of more links only the quietest is checked, so that the cost of a write does not grow with the fleet. */
 const CHECKED_LINKS_MAX = 4
 const PROBE_INTERVAL_MS = 500
@@ -46,7 +44,7 @@ const IDLE_STEP_MS = 1_000
 const DIAL_BURST_SYNS = 20
 
 export interface PolicyTuning extends BackoffTuning {
-  /** Whether each byte costs. Such a daemon does not check its links after a write, and hardly probes. */
+  /** Whether each byte costs. Such a daemon does not check its silent links, and hardly probes. */
   isMetered: boolean
 }
 
@@ -183,7 +181,7 @@ export class DialPolicy {
   /** Call it after each event, and at `nextAt`, with the links that are up. */
   step(links: readonly LinkSample[]): { actions: Action[]; nextAt: number } {
     const now = this.#now()
-    if (this.#writes.length > 0) this.#busyUntil = now + CHECK_AFTER_WRITE_MS
+    if (this.#writes.length > 0) this.#busyUntil = now + SILENCE_MS
     this.#updateLinks(links, now)
     if (this.#hasJustReturned) for (const watch of this.#links.values()) this.#ping(watch)
     this.#hasJustReturned = false
@@ -270,7 +268,7 @@ export class DialPolicy {
     const unconfirmed = [...this.#links.values()].filter(
       (watch) => watch.wroteAt !== undefined && watch.mayPing,
     )
-    const dueAt = Math.min(...unconfirmed.map(({ wroteAt }) => wroteAt!)) + CHECK_AFTER_WRITE_MS
+    const dueAt = Math.min(...unconfirmed.map(({ wroteAt }) => wroteAt!)) + SILENCE_MS
     if (now < dueAt) return dueAt
     unconfirmed.sort((a, b) => a.sample.receivedAt - b.sample.receivedAt)
     const count = this.#links.size > CHECKED_LINKS_MAX ? 1 : CHECKED_LINKS_MAX
@@ -285,8 +283,9 @@ export class DialPolicy {
     for (const watch of this.#links.values()) {
       const { stall, sample: link } = watch
       if (stall === undefined) {
-        if (watch.hasLostAddress) this.#ping(watch)
-        nextAt = Math.min(nextAt, watch.stalledAt)
+        const pingAt = this.#tuning.isMetered ? Infinity : watch.feedStopsAt
+        if (watch.hasLostAddress || now >= pingAt) this.#ping(watch)
+        nextAt = Math.min(nextAt, pingAt, watch.stalledAt)
         continue
       }
       const { address = '', unansweredSince = now } = link
@@ -313,7 +312,8 @@ export class DialPolicy {
   }
 
   #ping({ mayPing, sample }: LinkWatch): void {
-    if (mayPing) this.#actions.push({ type: 'ping', link: sample })
+    const isPinged = this.#actions.some((one) => one.type === 'ping' && one.link === sample)
+    if (mayPing && !isPinged) this.#actions.push({ type: 'ping', link: sample })
   }
 
   #onAnswer(address: string, roundTripMs: number): void {

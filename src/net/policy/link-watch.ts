@@ -6,6 +6,10 @@
  */
 import type { PeerId } from '../transport.ts'
 
+/** A link is pinged if nothing has arrived for this long after a write, or in a feed. TCP's own retries cover a shorter outage. */
+export const SILENCE_MS = 1_250
+/** Messages that have come for this long without such a silence are a *feed*. Its end costs one ping. */
+const FEED_MS = 5_000
 /** An answer is overdue after this time and two round trips. */
 const ANSWER_MS = 300
 /** About one full segment. Fewer bytes prove little: after an outage one direction can work while the other is in backoff. */
@@ -56,11 +60,14 @@ export class LinkWatch {
         replaceAt: number
       }
     | undefined
+  /** The first message after the last silence. */
+  #heardSince: number
   /** The latest span in which data streamed in. */
   readonly #stream = { since: -Infinity, until: -Infinity }
 
   constructor(sample: LinkSample) {
     this.sample = sample
+    this.#heardSince = sample.receivedAt
   }
 
   update(sample: LinkSample, writes: readonly number[], now: number): void {
@@ -68,6 +75,8 @@ export class LinkWatch {
       if (now - this.#stream.until > STREAMING_PAUSE_MS) this.#stream.since = now
       this.#stream.until = now
     }
+    if (sample.receivedAt - this.sample.receivedAt > SILENCE_MS)
+      this.#heardSince = sample.receivedAt
     if (sample.unansweredSince !== this.sample.unansweredSince) {
       this.stall = undefined
       if (this.sample.unansweredSince !== undefined) this.sleptMs = 0
@@ -83,6 +92,14 @@ export class LinkWatch {
   /** One ping that waits is enough. */
   get mayPing(): boolean {
     return this.sample.address !== undefined && this.sample.unansweredSince === undefined
+  }
+
+  /** When its feed counts as stopped. A peer that cannot dial this daemon has no other way to be missed. */
+  get feedStopsAt(): number {
+    const { receivedAt } = this.sample
+    return this.mayPing && receivedAt - this.#heardSince >= FEED_MS
+      ? receivedAt + SILENCE_MS
+      : Infinity
   }
 
   /** When it stalls, unless something arrives before. */

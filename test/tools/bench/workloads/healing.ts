@@ -5,7 +5,7 @@
  * another node writes five keys a second. The systems run at the same time, each on its own network.
  *
  * hearsay alone: a device and its hub both write five times a second, and the time ends when each has the other's writes.
- * These cases run at the same time, too.
+ * In a feed only the hub writes. These cases run at the same time, too.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ProcessCluster } from '../../../harness/daemons.ts'
@@ -76,6 +76,7 @@ interface DeviceCase extends Omit<DeviceOptions, 'settings'> {
   name: string
   profile: 'default' | 'wan'
   goal: string
+  isFeed?: boolean
   measure(roaming: RoamingDevice, outages: readonly number[]): Promise<number[]>
 }
 
@@ -143,6 +144,8 @@ const WAN_SPOKE = { role: 'spoke', profile: 'wan', isWebSocket: true, hasNamedMa
 const DEVICE_CASES: DeviceCase[] = [
   { name: 'a leaf, packets dropped', ...LEAF, ...DROPS },
   { name: 'a spoke, packets dropped', ...WAN_SPOKE, ...DROPS },
+  { name: 'a leaf of a feed, packets dropped', ...LEAF, ...DROPS, isFeed: true },
+  { name: 'a spoke of a feed, packets dropped', ...WAN_SPOKE, ...DROPS, isFeed: true },
   { name: 'a member, cable pulled', role: 'member', profile: 'wan', ...CABLE },
   { name: 'a member, new address', role: 'member', profile: 'default', ...MOVE },
   { name: 'a spoke, new address', ...WAN_SPOKE, ...MOVE },
@@ -176,7 +179,7 @@ async function measureDevice(
       ...(program && { programs: { hub: program, device: program } }),
     })
     if (typeof roaming === 'string') throw new NoWan(roaming)
-    await roaming.keepWriting()
+    await roaming.keepWriting(one.isFeed === true ? roaming.hubs : undefined)
     noteTimes(note, await one.measure(roaming, outages), one.goal)
   } finally {
     await fleet.close()

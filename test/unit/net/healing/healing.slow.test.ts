@@ -11,7 +11,7 @@ import { ModelDaemon } from './model-daemon.ts'
 import { ModelPeer } from './model-network.ts'
 
 const SEEDS = 100 * SCALE
-const NEAR = { roundTripMs: 1, writeEveryMs: 200, receives: false }
+const NEAR = { roundTripMs: 1, writeEveryMs: 200, writers: 'daemon' } as const
 
 describe('the dial policy on a model network', function () {
   this.timeout(SCALE * 5 * MINUTE_MS)
@@ -72,6 +72,28 @@ describe('the dial policy on a model network', function () {
       assert.deepEqual([daemon.links.size, daemon.probes, daemon.pings], [1, 0, 0])
     })
 
+    for (const [profile, writeEveryMs, pings] of [
+      ['default', 200, 1],
+      ['default', 1_000, 1],
+      ['default', 2_000, 0],
+      ['metered', 200, 0],
+    ] as const) {
+      it(`lets a ${role} ping ${pings} times for a feed of one write in ${writeEveryMs} ms (${profile})`, () => {
+        const setting = {
+          ...NEAR,
+          role,
+          peers: 1,
+          profile,
+          writeEveryMs,
+          writers: 'peers' as const,
+        }
+        const history = History.begin(SEED, setting)
+        history.setting.writeEveryMs = HOUR_MS
+        history.pass(MINUTE_MS)
+        assert.equal(history.daemon.pings, pings)
+      })
+    }
+
     it(`lets a ${role} check its link when it wakes up`, () => {
       const history = History.begin(SEED, { ...NEAR, role, peers: 1, profile: 'metered' })
       const { pings } = history.daemon
@@ -81,7 +103,7 @@ describe('the dial policy on a model network', function () {
     })
 
     it(`lets a ${role} hear its hub a second after a suspend of any length`, () => {
-      const history = History.begin(SEED, { ...NEAR, role, peers: 1, receives: true })
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, writers: 'both' })
       for (let ms = 2_000; ms <= 20_000; ms += 750) {
         history.suspend(ms)
         history.pass(15_000)
@@ -89,7 +111,7 @@ describe('the dial policy on a model network', function () {
     })
 
     it(`does not let a ${role} wait for a link on which only its hub's direction has recovered`, () => {
-      const history = History.begin(SEED, { ...NEAR, role, peers: 1, receives: true })
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, writers: 'both' })
       for (let ms = 2_000; ms <= 7_000; ms += 20) {
         history.unplug(ms, false)
         history.pass(15_000 + ms)

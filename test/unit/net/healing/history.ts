@@ -23,8 +23,7 @@ export interface Setting {
   peers: number
   roundTripMs: number
   writeEveryMs: number
-  /** Whether its peers write, too. */
-  receives: boolean
+  writers: 'daemon' | 'peers' | 'both'
 }
 
 export class History {
@@ -62,7 +61,7 @@ export class History {
       peers: random.pick([1, 1, 2, 3, 5, 12, 40]),
       roundTripMs: random.pick([1, 1, 1, 40, 300, 3_000]),
       writeEveryMs: random.pick([200, 200, 1_000]),
-      receives: random.chance(0.5),
+      writers: random.pick(['daemon', 'peers', 'both']),
       ...given,
     }
     return new History(seed, setting)
@@ -274,9 +273,12 @@ export class History {
 
   /** The goals hold without delay. A round trip adds a ping, a probe that may just have left, the connect and the handshake. */
   assertHeals(goalMs: number, peers: readonly ModelPeer[]): void {
-    const { delivered } = this.daemon
+    const { delivered, heard } = this.daemon
+    const { writers } = this.setting
+    const directions = { daemon: [delivered], peers: [heard], both: [delivered, heard] }[writers]
     const [began, wanted] = [this.clock.now, this.#wroteAt]
-    const hasCrossed = (): boolean => peers.some((peer) => (delivered.get(peer) ?? -1) >= wanted)
+    const hasCrossed = (): boolean =>
+      directions.every((latest) => peers.some((peer) => (latest.get(peer) ?? -1) >= wanted))
     while (!hasCrossed() && this.clock.step(began + 30 * MINUTE_MS));
     const tookMs = Math.round(this.clock.now - began)
     const mostMs = goalMs + (HANDSHAKE_ROUND_TRIPS + 8) * this.setting.roundTripMs
@@ -317,15 +319,13 @@ export class History {
   }
 
   #write(): void {
-    const { writeEveryMs, receives } = this.setting
-    if (!this.daemon.isAsleep) {
-      this.#wroteAt = this.clock.now
-      this.daemon.write()
-    }
-    for (const link of this.daemon.links.values()) {
-      if (!receives || link.peer.process !== 'running') continue
-      this.clock.schedule(this.#random.int(0, writeEveryMs), () => link.receive())
-    }
-    this.clock.schedule(writeEveryMs, () => this.#write())
+    const { writeEveryMs, writers } = this.setting
+    const { daemon, clock } = this
+    if (!daemon.isAsleep) this.#wroteAt = clock.now
+    if (!daemon.isAsleep && writers !== 'peers') daemon.write()
+    // A feed is steady.
+    const jitterMs = writers === 'peers' ? 200 : writeEveryMs
+    if (writers !== 'daemon') daemon.onPeersWrite(() => this.#random.int(0, jitterMs))
+    clock.schedule(writeEveryMs, () => this.#write())
   }
 }

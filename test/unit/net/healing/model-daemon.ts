@@ -35,6 +35,8 @@ export class ModelDaemon {
   readonly links = new Map<string, ModelLink>()
   /** For each peer, the time of the latest write that it has. */
   readonly delivered = new Map<ModelPeer, number>()
+  /** For each peer, the time of its latest write that this daemon has. */
+  readonly heard = new Map<ModelPeer, number>()
   /** The times of the handshakes that each peer has paid for. */
   readonly handshakes = new Map<ModelPeer, number[]>()
   /** The peers to which no other peer leads. */
@@ -57,6 +59,7 @@ export class ModelDaemon {
   readonly #cancel = new Map<Dial, () => void>()
   readonly #met = new Set<string>()
   #wroteAt = -Infinity
+  #peersWroteAt = -Infinity
   #probedAt = -Infinity
   #stepAt = Infinity
 
@@ -117,12 +120,21 @@ export class ModelDaemon {
 
   write(): void {
     const at = (this.#wroteAt = this.#options.clock.now)
-    for (const link of this.links.values()) link.send(() => this.#deliver(link.peer, at))
+    for (const link of this.links.values()) link.send(() => advance(this.delivered, link.peer, at))
     this.#policy.onWrite()
     if (this.links.size === 1 || at - this.#probedAt < PROBE_AFTER_PUBLISH_MS) return
     this.#probedAt = at
     for (const link of this.links.values())
       if (link.sample.unansweredSince === undefined) link.ping()
+  }
+
+  onPeersWrite(drawDelayMs: () => number): void {
+    const { clock } = this.#options
+    const at = (this.#peersWroteAt = clock.now)
+    for (const link of this.links.values()) {
+      if (link.peer.process !== 'running') continue
+      clock.schedule(drawDelayMs(), () => link.receive(() => advance(this.heard, link.peer, at)))
+    }
   }
 
   /** The process of the peer has closed its sockets. */
@@ -134,10 +146,6 @@ export class ModelDaemon {
     const isStable = this.#options.clock.now - link.sample.upAt >= LINK_STABLE_MS
     if (this.#targets instanceof MemberTargets) this.#targets.linkDown(id, isStable)
     else this.#targets.onUplinkChanged(isStable, `${link.peer.address}/p2p/${id}`)
-  }
-
-  #deliver(peer: ModelPeer, wroteAt: number): void {
-    this.delivered.set(peer, Math.max(wroteAt, this.delivered.get(peer) ?? -Infinity))
   }
 
   #stepSoon(at = this.#options.clock.now): void {
@@ -240,7 +248,8 @@ export class ModelDaemon {
     this.#met.add(peer.id)
     const link = new ModelLink(this.line, peer)
     this.links.set(peer.id, link)
-    this.#deliver(peer, this.#wroteAt)
+    advance(this.delivered, peer, this.#wroteAt)
+    advance(this.heard, peer, this.#peersWroteAt)
     this.#detectFailure(link)
   }
 
@@ -255,4 +264,8 @@ export class ModelDaemon {
       this.#detectFailure(link)
     })
   }
+}
+
+function advance(latest: Map<ModelPeer, number>, peer: ModelPeer, wroteAt: number): void {
+  latest.set(peer, Math.max(wroteAt, latest.get(peer) ?? -Infinity))
 }
