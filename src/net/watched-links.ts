@@ -23,7 +23,7 @@ export function watchMemberLinks(
       // The named maps have a link of their own on this connection, and would lose their transfers with it.
       const ofMaps = channels.linkTo(peer)?.sampleProgress()
       progress.patienceMs += ofMaps?.patienceMs ?? 0
-      progress.receivedAt = Math.max(progress.receivedAt, ofMaps?.receivedAt ?? -Infinity)
+      progress.fedAt = Math.max(progress.fedAt, ofMaps?.fedAt ?? -Infinity)
       return {
         peer,
         address: dialled.get(connection) ?? book.lastMetAddress(peer),

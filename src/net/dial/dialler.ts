@@ -166,10 +166,7 @@ export class Dialler {
   #dial(dial: Dial): void {
     const cancel = new AbortController()
     this.#dials.set(dial, cancel)
-    const connected = (address: string): void => {
-      this.#policy.onDialConnected(dial, address)
-      this.#stepSoon()
-    }
+    const connected = (address: string): void => this.#policy.onDialConnected(dial, address)
     const end = (outcome: DialOutcome): void => {
       this.#dials.delete(dial)
       if (this.#state === 'stopped') return

@@ -33,6 +33,7 @@ import {
 import type { Ack } from './frames.ts'
 import { timeoutSignal, setPauseAwareTimeout } from '../deadlines.ts'
 import { pacedFrames, PACKET_COST_BYTES } from './pacer.ts'
+import { Arrivals } from '../policy/link-watch.ts'
 import type { LinkSample } from '../policy/link-watch.ts'
 import { SendQueue } from './send-queue.ts'
 import { read, send } from '../libp2p/streams.ts'
@@ -107,7 +108,7 @@ export interface LinkEvents {
 
 export interface LinkProgress extends Pick<
   LinkSample,
-  'upAt' | 'receivedAt' | 'roundTripMs' | 'unansweredSince' | 'patienceMs'
+  'upAt' | 'receivedAt' | 'fedAt' | 'roundTripMs' | 'unansweredSince' | 'patienceMs'
 > {
   /** The peer is metered, or answers no pings. It gets no checks beyond those of the failure detector. */
   isSpared: boolean
@@ -147,9 +148,10 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #queuedThisTick = false
   #establishedAt = 0
   #connectedAt = 0
-  /** Monotonic times of the last frame, and of the last frame or gossip. */
+  /** Of frames and gossip. */
+  readonly #arrivals = new Arrivals()
+  /** Monotonic time of the last frame. */
   #frameAt = -Infinity
-  #receivedAt = -Infinity
   #progressAt = -Infinity
   /** The first progress of the messages that are unfinished now. */
   #transferSince: number | undefined
@@ -195,7 +197,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
 
   /** Monotonic time when something last arrived. */
   get lastReceivedAt(): number {
-    return this.#receivedAt
+    return this.#arrivals.receivedAt
   }
 
   /** Whether something was queued in this turn of the event loop, so that it cannot have been sent yet. */
@@ -205,7 +207,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
 
   /** For how long the peer had been silent, if the link has ended for that. */
   get silentMs(): number {
-    return this.#isDead ? performance.now() - this.#receivedAt : 0
+    return this.#isDead ? performance.now() - this.#arrivals.receivedAt : 0
   }
 
   /** Whether it finds out by itself that the peer is gone. `checkLiveness` must then be called regularly. */
@@ -314,7 +316,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       this.#limits.waitingGossipBytesMax,
     )
     this.#acks = { flow, detector, gossip }
-    this.#frameAt = this.#receivedAt = performance.now()
+    this.#frameAt = performance.now()
+    this.#arrivals.record(this.#frameAt)
     // Tells the peer how often to ping, and measures the idle round-trip time.
     this.#sendAck(flow, pingAfterMs, this.#offeredCodecs)
   }
@@ -346,7 +349,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
 
   #onFrame(frame: Uint8ArrayList, assembler: FrameAssembler): void {
     this.recordPeerActivity()
-    this.#frameAt = this.#receivedAt
+    this.#frameAt = this.#arrivals.receivedAt
     const ack = this.#acks && decodeAck(frame)
     if (this.#acks !== undefined) this.#handleAcksForReceivedFrame(frame, ack, this.#acks)
     if (ack !== undefined) return
@@ -421,7 +424,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     const wastedMs = this.#transferSince === undefined ? 0 : this.#progressAt - this.#transferSince
     return {
       upAt: this.#establishedAt,
-      receivedAt: this.#receivedAt,
+      receivedAt: this.#arrivals.receivedAt,
+      fedAt: this.#arrivals.fedAt,
       roundTripMs: detector?.roundTripMs ?? 0,
       unansweredSince: detector?.unanswered?.since,
       patienceMs: (detector?.unanswered?.drainMs ?? 0) + wastedMs,
@@ -436,7 +440,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
 
   /** Notes that something has arrived from the peer, on any stream. */
   recordPeerActivity(): void {
-    this.#receivedAt = performance.now()
+    this.#arrivals.record(performance.now())
     this.#acks?.detector.recordPeerActivity()
   }
 

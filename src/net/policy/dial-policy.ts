@@ -95,7 +95,6 @@ export class DialPolicy {
   #returnedAt = -Infinity
   /** The links are pinged in the next step, when their samples are fresh. */
   #hasJustReturned = false
-  #busyUntil = -Infinity
 
   constructor(targets: Targets, tuning: PolicyTuning, { now }: Pick<Environment, 'now'>) {
     this.#targets = targets
@@ -133,16 +132,14 @@ export class DialPolicy {
     if (!this.#isCutOff && !hasSlept) return false
     this.#localChangeAt = this.#returnedAt = this.#now()
     this.#hasJustReturned = true
-    this.#paths.refundBudget()
     // An answer on the old network no longer counts: its socket is dead, and it may have come from a captive portal.
-    for (const { address } of this.#missing) this.#paths.hurry(address, 'down')
+    this.#paths.restart()
     for (const [{ addresses }, dial] of this.#dials) dial.silent = new Set(addresses.map(pathOf))
-    for (const { sample } of this.#links.values()) this.#paths.hurry(sample.address ?? '', 'down')
     return true
   }
 
   onProbeEnded(probe: Probe, result: ProbeResult): void {
-    if (result === 'answered') this.#onAnswer(probe.address, this.#now() - probe.beganAt)
+    if (result === 'answered') this.#onAnswer(probe)
     else this.#paths.onNoAnswer(probe, result === 'refused')
   }
 
@@ -155,11 +152,7 @@ export class DialPolicy {
 
   /** Something has accepted the socket of a dial. */
   onDialConnected(dial: Dial, address: string): void {
-    const endpoint = pathOf(address)
-    this.#dials.get(dial)?.silent.delete(endpoint)
-    // The dial may be older than the ping of a stalled link, and prove only that the round trip has grown.
-    const isOfLink = [...this.#links.values()].some(({ sample }) => sample.address === endpoint)
-    if (!isOfLink) this.#onAnswer(endpoint, 0)
+    this.#dials.get(dial)?.silent.delete(pathOf(address))
   }
 
   /** Does nothing for a dial that was cancelled. */
@@ -181,7 +174,6 @@ export class DialPolicy {
   /** Call it after each event, and at `nextAt`, with the links that are up. */
   step(links: readonly LinkSample[]): { actions: Action[]; nextAt: number } {
     const now = this.#now()
-    if (this.#writes.length > 0) this.#busyUntil = now + SILENCE_MS
     this.#updateLinks(links, now)
     if (this.#hasJustReturned) for (const watch of this.#links.values()) this.#ping(watch)
     this.#hasJustReturned = false
@@ -192,8 +184,7 @@ export class DialPolicy {
     const probe = this.#paths.takeProbe(now)
     if (probe !== undefined) this.#actions.push({ type: 'probe', probe })
     const nextProbeAt = this.#paths.nextProbeAt()
-    const isBusy =
-      now < this.#busyUntil || nextLinkAt < Infinity || (this.#isCutOff && this.#missing.length > 0)
+    const isBusy = nextLinkAt < Infinity || (this.#isCutOff && this.#missing.length > 0)
     const nextLookAt = now + (isBusy ? BUSY_STEP_MS : IDLE_STEP_MS)
     const actions = this.#actions
     this.#actions = []
@@ -216,7 +207,7 @@ export class DialPolicy {
       if (!this.#links.has(link.peer)) this.#missingDueAt = -Infinity
       this.#links.set(link.peer, watch)
       watch.update(link, this.#writes, now)
-      isCutOff &&= watch.stall?.wasDown === true
+      isCutOff &&= watch.stall?.wasDown === true && now >= watch.stalledAt
     }
     this.#writes = []
     if (isCutOff !== this.#isCutOff) this.onTargetsChanged()
@@ -297,7 +288,8 @@ export class DialPolicy {
       if (path === 'down' && !stall.wasDown) {
         stall.wasDown = true
         // The outage may concern the other links, too.
-        for (const other of this.#links.values()) this.#ping(other)
+        for (const other of this.#links.values())
+          if (other.sample.receivedAt < unansweredSince) this.#ping(other)
         nextAt = now
       }
       if (path === 'up' && !stall.wasDown && now >= stall.inspectAt) {
@@ -316,13 +308,13 @@ export class DialPolicy {
     if (mayPing && !isPinged) this.#actions.push({ type: 'ping', link: sample })
   }
 
-  #onAnswer(address: string, roundTripMs: number): void {
+  #onAnswer({ address, beganAt }: Probe): void {
     const now = this.#now()
     const wasDown = this.#paths.stateOf(address) === 'down'
     const isFirst = this.#paths.onAnswer(address, now)
     for (const { stall, sample } of this.#links.values()) {
       if (wasDown && stall !== undefined && sample.address === address)
-        stall.replaceAt = now + REPLACE_GRACE_MS + roundTripMs
+        stall.replaceAt = now + REPLACE_GRACE_MS + (now - beganAt)
     }
     // While the budget holds dials back, the first answer of a path must release its dial.
     if (!wasDown && !(isFirst && this.#dialsHeldUntil > now)) return

@@ -30,6 +30,8 @@ export interface LinkSample {
   receivedBytes: number
   /** When a whole message last arrived. */
   receivedAt: number
+  /** When a message of a feed last arrived. */
+  fedAt: number
   roundTripMs: number
   /** Since when a ping has waited without any acknowledgement. */
   unansweredSince: number | undefined
@@ -39,6 +41,19 @@ export interface LinkSample {
 
 export function answerTimeoutMs(roundTripMs: number): number {
   return ANSWER_MS + 2 * roundTripMs
+}
+
+/** It sees each message: samples are too far apart to tell a feed from one message in two seconds. */
+export class Arrivals {
+  receivedAt = -Infinity
+  fedAt = -Infinity
+  #silenceEndedAt = -Infinity
+
+  record(now: number): void {
+    if (now - this.receivedAt > SILENCE_MS) this.#silenceEndedAt = now
+    if (now - this.#silenceEndedAt >= FEED_MS) this.fedAt = now
+    this.receivedAt = now
+  }
 }
 
 export class LinkWatch {
@@ -60,14 +75,11 @@ export class LinkWatch {
         replaceAt: number
       }
     | undefined
-  /** The first message after the last silence. */
-  #heardSince: number
   /** The latest span in which data streamed in. */
   readonly #stream = { since: -Infinity, until: -Infinity }
 
   constructor(sample: LinkSample) {
     this.sample = sample
-    this.#heardSince = sample.receivedAt
   }
 
   update(sample: LinkSample, writes: readonly number[], now: number): void {
@@ -75,8 +87,6 @@ export class LinkWatch {
       if (now - this.#stream.until > STREAMING_PAUSE_MS) this.#stream.since = now
       this.#stream.until = now
     }
-    if (sample.receivedAt - this.sample.receivedAt > SILENCE_MS)
-      this.#heardSince = sample.receivedAt
     if (sample.unansweredSince !== this.sample.unansweredSince) {
       this.stall = undefined
       if (this.sample.unansweredSince !== undefined) this.sleptMs = 0
@@ -96,10 +106,8 @@ export class LinkWatch {
 
   /** When its feed counts as stopped. A peer that cannot dial this daemon has no other way to be missed. */
   get feedStopsAt(): number {
-    const { receivedAt } = this.sample
-    return this.mayPing && receivedAt - this.#heardSince >= FEED_MS
-      ? receivedAt + SILENCE_MS
-      : Infinity
+    const stopsAt = this.sample.fedAt + SILENCE_MS
+    return this.mayPing && this.sample.receivedAt < stopsAt ? stopsAt : Infinity
   }
 
   /** When it stalls, unless something arrives before. */

@@ -81,8 +81,9 @@ export class Paths {
     if (path !== undefined) Object.assign(path, { state, probedAt: -Infinity })
   }
 
-  /** The budget protects a network that is down, and this one may be up now. */
-  refundBudget(): void {
+  /** The machine is on another network, so every path counts as down, and is probed at once. */
+  restart(): void {
+    for (const address of this.#paths.keys()) this.hurry(address, 'down')
     this.#nextProbeAt = -Infinity
   }
 
@@ -92,13 +93,13 @@ export class Paths {
     if (path?.state === 'up') path.state = 'unknown'
   }
 
-  /** A probe or a dial has connected. Returns whether that is the first answer of the path. */
+  /** Returns whether it is the first answer of the path. */
   onAnswer(address: string, now: number): boolean {
     const path = this.#paths.get(address)
     if (path === undefined) return false
     const isFirst = path.answeredAt === -Infinity
     // The other paths have probably returned, too.
-    if (path.state === 'down') this.refundBudget()
+    this.#nextProbeAt = -Infinity
     Object.assign(path, { state: 'up', answeredAt: now, isRefused: false })
     return isFirst
   }

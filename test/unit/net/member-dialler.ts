@@ -14,6 +14,7 @@ export type MemberDialler = MemberTargets & { stop(): void }
 const HEALTHY = {
   upAt: 0,
   receivedAt: 0,
+  fedAt: -Infinity,
   roundTripMs: 1,
   unansweredSince: undefined,
   patienceMs: 0,

@@ -5,15 +5,15 @@ import type { Links } from '../../../src/net/link/links.ts'
 import { watchMemberLinks } from '../../../src/net/watched-links.ts'
 
 describe('the links of a member, as its dialler sees them', () => {
-  it('count the messages and the transfers of named maps on the same connection', () => {
+  it('count the feeds and the transfers of named maps on the same connection', () => {
     const connection = { direction: 'outbound', remoteAddr: '/ip4/10.0.0.1/tcp/4001' }
-    const ofDefault = { connection, sampleProgress: () => ({ receivedAt: 100, patienceMs: 5 }) }
-    const ofMaps = { sampleProgress: () => ({ receivedAt: 900, patienceMs: 20 }) }
+    const ofDefault = { connection, sampleProgress: () => ({ fedAt: 100, patienceMs: 5 }) }
+    const ofMaps = { sampleProgress: () => ({ fedAt: 900, patienceMs: 20 }) }
     const [link] = watchMemberLinks(
       { entries: () => [['hub', ofDefault]] } as unknown as Links,
       {} as AddressBook,
       { linkTo: () => ofMaps } as unknown as Channels,
     )()
-    assert.deepEqual(link?.progress, { receivedAt: 900, patienceMs: 25 })
+    assert.deepEqual(link?.progress, { fedAt: 900, patienceMs: 25 })
   })
 })

@@ -60,7 +60,7 @@ export class History {
       profile: random.pick(['default', 'wan']),
       peers: random.pick([1, 1, 2, 3, 5, 12, 40]),
       roundTripMs: random.pick([1, 1, 1, 40, 300, 3_000]),
-      writeEveryMs: random.pick([200, 200, 1_000]),
+      writeEveryMs: random.pick([200, random.int(200, 1_000), 1_000]),
       writers: random.pick(['daemon', 'peers', 'both']),
       ...given,
     }
@@ -133,10 +133,12 @@ export class History {
     const { line } = this.daemon
     const { address } = line
     line.address = undefined
+    if (moves) line.unconfirmedMs = this.#random.pick([0, 5_000])
     this.pass(Math.max(ms, 0))
     line.address = moves ? `${address}1` : address
     // Without a gap, the first write on the dead link is still to come.
     this.assertHeals(1_000 + (ms < this.setting.writeEveryMs ? 1_000 : 0), this.peers)
+    line.unconfirmedMs = 0
   }
 
   /** Its peers write on in vain, so their ends of the links back off although nothing is retransmitted here. */
@@ -155,10 +157,13 @@ export class History {
     assert.ok(hears, `it hears no peer ${clock.now - wokeAt} ms after it woke up`)
   }
 
+  /** A process that shuts down closes its links before its port. */
   stopPeers(ms: number): void {
+    for (const peer of this.peers) peer.process = 'refusing'
+    for (const peer of this.peers) this.daemon.endLinkWith(peer)
+    this.pass(this.#random.pick([0, 700]))
     const began = this.clock.now
     for (const peer of this.peers) peer.process = 'stopped'
-    for (const peer of this.peers) this.daemon.endLinkWith(peer)
     this.pass(ms)
     this.#assertWithinBudget(began)
     for (const peer of this.peers) peer.process = 'running'

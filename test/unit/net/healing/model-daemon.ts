@@ -211,7 +211,6 @@ export class ModelDaemon {
     const close = this.line.connect(peer, tuning.connectTimeoutMs, (result) => {
       if (result !== 'answered') return fail(result)
       this.#policy.onDialConnected(dial, address)
-      this.#stepSoon()
       this.#handshake(peer, (isAccepted) =>
         isAccepted && this.#wants(peer) ? end({ peer: peer.id }) : fail('refused'),
       )

@@ -1,4 +1,5 @@
 /** Peers, and TCP between them and one machine, in virtual time. It has only what decides when a link works again. */
+import { Arrivals } from '../../../../src/net/policy/link-watch.ts'
 import type { LinkSample } from '../../../../src/net/policy/link-watch.ts'
 import type { ProbeResult } from '../../../../src/net/policy/paths.ts'
 import type { Seeded } from '../../../harness/seeded.ts'
@@ -127,6 +128,7 @@ export class ModelLink {
   readonly #line: ModelLine
   readonly #out: Direction
   readonly #in: Direction
+  readonly #arrivals = new Arrivals()
   #pings = 0
 
   constructor(line: ModelLine, peer: ModelPeer) {
@@ -144,6 +146,7 @@ export class ModelLink {
       localAddress,
       receivedBytes: 0,
       receivedAt: clock.now,
+      fedAt: -Infinity,
       roundTripMs,
       unansweredSince: undefined,
       patienceMs: 0,
@@ -193,7 +196,8 @@ export class ModelLink {
     const { clock, downloadQueueMs } = this.#line
     const read = (): void => {
       this.sample.receivedBytes += MESSAGE_BYTES
-      this.sample.receivedAt = clock.now
+      this.#arrivals.record(clock.now)
+      Object.assign(this.sample, this.#arrivals)
       arrived()
     }
     this.#in.send(downloadQueueMs > 0 ? () => clock.schedule(downloadQueueMs, read) : read)
