@@ -35,7 +35,7 @@ export interface SharedNetwork extends Pick<Transport, 'self' | 'addresses' | 'c
   /** Whether the payload has passed this daemon before. From now on it has. */
   isCopy(id: Uint8Array): boolean
   mayWrite(author: PeerId, map: string): boolean
-  /** The shortest time between the end of a channel and its next offer. */
+  /** The shortest time between the end of a channel and its next offer on the same link. */
   reopenMs: number
   guard<T>(name: string, call: () => T): T | undefined
 }
@@ -117,7 +117,7 @@ export class MapTransport implements Transport {
 
   disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
     if (this.#running === undefined) return
-    this.#blockChannelTo(peer, retryAfterMs)
+    this.#blockChannelTo(peer, Math.max(retryAfterMs, this.#network.reopenMs))
     this.#network.linkTo(peer)?.close(this.#map, reason)
   }
 
@@ -157,8 +157,10 @@ export class MapTransport implements Transport {
 
   onChannelDown(channel: Channel, reason: string, silentMs: number): void {
     const { peer } = channel.link
-    // A peer that closes each channel at once must not keep both ends busy. The pause also puts `linkDown` before the next `linkUp`.
-    if (this.#running !== undefined && !this.#blockedPeers.has(peer)) this.#blockChannelTo(peer, 0)
+    // A peer that closes each channel at once must not keep both ends busy; links have a backoff of their own.
+    // Even the shortest pause puts `linkDown` before the next `linkUp`.
+    if (this.#running !== undefined && !this.#blockedPeers.has(peer))
+      this.#blockChannelTo(peer, channel.link.isUp ? this.#network.reopenMs : 0)
     if (this.#channels.get(peer) !== channel) return
     this.#channels.delete(peer)
     // A channel may end during a call of `send` or `disconnect`. Handlers must not be called from there.
@@ -233,7 +235,7 @@ export class MapTransport implements Transport {
 
   #blockChannelTo(peer: PeerId, durationMs: number): void {
     clearTimeout(this.#blockedPeers.get(peer))
-    const waitMs = Math.min(Math.max(durationMs, this.#network.reopenMs), TIMER_MS_MAX)
+    const waitMs = Math.min(durationMs, TIMER_MS_MAX)
     this.#blockedPeers.set(
       peer,
       setTimeout(() => this.#unblockPeerAndReopenChannel(peer), waitMs),

@@ -106,6 +106,19 @@ describe('leaf node networking:', () => {
     assert.deepEqual([onLeaf.ups, main.ups], [2, 1])
   })
 
+  it('the pause after a closed channel does not apply to a new link', async () => {
+    const member = await fleet().member(undefined, { tuning: { reopenMs: 3_600_000 } })
+    const machine = await fleet().listLeaf({ default: 'read' })
+    for (let count = 0; count < 2; count++) {
+      const leaf = await fleet().rogue(machine, member)
+      await leaf.open('default')
+      await member.main.linksTo(leaf)
+      leaf.link.end('its network has changed')
+      await member.main.linksTo()
+    }
+    assert.equal(member.main.ups, 2)
+  })
+
   it('a bulk transfer for one map does not starve another map on the link between two cluster members', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const start = (map: string) => Promise.all([a, b].map((one) => Noted.start(one.network, map)))
