@@ -30,7 +30,7 @@ const PROBE_INTERVAL_MS = 500
 const UNNEEDED_PROBE_INTERVAL_MS = 5_000
 /** While other links work, the interval is at least this share of the outage: 500 ms after ten minutes, 72 s after a day. */
 const PROBE_INTERVAL_SHARE = 1 / 1_200
-/** A link has this long, and the round trip of the probe, to answer by itself when its path returns. */
+/** A link has this long, and a round trip, to answer by itself when its path returns. */
 const REPLACE_GRACE_MS = 50
 /** A metered daemon probes only for this long after a change of its own network. A route may follow its address by seconds. */
 const METERED_PROBING_MS = 5_000
@@ -312,9 +312,12 @@ export class DialPolicy {
     const now = this.#now()
     const wasDown = this.#paths.stateOf(address) === 'down'
     const isFirst = this.#paths.onAnswer(address, now)
-    for (const { stall, sample } of this.#links.values()) {
-      if (wasDown && stall !== undefined && sample.address === address)
-        stall.replaceAt = now + REPLACE_GRACE_MS + (now - beganAt)
+    const watch = [...this.#links.values()].find(({ sample }) => sample.address === address)
+    if (watch?.stall !== undefined) {
+      // The probe may have waited for ARP, and the round trip of the link may include the outage.
+      const roundTripMs = Math.min(now - beganAt, watch.sample.roundTripMs)
+      if (wasDown) watch.stall.replaceAt = now + REPLACE_GRACE_MS + roundTripMs
+      return
     }
     // While the budget holds dials back, the first answer of a path must release its dial.
     if (!wasDown && !(isFirst && this.#dialsHeldUntil > now)) return

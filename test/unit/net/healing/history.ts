@@ -136,6 +136,8 @@ export class History {
     if (moves) line.unconfirmedMs = this.#random.pick([0, 5_000])
     this.pass(Math.max(ms, 0))
     line.address = moves ? `${address}1` : address
+    if (ms > 1_000)
+      line.resolvedAt = this.clock.now + this.#random.pick([0, this.#random.int(0, 800)])
     // Without a gap, the first write on the dead link is still to come.
     this.assertHeals(1_000 + (ms < this.setting.writeEveryMs ? 1_000 : 0), this.peers)
     line.unconfirmedMs = 0

@@ -234,9 +234,11 @@ export class ModelDaemon {
     })
   }
 
+  /** As `LeafNetwork` does. */
   #wants({ id }: ModelPeer): boolean {
     const targets = this.#targets
-    return targets instanceof MemberTargets || (!this.links.has(id) && targets.isSearching)
+    if (targets instanceof MemberTargets || this.links.size === 0) return true
+    return !this.links.has(id) && targets.isSearching
   }
 
   /** A dial of either side has succeeded. */

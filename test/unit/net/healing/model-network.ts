@@ -36,6 +36,8 @@ export class ModelLine {
   readonly #random: Seeded
   /** Undefined while its cable is out. */
   address: string | undefined = '10.9.0.1'
+  /** When its kernel has found the router again (ARP). SYNs wait for that, and old segments are lost. */
+  resolvedAt = -Infinity
   roundTripMs = 1
   loss = 0
   /** How long the data of a link waits in a queue. */
@@ -75,7 +77,8 @@ export class ModelLine {
         if (fullMs > 0 && this.#random.chance(0.5)) return
         const result = peer.process === 'stopped' ? 'refused' : 'answered'
         const queueMs = fullMs > 0 ? this.#random.int(0, fullMs) : 0
-        this.clock.schedule(this.roundTripMs + queueMs, () => end(result))
+        const heldMs = Math.max(0, this.resolvedAt - this.clock.now)
+        this.clock.schedule(heldMs + this.roundTripMs + queueMs, () => end(result))
       })
     }
     return () => void (isOpen = false)
@@ -136,7 +139,8 @@ export class ModelLink {
     this.peer = peer
     this.#line = line
     // Without acknowledgements neither direction advances.
-    const isCut = (): boolean => peer.cut !== 'none' || line.address !== localAddress
+    const isCut = (): boolean =>
+      peer.cut !== 'none' || line.address !== localAddress || clock.now < line.resolvedAt
     this.#out = new Direction(line, isCut)
     this.#in = new Direction(line, isCut)
     this.sample = {
