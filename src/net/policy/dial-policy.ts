@@ -40,7 +40,7 @@ const SLEEP_CPU_SHARE = 1 / 10
 /** How often `step` runs while a write, a ping or a probe waits, and otherwise. */
 const BUSY_STEP_MS = 250
 const IDLE_STEP_MS = 1_000
-/** The SYNs of unanswered dials that a daemon that is cut off may send in a burst. */
+/** The SYNs of unanswered dials that a daemon that hears no peer may send in a burst. */
 const DIAL_BURST_SYNS = 20
 
 export interface PolicyTuning extends BackoffTuning {
@@ -85,6 +85,8 @@ export class DialPolicy {
   #isCutOff = true
   #dialsDueAt = -Infinity
   #missingDueAt = -Infinity
+  /** The last message on any link. The budget of dials goes by this, because `#isCutOff` can be late. */
+  #heardAt = -Infinity
   /** A leaky bucket: the SYNs of unanswered dials have drained by then. */
   #synsDrainedAt = -Infinity
   /** The first and the last write since the previous step. */
@@ -163,7 +165,7 @@ export class DialPolicy {
     if (isFailure(outcome)) {
       const now = this.#now()
       const syns = state.silent.size * Math.max(1, Math.ceil((now - state.beganAt) / 1_000))
-      if (this.#isCutOff)
+      if (this.#heardAt < state.beganAt)
         this.#synsDrainedAt = Math.max(this.#synsDrainedAt, now) + syns * this.#msPerDialSyn
       for (const address of state.silent) this.#paths.doubt(address)
     }
@@ -201,17 +203,20 @@ export class DialPolicy {
       if (stall !== undefined && stall.replaceAt < Infinity) this.#replaced.add(peer)
       this.onTargetsChanged()
     }
-    let isCutOff = true
     for (const link of links) {
       const watch = this.#links.get(link.peer) ?? new LinkWatch(link)
       if (!this.#links.has(link.peer)) this.#missingDueAt = -Infinity
       this.#links.set(link.peer, watch)
       watch.update(link, this.#writes, now)
-      isCutOff &&= watch.stall?.wasDown === true && now >= watch.stalledAt
+      if (link.receivedAt > this.#heardAt) this.#synsDrainedAt = -Infinity
+      this.#heardAt = Math.max(this.#heardAt, link.receivedAt)
     }
     this.#writes = []
+    // The budget is too small to probe all links soon, so one lost path explains the stalls of all.
+    const watches = [...this.#links.values()]
+    const isDown = links.length === 0 || watches.some(({ stall }) => stall?.wasDown === true)
+    const isCutOff = isDown && watches.every(({ stalledAt }) => now >= stalledAt)
     if (isCutOff !== this.#isCutOff) this.onTargetsChanged()
-    if (!isCutOff) this.#synsDrainedAt = -Infinity
     this.#isCutOff = isCutOff
   }
 
@@ -288,8 +293,9 @@ export class DialPolicy {
       if (path === 'down' && !stall.wasDown) {
         stall.wasDown = true
         // The outage may concern the other links, too.
+        const heardBy = Math.max(unansweredSince, now - SILENCE_MS)
         for (const other of this.#links.values())
-          if (other.sample.receivedAt < unansweredSince) this.#ping(other)
+          if (other.sample.receivedAt < heardBy) this.#ping(other)
         nextAt = now
       }
       if (path === 'up' && !stall.wasDown && now >= stall.inspectAt) {

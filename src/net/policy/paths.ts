@@ -126,8 +126,7 @@ export class Paths {
     next.probes++
     next.probedAt = now
     // A patient probe holds up the others.
-    const mayWait = ![...this.#paths.values()].some(({ isUrgent }) => isUrgent)
-    const timeoutMs = timeoutOf(next, mayWait)
+    const timeoutMs = timeoutOf(next, !this.isAnyUrgentPathDown)
     this.#nextProbeAt = now + MS_PER_SYN * Math.ceil(timeoutMs / SYN_RETRY_MS)
     return { address: next.address, beganAt: now, timeoutMs }
   }

@@ -13,7 +13,6 @@ export type MemberDialler = MemberTargets & { stop(): void }
 
 const HEALTHY = {
   upAt: 0,
-  receivedAt: 0,
   fedAt: -Infinity,
   roundTripMs: 1,
   unansweredSince: undefined,
@@ -30,6 +29,8 @@ export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps)
     {
       dial: (addresses, { connected }) => {
         addresses.filter((one) => deps.isSilent?.(one) !== true).forEach(connected)
+        // Stopped time goes on after one turn. The step for a dial that ends at once must be queued before that.
+        dialler.onLinkUp()
         return deps.dial(addresses)
       },
       links: () =>
@@ -38,7 +39,7 @@ export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps)
           address: undefined,
           isOutbound: false,
           socket: undefined,
-          progress: HEALTHY,
+          progress: { ...HEALTHY, receivedAt: performance.now() },
           ping: () => undefined,
           abort: () => undefined,
         })),

@@ -24,6 +24,7 @@ export interface Setting {
   roundTripMs: number
   writeEveryMs: number
   writers: 'daemon' | 'peers' | 'both'
+  isNamedMap: boolean
 }
 
 export class History {
@@ -62,6 +63,7 @@ export class History {
       roundTripMs: random.pick([1, 1, 1, 40, 300, 3_000]),
       writeEveryMs: random.pick([200, random.int(200, 1_000), 1_000]),
       writers: random.pick(['daemon', 'peers', 'both']),
+      isNamedMap: random.chance(0.5),
       ...given,
     }
     return new History(seed, setting)
@@ -114,7 +116,7 @@ export class History {
   /** The peers of its links are cut off. A member keeps some others. */
   partition(ms: number): void {
     const linked = this.#linkedPeers()
-    const cut = this.#random.some(linked, Math.ceil(linked.length / 2))
+    const cut = this.#random.some(linked, this.#random.pick([1, Math.ceil(linked.length / 2)]))
     const others = this.peers.filter((peer) => !cut.includes(peer))
     const failsOver = this.setting.role === 'leaf' && others.length > 0
     for (const peer of cut) peer.cut = 'both'
@@ -125,7 +127,11 @@ export class History {
     }
     this.pass(ms)
     for (const peer of cut) peer.cut = 'none'
-    if (!failsOver) this.assertHeals(2_000, cut)
+    // A known limit: after a write to a named map, more than four links are checked one at a time.
+    const { isNamedMap, writers } = this.setting
+    const isInTurn = isNamedMap && writers === 'daemon' && linked.length > 4 && cut.length === 1
+    const turnsMs = isInTurn && ms < 20_000 ? ms : 0
+    if (!failsOver) this.assertHeals(2_000 + turnsMs, cut)
     this.daemon.beyondReach.clear()
   }
 
@@ -326,10 +332,10 @@ export class History {
   }
 
   #write(): void {
-    const { writeEveryMs, writers } = this.setting
+    const { writeEveryMs, writers, isNamedMap } = this.setting
     const { daemon, clock } = this
     if (!daemon.isAsleep) this.#wroteAt = clock.now
-    if (!daemon.isAsleep && writers !== 'peers') daemon.write()
+    if (!daemon.isAsleep && writers !== 'peers') daemon.write(isNamedMap)
     // A feed is steady.
     const jitterMs = writers === 'peers' ? 200 : writeEveryMs
     if (writers !== 'daemon') daemon.onPeersWrite(() => this.#random.int(0, jitterMs))

@@ -17,7 +17,7 @@ import type { ModelPeer } from './model-network.ts'
 
 /** After the connect, until the writes of the outage have crossed. */
 export const HANDSHAKE_ROUND_TRIPS = 6
-/** As `FailureDetector` does, so that gossip can go around a link. */
+/** As `FailureDetector` does for the default map, so that gossip can go around a link. */
 const PROBE_AFTER_PUBLISH_MS = 3_000
 const LEAF_CANDIDATES = 4
 const SILENT = pino({ level: 'silent' })
@@ -118,11 +118,11 @@ export class ModelDaemon {
     })
   }
 
-  write(): void {
+  write(isNamedMap: boolean): void {
     const at = (this.#wroteAt = this.#options.clock.now)
     for (const link of this.links.values()) link.send(() => advance(this.delivered, link.peer, at))
     this.#policy.onWrite()
-    if (this.links.size === 1 || at - this.#probedAt < PROBE_AFTER_PUBLISH_MS) return
+    if (isNamedMap || this.links.size === 1 || at - this.#probedAt < PROBE_AFTER_PUBLISH_MS) return
     this.#probedAt = at
     for (const link of this.links.values())
       if (link.sample.unansweredSince === undefined) link.ping()

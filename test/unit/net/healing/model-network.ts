@@ -6,8 +6,8 @@ import type { Seeded } from '../../../harness/seeded.ts'
 import type { VirtualClock } from '../../../harness/virtual-clock.ts'
 import { peerId } from '../peer-ids.ts'
 
-/** When a kernel sends the SYNs of one connect. */
-const SYN_TIMES_MS = [0, 1_000, 3_000, 7_000]
+/** When Linux 6.5 and later send the SYNs of one connect. Earlier ones send fewer. */
+const SYN_TIMES_MS = [0, 1_000, 2_000, 3_000, 4_000, 5_000, 7_000]
 const RETRANSMIT_MS_MIN = 200
 const RETRANSMIT_MS_MAX = 120_000
 const MESSAGE_BYTES = 300
