@@ -200,7 +200,9 @@ export class DialPolicy {
       this.#links.delete(peer)
       const { address, roundTripMs } = sample
       this.#losses.set(peer, { address, roundTripMs, at: now })
-      if (stall !== undefined && stall.replaceAt < Infinity) this.#replaced.add(peer)
+      // A peer that has given up on a machine that was away resets its first packet.
+      const wasAway = now < this.#returnedAt + SLEEP_MS
+      if (wasAway || (stall !== undefined && stall.replaceAt < Infinity)) this.#replaced.add(peer)
       this.onTargetsChanged()
     }
     for (const link of links) {

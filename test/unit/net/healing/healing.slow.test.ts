@@ -102,6 +102,16 @@ describe('the dial policy on a model network', function () {
       assert.equal(history.daemon.pings, pings + 1)
     })
 
+    it(`lets a ${role} dial at once if its hub has given up the link during a suspend`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1 })
+      const { daemon, peers } = history
+      daemon.sleptMs += HOUR_MS
+      history.pass(1_000)
+      daemon.endLinkWith(peers[0]!)
+      history.pass(100)
+      assert.equal(daemon.links.size, 1)
+    })
+
     it(`lets a ${role} hear its hub a second after a suspend of any length`, () => {
       const history = History.begin(SEED, { ...NEAR, role, peers: 1, writers: 'both' })
       for (let ms = 2_000; ms <= 20_000; ms += 750) {
