@@ -50,7 +50,12 @@ export class WebSocketConnection extends AbstractMultiaddrConnection {
     await once(this.socket, 'close', { signal: options?.signal })
   }
 
+  /**
+   * A FIN would wait behind the data of a stalled link, and the peer would keep that link. A listener sends one anyway,
+   * because a reverse proxy logs a reset as an error. A socket that has sent its FIN cannot be reset.
+   */
   sendReset(): void {
+    if (this.direction === 'outbound' && this.socket.writable) this.socket.resetAndDestroy()
     this.#webSocket.terminate()
   }
 

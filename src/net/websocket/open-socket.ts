@@ -19,7 +19,7 @@ export interface SocketSettings {
   caSetting: string
 }
 
-/** Destroying the socket also destroys those below it. */
+/** Destroying or resetting the socket does the same to those below it. */
 export function openSocket(
   url: URL,
   settings: SocketSettings,
@@ -100,6 +100,11 @@ class SocketOpener {
     const secure = this.#trackSocketForCleanup(
       connectTls({ socket, host, servername: isIP(host) ? '' : host, ...trust }),
     )
+    // Node resets only plain sockets.
+    secure.resetAndDestroy = () => {
+      socket.resetAndDestroy()
+      return secure.destroy()
+    }
     await once(secure, 'secureConnect', { signal: this.#signal })
     return secure
   }
