@@ -327,8 +327,8 @@ export class DialPolicy {
       if (wasDown) watch.stall.replaceAt = now + REPLACE_GRACE_MS + roundTripMs
       return
     }
-    // While the budget holds dials back, the first answer of a path must release its dial.
-    if (!wasDown && !(isFirst && this.#dialsHeldUntil > now)) return
+    // While the budget rations dials, the first answer of a path must release its dial.
+    if (!wasDown && !(isFirst && this.#synsDrainedAt > now)) return
     const missing = this.#missing.find((one) => one.address === address)
     if (missing !== undefined) this.#dialAtOnce(missing)
   }
@@ -349,20 +349,16 @@ export class DialPolicy {
 
   /** Returns when the next ones are due. */
   #beginDueDials(now: number): number {
-    const heldUntil = this.#dialsHeldUntil
+    const heldUntil = this.#synsDrainedAt - DIAL_BURST_SYNS * this.#msPerDialSyn
     if (now < heldUntil) return heldUntil
     if (now < this.#dialsDueAt) return this.#dialsDueAt
     // A daemon that starts tries many addresses at once. One that has met silence tries one at a time.
-    const isInDebt = this.#synsDrainedAt - now > (DIAL_BURST_SYNS / 2) * this.#msPerDialSyn
+    const isInDebt = this.#synsDrainedAt > now
     const isThrifty = isInDebt || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
     const most = isThrifty ? 1 - this.#dials.size : Infinity
     const { dials, nextAt } = this.#targets.takeDueDials(most, this.#isCutOff)
     for (const dial of dials) this.#begin(dial)
     return (this.#dialsDueAt = nextAt)
-  }
-
-  get #dialsHeldUntil(): number {
-    return this.#synsDrainedAt - DIAL_BURST_SYNS * this.#msPerDialSyn
   }
 
   /** One SYN a second by default. */

@@ -68,7 +68,9 @@ export class Paths {
       const path = this.#paths.get(interest.address)
       if (path !== undefined) Object.assign(path, interest)
       else {
-        const fresh = { answeredAt: -Infinity, probedAt: now, probes: 0, isRefused: false }
+        // Paths take turns, so their counts begin apart. Otherwise all patient probes would come in one round.
+        const probes = this.#paths.size
+        const fresh = { answeredAt: -Infinity, probedAt: now, probes, isRefused: false }
         this.#paths.set(interest.address, { ...interest, ...fresh, state: 'unknown' })
       }
     }

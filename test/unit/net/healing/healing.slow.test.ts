@@ -11,7 +11,7 @@ import { ModelDaemon } from './model-daemon.ts'
 import { ModelPeer } from './model-network.ts'
 
 const SEEDS = 100 * SCALE
-const NEAR = { roundTripMs: 1, writeEveryMs: 200, writers: 'daemon' } as const
+const NEAR = { roundTripMs: 1, writeEveryMs: 200, writers: 'daemon', offlineMs: 0 } as const
 
 describe('the dial policy on a model network', function () {
   this.timeout(SCALE * 5 * MINUTE_MS)
@@ -150,6 +150,32 @@ describe('the dial policy on a model network', function () {
       history.outage(ms)
     }
   })
+
+  it('heals each of many links after an outage, although a write to a named map checks only one', () => {
+    const history = History.begin(SEED, { ...NEAR, role: 'member', peers: 12, isNamedMap: true })
+    for (let ms = 6_000; ms <= 12_000; ms += 500) {
+      history.pass(MINUTE_MS)
+      history.outage(ms)
+      for (const peer of history.peers) history.assertHeals(1_000, [peer])
+    }
+  })
+
+  it('keeps its budget while its links time out one after the other', () => {
+    const history = History.begin(SEED, { ...NEAR, role: 'member', profile: 'wan', peers: 40 })
+    for (let count = 0; count < 20; count++) {
+      history.outage(2 * MINUTE_MS)
+      history.pass(MINUTE_MS)
+    }
+  })
+
+  for (const roundTripMs of [300, 3_000]) {
+    it(`keeps its budget and heals if it starts in an outage, ${roundTripMs} ms from 40 peers`, () => {
+      for (let offlineMs = 2_000; offlineMs <= 50_000; offlineMs += 2_000) {
+        const setting = { ...NEAR, role: 'member', peers: 40, roundTripMs, offlineMs } as const
+        History.begin(SEED + offlineMs, { ...setting, writeEveryMs: 1_000 })
+      }
+    })
+  }
 
   it('spends less than a probe a minute on a member that has been gone for a day', () => {
     const history = History.begin(SEED, {

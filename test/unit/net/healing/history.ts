@@ -25,6 +25,8 @@ export interface Setting {
   writeEveryMs: number
   writers: 'daemon' | 'peers' | 'both'
   isNamedMap: boolean
+  /** The daemon starts in an outage of this length, and so knows no path and no round trip. */
+  offlineMs: number
 }
 
 export class History {
@@ -50,6 +52,7 @@ export class History {
     })
     this.daemon.line.roundTripMs = setting.roundTripMs
     this.#write()
+    if (setting.offlineMs > 0) this.outage(setting.offlineMs)
     this.pass(2 * MINUTE_MS)
     assert.ok(this.daemon.links.size > 0, 'it never connects')
   }
@@ -64,6 +67,7 @@ export class History {
       writeEveryMs: random.pick([200, random.int(200, 1_000), 1_000]),
       writers: random.pick(['daemon', 'peers', 'both']),
       isNamedMap: random.chance(0.5),
+      offlineMs: random.pick([0, 0, drawOutageMs(random)]),
       ...given,
     }
     return new History(seed, setting)
@@ -72,12 +76,12 @@ export class History {
   /** Draws faults, and throws at the first broken promise. */
   run(): void {
     const faults = {
-      outage: () => this.outage(this.#drawOutageMs(), this.#random.pick(['both', 'one-way'])),
-      partition: () => this.partition(this.#drawOutageMs()),
-      'change of address': () => this.unplug(this.#drawOutageMs() - 2_000, true),
-      'pulled cable': () => this.unplug(this.#drawOutageMs(), false),
-      suspend: () => this.suspend(this.#drawOutageMs()),
-      'stopped hub': () => this.stopPeers(this.#drawOutageMs()),
+      outage: () => this.outage(drawOutageMs(this.#random), this.#random.pick(['both', 'one-way'])),
+      partition: () => this.partition(drawOutageMs(this.#random)),
+      'change of address': () => this.unplug(drawOutageMs(this.#random) - 2_000, true),
+      'pulled cable': () => this.unplug(drawOutageMs(this.#random), false),
+      suspend: () => this.suspend(drawOutageMs(this.#random)),
+      'stopped hub': () => this.stopPeers(drawOutageMs(this.#random)),
       refusal: () => this.refuse(),
       'slow line': () => this.slowDown(),
       'slow download': () => this.download(),
@@ -326,11 +330,6 @@ export class History {
     return Array.from(this.daemon.links.values(), ({ peer }) => peer)
   }
 
-  /** From 2 s to 10 minutes, evenly on a logarithmic scale. */
-  #drawOutageMs(): number {
-    return Math.round(2_000 * 300 ** this.#random.float())
-  }
-
   #write(): void {
     const { writeEveryMs, writers, isNamedMap } = this.setting
     const { daemon, clock } = this
@@ -341,4 +340,9 @@ export class History {
     if (writers !== 'daemon') daemon.onPeersWrite(() => this.#random.int(0, jitterMs))
     clock.schedule(writeEveryMs, () => this.#write())
   }
+}
+
+/** From 2 s to 10 minutes, evenly on a logarithmic scale. */
+function drawOutageMs(random: Seeded): number {
+  return Math.round(2_000 * 300 ** random.float())
 }
