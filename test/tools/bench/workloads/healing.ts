@@ -6,6 +6,9 @@
  *
  * hearsay alone: a device and its hub both write five times a second, and the time ends when each has the other's writes.
  * In a feed only the hub writes. These cases run at the same time, too.
+ *
+ * No two outages end at the same time. Some forty processes share the machine, and their handshakes and restarts would
+ * saturate two cores.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ProcessCluster } from '../../../harness/daemons.ts'
@@ -23,8 +26,21 @@ import { NoWan, Wan } from '../wan.ts'
 const LINK = { delayMs: 0, loss: 0 }
 const WRITE_EVERY_MS = 200
 const OUTAGES_S = { quick: [8, 4, 2], full: [600, 90, 45, 25, 15, 8, 6, 4, 3, 2] }
-/** Between two outages, so that a link counts as stable. Its random part keeps outages out of step with any timer. */
-const rest = (): Promise<void> => sleep(11_000 + Math.random() * 3_000)
+/** What the end of an outage has to itself, and the start of a hub. */
+const RETURN_MS = 1_500
+const START_MS = 2_000
+
+/** The spans that are reserved for ends of outages. */
+const returns: { from: number; until: number }[] = []
+
+/** Waits until a link counts as stable, and an outage of this length would end alone. Chance keeps it out of step with any timer. */
+async function untilTurn(outageS: number, needsMs = RETURN_MS): Promise<void> {
+  let from = performance.now() + 11_000 + Math.random() * 3_000 + outageS * 1_000
+  for (const other of returns.sort((a, b) => a.from - b.from))
+    if (from < other.until && from + needsMs > other.from) from = other.until
+  returns.push({ from, until: from + needsMs })
+  await sleep(from - outageS * 1_000 - performance.now())
+}
 
 function noteTimes(note: Notes, seconds: readonly number[], goal: string): void {
   note('median', 's', quantile(seconds, 0.5))
@@ -54,7 +70,7 @@ async function measureSystem(
     const writing = write()
     const seconds: number[] = []
     for (const outage of outages) {
-      await rest()
+      await untilTurn(outage)
       await wan.isolate(far)
       await sleep(outage * 1_000)
       const wanted = await keysOf(nodes[0]!)
@@ -84,7 +100,7 @@ function afterEach(begin: (roaming: RoamingDevice) => () => void): DeviceCase['m
   return async (roaming, outages) => {
     const seconds: number[] = []
     for (const outage of outages) {
-      await rest()
+      await untilTurn(outage)
       const end = begin(roaming)
       await sleep(outage * 1_000)
       end()
@@ -98,9 +114,8 @@ async function afterRestart(roaming: RoamingDevice, outages: readonly number[]):
   const hub = roaming.hubs[0]!
   const seconds: number[] = []
   for (const outage of outages.slice(0, 3)) {
-    await rest()
-    await hub.stop()
-    await sleep(outage * 1_000)
+    await untilTurn(outage, START_MS + RETURN_MS)
+    await Promise.all([hub.stop(), sleep(outage * 1_000)])
     await hub.start()
     seconds.push(await roaming.untilCrossed(hub, 10 * 60_000))
   }
@@ -113,7 +128,7 @@ async function afterSilentDeath(
 ): Promise<number[]> {
   // Not while the daemons of the other cases start.
   await sleep(outages[0]! * 1_000)
-  await rest()
+  await untilTurn(0, 2 * RETURN_MS)
   const other = await roaming.loseOwnHub()
   // Until a write waits.
   await sleep(WRITE_EVERY_MS + 50)
