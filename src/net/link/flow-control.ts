@@ -10,7 +10,7 @@
 import { PIECE_BYTES } from './frames.ts'
 
 /** A receiver acknowledges when this much has arrived. Small messages so cost no extra packet. */
-const ACK_EVERY_BYTES = 2 * 1024
+export const ACK_EVERY_BYTES = 2 * 1024
 /** One second at 64 kbit/s. */
 const WINDOW_BYTES_MIN = 4 * ACK_EVERY_BYTES
 const WINDOW_BYTES_FIRST = 2 * WINDOW_BYTES_MIN

@@ -19,7 +19,7 @@ import { HearsayError } from '../../errors.ts'
 import { FailureDetector } from '../failure-detection/failure-detector.ts'
 import { CODECS, Compressor } from './compression.ts'
 import type { Codec } from './compression.ts'
-import { FlowControl } from './flow-control.ts'
+import { ACK_EVERY_BYTES, FlowControl } from './flow-control.ts'
 import {
   decodeAck,
   encodeAck,
@@ -376,7 +376,9 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       throw badFrame('an acknowledgement of more than was sent')
     }
     detector.setPeerPingInterval(ack.pingAfterMs)
-    if (hasAdvanced) detector.onAck(ack.position, flow.lastAckDelayMs)
+    // A ping also acknowledges the last few bytes, which may have arrived before an outage. They show no progress.
+    const isDue = ack.pingAfterMs === 0 || ack.position >= detector.ackedPosition + ACK_EVERY_BYTES
+    if (hasAdvanced && isDue) detector.onAck(ack.position, flow.lastAckDelayMs)
     gossip.onAck(ack.position)
     for (const ping of this.#pings) if (ping.position <= ack.position) ping.settle(true)
     if (!hasAdvanced || this.#queue.messageCount === 0) return

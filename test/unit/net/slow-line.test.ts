@@ -165,6 +165,37 @@ describe('a peer link on a simulated network', () => {
     assert.ok(near.silentMs >= 2 * PING_AFTER_MS)
   })
 
+  it("does not take a peer's ping for progress, if that acknowledges a few old bytes", async () => {
+    const { line, near, far } = await linked(64 * KBIT)
+    near.send('control', new Uint8Array(300))
+    await time.pass(1_000)
+    line.throttle(64 * KBIT, 4_000)
+    far.sendPing()
+    await time.pass(1_000)
+    near.sendPing()
+    const { unansweredSince, roundTripMs } = near.sampleProgress()
+    await time.pass(3_500)
+    const after = near.sampleProgress()
+    assert.ok(after.receivedAt > unansweredSince!, 'the ping has arrived')
+    assert.deepEqual([after.unansweredSince, after.roundTripMs], [unansweredSince, roundTripMs])
+  })
+
+  it('sees the progress of a transfer, although the pings of the peer carry all acknowledgements', async () => {
+    const { near, far } = await linked(16 * KBIT)
+    for (let count = 0; count < 50; count++) {
+      near.send('control', new Uint8Array(300))
+      await turns()
+    }
+    near.sendPing()
+    const seen = new Set<number | undefined>()
+    for (let count = 0; count < 30; count++) {
+      far.sendPing()
+      await time.pass(200)
+      seen.add(near.sampleProgress().unansweredSince)
+    }
+    assert.ok(seen.size > 3, `progress was seen ${seen.size} times`)
+  })
+
   it("pings at the longer of the two ends' intervals", async () => {
     const { line } = await linked(64 * KBIT, { farPingAfterMs: 120_000 })
     const before = line.wire.packets
