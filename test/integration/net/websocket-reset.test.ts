@@ -33,7 +33,7 @@ describe('a dialled WebSocket that is aborted', () => {
       if (protocols !== 'ws' && lackOfOpenssl() !== '') this.skip()
       const pair = protocols === 'ws' ? undefined : certificate()
       const server = pair === undefined ? createServer() : createHttpsServer(pair)
-      new WebSocketServer({ server })
+      const webSockets = new WebSocketServer({ server })
       await once(server.listen(0, '127.0.0.1'), 'listening')
       try {
         const { port } = server.address() as AddressInfo
@@ -51,6 +51,7 @@ describe('a dialled WebSocket that is aborted', () => {
         connection.abort(new Error('replaced'))
         await assert.rejects(once(socket, 'close'), { code: 'ECONNRESET' })
       } finally {
+        webSockets.close()
         server.close()
       }
     })
