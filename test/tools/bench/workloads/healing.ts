@@ -7,8 +7,8 @@
  * hearsay alone: a device and its hub both write five times a second, and the time ends when each has the other's writes.
  * In a feed only the hub writes. These cases run at the same time, too.
  *
- * No two outages end at the same time. Some forty processes share the machine, and their handshakes and restarts would
- * saturate two cores.
+ * Outages end in turn, except those of the leaf with a fixed period. Some forty processes share the machine, and their
+ * handshakes and restarts would saturate two cores.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ProcessCluster } from '../../../harness/daemons.ts'
