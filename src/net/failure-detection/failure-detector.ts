@@ -36,8 +36,6 @@ export class FailureDetector {
   roundTripMs = FIRST_ROUND_TRIP_MS
   /** While pings wait: since when no acknowledgement has come, and `drainMs` of that moment. */
   unanswered: { since: number; drainMs: number } | undefined
-  /** Of the last `onAck`. */
-  ackedPosition = 0
   #lastPingPosition = 0
   /** Monotonic times. */
   #pingedAt = -Infinity
@@ -100,7 +98,6 @@ export class FailureDetector {
   /** The acknowledged position has advanced, `delayMs` after its last byte was sent. */
   onAck(position: number, delayMs: number): void {
     const now = performance.now()
-    this.ackedPosition = position
     // Only a ping is acknowledged at once. The delay of other frames can only lower the estimate.
     const mostMs = this.unanswered ? 2 * this.roundTripMs + ROUND_TRIP_STEP_MS : this.roundTripMs
     this.roundTripMs = Math.min(delayMs, mostMs)

@@ -155,6 +155,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #progressAt = -Infinity
   /** The first progress of the messages that are unfinished now. */
   #transferSince: number | undefined
+  /** Of the last acknowledgement that showed progress. */
+  #provenPosition = 0
   #isDead = false
   /** Whether gossip travels in the control lane, and not on the streams of gossipsub. */
   #carriesGossip = false
@@ -377,8 +379,11 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     }
     detector.setPeerPingInterval(ack.pingAfterMs)
     // A ping also acknowledges the last few bytes, which may have arrived before an outage. They show no progress.
-    const isDue = ack.pingAfterMs === 0 || ack.position >= detector.ackedPosition + ACK_EVERY_BYTES
-    if (hasAdvanced && isDue) detector.onAck(ack.position, flow.lastAckDelayMs)
+    const isDue = ack.pingAfterMs === 0 || ack.position >= this.#provenPosition + ACK_EVERY_BYTES
+    if (hasAdvanced && isDue) {
+      this.#provenPosition = ack.position
+      detector.onAck(ack.position, flow.lastAckDelayMs)
+    }
     gossip.onAck(ack.position)
     for (const ping of this.#pings) if (ping.position <= ack.position) ping.settle(true)
     if (!hasAdvanced || this.#queue.messageCount === 0) return
