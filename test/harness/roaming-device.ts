@@ -9,6 +9,7 @@ import { merge } from './test-daemon.ts'
 const DEVICE = 0
 const PORT = 4001
 const WRITE_EVERY_MS = 200
+const [FIRST_NETWORK, SECOND_NETWORK] = ['10.99.0', '10.98.0']
 
 export interface DeviceOptions {
   /** A spoke is a member that does not listen. A leaf always has a named map. */
@@ -16,6 +17,8 @@ export interface DeviceOptions {
   isWebSocket?: boolean
   hasNamedMap?: boolean
   hubs?: number
+  /** The hubs listen in a second network, too, which the device cannot reach until it moves there. */
+  hasTwoNetworks?: boolean
   settings: Settings
   /** Another build's hearsayd, for the hubs or for the device. */
   programs?: { hub?: string; device?: string }
@@ -49,9 +52,12 @@ export class RoamingDevice {
     const start = (index: number, settings: Settings): Promise<TestDaemon> => {
       const { host, wrap } = network.options(index)
       const program = index === DEVICE ? programs.device : programs.hub
-      const listen = [
-        `/ip4/${index === DEVICE ? '0.0.0.0' : host}/tcp/${PORT}${isWebSocket ? '/ws' : ''}`,
-      ]
+      const hosts = [index === DEVICE ? '0.0.0.0' : host]
+      if (index !== DEVICE && options.hasTwoNetworks === true) {
+        hosts.push(`${SECOND_NETWORK}.${index}`)
+        run(network, index, 'ip', 'addr', 'add', `${hosts[1]}/24`, 'dev', 'eth')
+      }
+      const listen = hosts.map((one) => `/ip4/${one}/tcp/${PORT}${isWebSocket ? '/ws' : ''}`)
       const all = merge(options.settings, { listen }, settings)
       return fleet.start({ wrap: wrap!, settings: all, ...(program && { program }) })
     }
@@ -146,10 +152,10 @@ export class RoamingDevice {
   }
 
   /** Returns the function that gives the device a new address. */
-  leaveNetwork(): () => void {
+  leaveNetwork(next: 'first' | 'second' = 'first'): () => void {
+    const address = `${next === 'first' ? FIRST_NETWORK : SECOND_NETWORK}.${++this.#host}/24`
     this.#run(DEVICE, 'ip', '-4', 'addr', 'flush', 'dev', 'eth')
-    return () =>
-      void this.#run(DEVICE, 'ip', 'addr', 'add', `10.99.0.${++this.#host}/24`, 'dev', 'eth')
+    return () => void this.#run(DEVICE, 'ip', 'addr', 'add', address, 'dev', 'eth')
   }
 
   /** The hub that serves a leaf loses its power. Returns another one. */
@@ -167,8 +173,7 @@ export class RoamingDevice {
   }
 
   #run(index: number, ...command: string[]): string {
-    const [program, ...args] = [...this.network.options(index).wrap!, ...command]
-    return execFileSync(program!, args, { encoding: 'utf8' })
+    return run(this.network, index, ...command)
   }
 
   async #write(writer: TestDaemon): Promise<void> {
@@ -184,4 +189,9 @@ export class RoamingDevice {
       await sleep(WRITE_EVERY_MS)
     }
   }
+}
+
+function run(network: Namespaces, index: number, ...command: string[]): string {
+  const [program, ...args] = [...network.options(index).wrap!, ...command]
+  return execFileSync(program!, args, { encoding: 'utf8' })
 }

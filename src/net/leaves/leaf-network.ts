@@ -273,17 +273,21 @@ class Libp2pLeafNetwork implements LeafNetwork {
   /** The addresses of some members in random order, and then addresses at which any member may answer. */
   #candidateAddresses(): string[][] {
     const { roster, bootstrap = [] } = this.#options
-    const members = roster
-      .memberAddresses()
-      .filter(({ peer }) => peer !== this.#current?.link.peer)
-      .map(({ peer, addresses }) => addresses.map((one) => `${one}/p2p/${peer}`).filter(isDialable))
-      .filter(({ length }) => length > 0)
+    const members = this.#addressesOfMembers((peer) => peer !== this.#current?.link.peer)
     const others = [...new Set([...bootstrap, ...roster.addressesFromJoinTickets()])].filter(
       isDialable,
     )
     return [members, others.map((address) => [address])].flatMap((all) =>
       shuffled(all, Math.random).slice(0, CANDIDATES_MAX),
     )
+  }
+
+  #addressesOfMembers(isWanted: (peer: PeerId) => boolean): string[][] {
+    return this.#options.roster
+      .memberAddresses()
+      .filter(({ peer }) => isWanted(peer))
+      .map(({ peer, addresses }) => addresses.map((one) => `${one}/p2p/${peer}`).filter(isDialable))
+      .filter(({ length }) => length > 0)
   }
 
   /** Resolves when the member has sent its status. The link has no channel until it is adopted. */
@@ -391,7 +395,9 @@ class Libp2pLeafNetwork implements LeafNetwork {
     this.#failure = `the link to its member has ended: ${reason}`
     this.#options.log.info({ peer: uplink.link.peer, reason }, 'member disconnected')
     const { peer, address } = uplink.watched
-    this.#targets.onUplinkChanged(isStable(uplink), `${address}/p2p/${peer}`)
+    const others = this.#addressesOfMembers((one) => one === peer).flat()
+    const lost = new Set([`${address}/p2p/${peer}`, ...others])
+    this.#targets.onUplinkChanged(isStable(uplink), [...lost])
   }
 }
 

@@ -30,6 +30,8 @@ const PROBE_INTERVAL_MS = 500
 const UNNEEDED_PROBE_INTERVAL_MS = 5_000
 /** While other links work, the interval is at least this share of the outage: 500 ms after ten minutes, 72 s after a day. */
 const PROBE_INTERVAL_SHARE = 1 / 1_200
+/** A peer that shuts down closes its port within this time after its links. */
+const SHUTDOWN_MS = 1_000
 /** A link has this long, and a round trip, to answer by itself when its path returns. */
 const REPLACE_GRACE_MS = 50
 /** A metered daemon probes only for this long after a change of its own network. A route may follow its address by seconds. */
@@ -42,6 +44,8 @@ const BUSY_STEP_MS = 250
 const IDLE_STEP_MS = 1_000
 /** The SYNs of unanswered dials that a daemon that hears no peer may send in a burst. */
 const DIAL_BURST_SYNS = 20
+/** Parallel dials to peers with many addresses must not hold up the next one for more than a minute. */
+const DIAL_DEBT_SYNS_MAX = 80
 
 export interface PolicyTuning extends BackoffTuning {
   /** Whether each byte costs. Such a daemon does not check its silent links, and hardly probes. */
@@ -67,6 +71,13 @@ interface Loss extends Pick<LinkSample, 'address' | 'roundTripMs'> {
   at: number
 }
 
+interface DialState {
+  beganAt: number
+  paths: string[]
+  /** Those on which something has accepted its socket. */
+  connected: Set<string>
+}
+
 export class DialPolicy {
   readonly #targets: Targets
   readonly #tuning: PolicyTuning
@@ -76,8 +87,7 @@ export class DialPolicy {
   readonly #losses = new Map<PeerId, Loss>()
   /** Their links have ended since the previous step, and they are dialled in this one. */
   readonly #replaced = new Set<PeerId>()
-  /** The dials in progress, with the addresses that have not answered. */
-  readonly #dials = new Map<Dial, { beganAt: number; silent: Set<string> }>()
+  readonly #dials = new Map<Dial, DialState>()
   readonly #startedAt: number
   #actions: Action[] = []
   /** With the address that is probed. */
@@ -128,6 +138,8 @@ export class DialPolicy {
       const wasThere = before.addresses.has(localAddress)
       watch.hasLostAddress = !addresses.has(localAddress) && (wasThere || watch.hasLostAddress)
       if (watch.hasLostAddress && wasThere) this.#localChangeAt = this.#now()
+      watch.hasMoved =
+        watch.hasLostAddress && [...addresses].some((one) => !watch.firstAddresses.has(one))
     }
     if (!hasSlept && [...addresses].every((one) => before.addresses.has(one))) return false
     // Containers come and go on a machine that is online, and that changes nothing.
@@ -136,13 +148,16 @@ export class DialPolicy {
     this.#hasJustReturned = true
     // An answer on the old network no longer counts: its socket is dead, and it may have come from a captive portal.
     this.#paths.restart()
-    for (const [{ addresses }, dial] of this.#dials) dial.silent = new Set(addresses.map(pathOf))
+    for (const { connected } of this.#dials.values()) connected.clear()
     return true
   }
 
   onProbeEnded(probe: Probe, result: ProbeResult): void {
-    if (result === 'answered') this.#onAnswer(probe)
-    else this.#paths.onNoAnswer(probe, result === 'refused')
+    if (result === 'answered') return this.#onAnswer(probe)
+    this.#paths.onNoAnswer(probe, result === 'refused')
+    // The process that accepted a dial has gone, although the dial may go on at other addresses.
+    if (result === 'refused')
+      for (const { connected } of this.#dials.values()) connected.delete(probe.address)
   }
 
   /** The kernel has repeated a segment of this link several times in vain. */
@@ -154,7 +169,7 @@ export class DialPolicy {
 
   /** Something has accepted the socket of a dial. */
   onDialConnected(dial: Dial, address: string): void {
-    this.#dials.get(dial)?.silent.delete(pathOf(address))
+    this.#dials.get(dial)?.connected.add(pathOf(address))
   }
 
   /** Does nothing for a dial that was cancelled. */
@@ -162,12 +177,15 @@ export class DialPolicy {
     const state = this.#dials.get(dial)
     if (state === undefined) return
     this.#dials.delete(dial)
-    if (isFailure(outcome)) {
+    // After an answer the backoff applies, and after silence the budget.
+    if (isFailure(outcome) && !this.#isAnswered(state)) {
+      const silent = state.paths.filter((path) => !state.connected.has(path))
+      for (const address of silent) this.#paths.doubt(address)
       const now = this.#now()
-      const syns = state.silent.size * Math.max(1, Math.ceil((now - state.beganAt) / 1_000))
+      const syns = silent.length * Math.max(1, Math.ceil((now - state.beganAt) / 1_000))
+      const drainedAt = Math.max(this.#synsDrainedAt, now) + syns * this.#msPerDialSyn
       if (this.#heardAt < state.beganAt)
-        this.#synsDrainedAt = Math.max(this.#synsDrainedAt, now) + syns * this.#msPerDialSyn
-      for (const address of state.silent) this.#paths.doubt(address)
+        this.#synsDrainedAt = Math.min(drainedAt, now + DIAL_DEBT_SYNS_MAX * this.#msPerDialSyn)
     }
     dial.onEnd(outcome)
     this.onTargetsChanged()
@@ -177,9 +195,8 @@ export class DialPolicy {
   step(links: readonly LinkSample[]): { actions: Action[]; nextAt: number } {
     const now = this.#now()
     this.#updateLinks(links, now)
-    if (this.#hasJustReturned) for (const watch of this.#links.values()) this.#ping(watch)
-    this.#hasJustReturned = false
     if (now >= this.#missingDueAt) this.#updateMissingPeers(now)
+    if (this.#hasJustReturned) this.#tryNetwork()
     this.#watchPaths(now)
     const nextLinkAt = Math.min(this.#checkAfterWrite(now), this.#tendStalledLinks(now))
     const nextDialAt = this.#beginDueDials(now)
@@ -195,18 +212,18 @@ export class DialPolicy {
 
   #updateLinks(links: readonly LinkSample[], now: number): void {
     const upAt = new Map(links.map((link) => [link.peer, link.upAt]))
-    for (const [peer, { sample, stall }] of this.#links) {
+    for (const [peer, { sample, stall, hasMoved }] of this.#links) {
       if (upAt.get(peer) === sample.upAt) continue
       this.#links.delete(peer)
       const { address, roundTripMs } = sample
       this.#losses.set(peer, { address, roundTripMs, at: now })
       // A peer that has given up on a machine that was away resets its first packet.
-      const wasAway = now < this.#returnedAt + SLEEP_MS
+      const wasAway = hasMoved || now < this.#returnedAt + SLEEP_MS
       if (wasAway || (stall !== undefined && stall.replaceAt < Infinity)) this.#replaced.add(peer)
       this.onTargetsChanged()
     }
     for (const link of links) {
-      const watch = this.#links.get(link.peer) ?? new LinkWatch(link)
+      const watch = this.#links.get(link.peer) ?? new LinkWatch(link, this.#machine?.addresses)
       if (!this.#links.has(link.peer)) this.#missingDueAt = -Infinity
       this.#links.set(link.peer, watch)
       watch.update(link, this.#writes, now)
@@ -242,6 +259,14 @@ export class DialPolicy {
     }))
   }
 
+  /** From another network a peer may be reachable only at an address that no probe goes to, so one is dialled, too. */
+  #tryNetwork(): void {
+    this.#hasJustReturned = false
+    for (const watch of this.#links.values()) this.#ping(watch)
+    const first = this.#missing.find(({ isNeeded }) => isNeeded) ?? this.#missing[0]
+    if (first !== undefined && this.#links.size === 0) this.#dialAtOnce(first)
+  }
+
   #watchPaths(now: number): void {
     const isQuiet = this.#tuning.isMetered && now - this.#localChangeAt > METERED_PROBING_MS
     const interests: PathInterest[] = []
@@ -249,14 +274,15 @@ export class DialPolicy {
       if (stall === undefined || sample.address === undefined) continue
       const { address, roundTripMs } = sample
       const intervalMs = isQuiet ? Infinity : PROBE_INTERVAL_MS
-      interests.push({ address, roundTripMs, intervalMs, isUrgent: true })
+      interests.push({ address, roundTripMs, intervalMs, isUrgent: true, trustedFrom: -Infinity })
     }
     for (const { peer = '', address, isNeeded } of this.#missing) {
       const { at = this.#startedAt, roundTripMs } = this.#losses.get(peer) ?? {}
       const baseMs = isNeeded ? PROBE_INTERVAL_MS : UNNEEDED_PROBE_INTERVAL_MS
       const onlineMs = Math.max(baseMs, (now - at) * PROBE_INTERVAL_SHARE)
       const intervalMs = isQuiet ? Infinity : this.#isCutOff ? PROBE_INTERVAL_MS : onlineMs
-      interests.push({ address, roundTripMs, intervalMs, isUrgent: isNeeded })
+      const trustedFrom = isNeeded ? at + SHUTDOWN_MS : -Infinity
+      interests.push({ address, roundTripMs, intervalMs, isUrgent: isNeeded, trustedFrom })
     }
     this.#paths.watch(interests, now)
   }
@@ -280,6 +306,10 @@ export class DialPolicy {
     let nextAt = Infinity
     for (const watch of this.#links.values()) {
       const { stall, sample: link } = watch
+      if (watch.hasMoved) {
+        this.#actions.push({ type: 'replace', link })
+        continue
+      }
       if (stall === undefined) {
         const pingAt = this.#tuning.isMetered ? Infinity : watch.feedStopsAt
         if (watch.hasLostAddress || now >= pingAt) this.#ping(watch)
@@ -336,15 +366,21 @@ export class DialPolicy {
   /** A dial from the time of the outage waits for the kernel's next SYN, so a new one takes its place. */
   #dialAtOnce(missing: MissingPeer): void {
     const dial = missing.dialInProgress()
-    if (dial !== undefined) {
-      const paths = dial.addresses.map(pathOf)
-      const connected = paths.filter((path) => this.#dials.get(dial)?.silent.has(path) === false)
-      // Another address may lead to another machine, as that of a container does.
-      if (this.#missing.some(({ address }) => connected.includes(address))) return
+    const state = dial && this.#dials.get(dial)
+    if (dial !== undefined && state !== undefined) {
+      // On a new network the first dial and the first probe leave together.
+      const isFresh =
+        state.beganAt >= this.#returnedAt && this.#now() < this.#returnedAt + BUSY_STEP_MS
+      if ((isFresh && state.paths.includes(missing.address)) || this.#isAnswered(state)) return
       this.onDialEnded(dial, 'cancelled')
       this.#actions.push({ type: 'cancel', dial })
     }
     this.#begin(missing.dialNow(missing.address))
+  }
+
+  /** Only at an address that is probed. Another may lead to another machine, as that of a container does. */
+  #isAnswered({ connected }: DialState): boolean {
+    return this.#missing.some(({ address }) => connected.has(address))
   }
 
   /** Returns when the next ones are due. */
@@ -367,8 +403,8 @@ export class DialPolicy {
   }
 
   #begin(dial: Dial): void {
-    const silent = new Set(dial.addresses.map(pathOf))
-    this.#dials.set(dial, { beganAt: this.#now(), silent })
+    const paths = dial.addresses.map(pathOf)
+    this.#dials.set(dial, { beganAt: this.#now(), paths, connected: new Set() })
     this.#actions.push({ type: 'dial', dial })
   }
 }

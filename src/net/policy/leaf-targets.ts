@@ -2,7 +2,7 @@
  * Whom a leaf dials. It has one link (L4 single-uplink), and *searches* for a member when it has none that works, when its
  * member is impaired, and once a day. A search dials some candidates, one after the other, until one of them is adopted.
  */
-import { backoffMs, pathOf } from './targets.ts'
+import { backoffMs, isFailure, pathOf } from './targets.ts'
 import type { BackoffTuning, Dial, Environment, MissingPeer, Targets } from './targets.ts'
 
 export interface LeafDialTuning extends BackoffTuning {
@@ -44,10 +44,10 @@ export class LeafTargets implements Targets {
     return this.#untried !== undefined
   }
 
-  /** The link is lost, or its member has reported on its health. `lost` is the address of that member, with its peer id. */
-  onUplinkChanged(wasStable: boolean, lost?: string): void {
+  /** The link is lost, or its member has reported on its health. `lost` has the addresses of that member, that of the link first. */
+  onUplinkChanged(wasStable: boolean, lost?: string[]): void {
     if (wasStable) this.#searches = 0
-    this.#lost = lost === undefined ? undefined : [lost]
+    this.#lost = lost
     if (this.#untried === undefined) this.#scheduleSearch()
     this.#deps.changed()
   }
@@ -98,7 +98,9 @@ export class LeafTargets implements Targets {
       addresses,
       onEnd: (outcome) => {
         this.#dial = undefined
-        if (outcome !== 'cancelled' && 'peer' in outcome) this.#endSearch(false)
+        if (outcome === 'cancelled' || isFailure(outcome)) return
+        this.#lost = undefined
+        this.#endSearch(false)
       },
     }
     return this.#dial

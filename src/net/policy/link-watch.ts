@@ -62,6 +62,10 @@ export class LinkWatch {
   wroteAt: number | undefined
   /** Its local address has disappeared, so nothing that is queued can arrive. */
   hasLostAddress = false
+  /** And the machine has another address than its `firstAddresses`, so the lost one is unlikely to return. */
+  hasMoved = false
+  /** Those of the machine when the link came up. */
+  readonly firstAddresses: ReadonlySet<string>
   /** The machine has slept for this long since the last answer, so a queue has had that time to drain. */
   sleptMs = 0
   /** What is known of the current stall. */
@@ -78,8 +82,9 @@ export class LinkWatch {
   /** The latest span in which data streamed in. */
   readonly #stream = { since: -Infinity, until: -Infinity }
 
-  constructor(sample: LinkSample) {
+  constructor(sample: LinkSample, addresses: ReadonlySet<string> = new Set()) {
     this.sample = sample
+    this.firstAddresses = addresses
   }
 
   update(sample: LinkSample, writes: readonly number[], now: number): void {

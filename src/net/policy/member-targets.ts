@@ -499,7 +499,8 @@ export class MemberTargets implements Targets {
     // The peer may have moved, and nothing else dials it while its bootstrap address is tried.
     const isOther = (address: string): boolean =>
       addressWithoutPeerId(address) !== addressWithoutPeerId(bootstrap)
-    return [bootstrap, ...(failures === 0 ? first : ofPeer).filter(isOther)]
+    const isFirstAttempt = failures === 0 && answered === undefined
+    return [bootstrap, ...(isFirstAttempt ? [] : ofPeer.filter(isOther))]
   }
 
   #addressesOfPeer(peer: PeerId): string[] {

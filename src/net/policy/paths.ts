@@ -35,11 +35,13 @@ export interface PathInterest {
   intervalMs: number
   isUrgent: boolean
   roundTripMs: number | undefined
+  /** The answer to an earlier probe does not end the probing. */
+  trustedFrom: number
 }
 
 interface Path extends PathInterest {
   state: PathState
-  /** Probes that began earlier cannot say that the path is down. */
+  /** The silence of probes that began earlier does not say that the path is down. */
   answeredAt: number
   probedAt: number
   probes: number
@@ -108,7 +110,7 @@ export class Paths {
 
   onNoAnswer({ address, beganAt }: Probe, isRefused: boolean): void {
     const path = this.#paths.get(address)
-    if (path !== undefined && beganAt > path.answeredAt)
+    if (path !== undefined && (isRefused || beganAt > path.answeredAt))
       Object.assign(path, { state: 'down', isRefused })
   }
 
@@ -141,8 +143,8 @@ export class Paths {
   }
 }
 
-function dueAtOf({ state, probedAt, intervalMs, isRefused }: Path): number {
-  if (state === 'up' || intervalMs === Infinity) return Infinity
+function dueAtOf({ state, probedAt, trustedFrom, intervalMs, isRefused }: Path): number {
+  if ((state === 'up' && probedAt >= trustedFrom) || intervalMs === Infinity) return Infinity
   return probedAt + Math.max(intervalMs, isRefused ? REFUSED_INTERVAL_MS : 0)
 }
 

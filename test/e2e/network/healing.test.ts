@@ -48,6 +48,18 @@ describe('a device whose network fails', () => {
       await gossipArrives(roaming)
       assert.deepEqual(warnings(), before)
     })
+
+    it(`finds its hub at another address from another network: ${JSON.stringify(options)}`, async function () {
+      const roaming = await start(this, { ...options, hasTwoNetworks: true })
+      const before = warnings()
+      for (const network of ['second', 'first'] as const) {
+        const arrive = roaming.leaveNetwork(network)
+        await sleep(1_000)
+        arrive()
+        await roaming.untilCrossed()
+      }
+      assert.deepEqual(warnings(), before)
+    })
   }
 
   it('replaces a link that a NAT has forgotten', async function () {

@@ -6,7 +6,7 @@ const MINUTE_MS = 60_000
 
 function watching(...interests: (Partial<PathInterest> & { address: string })[]): Paths {
   const paths = new Paths()
-  const usual = { intervalMs: 500, isUrgent: true, roundTripMs: 1 }
+  const usual = { intervalMs: 500, isUrgent: true, roundTripMs: 1, trustedFrom: -Infinity }
   paths.watch(
     interests.map((one) => ({ ...usual, ...one })),
     0,

@@ -11,7 +11,13 @@ import { ModelDaemon } from './model-daemon.ts'
 import { ModelPeer } from './model-network.ts'
 
 const SEEDS = 100 * SCALE
-const NEAR = { roundTripMs: 1, writeEveryMs: 200, writers: 'daemon', offlineMs: 0 } as const
+const NEAR = {
+  roundTripMs: 1,
+  writeEveryMs: 200,
+  writers: 'daemon',
+  offlineMs: 0,
+  addresses: 1,
+} as const
 
 describe('the dial policy on a model network', function () {
   this.timeout(SCALE * 5 * MINUTE_MS)
@@ -56,6 +62,27 @@ describe('the dial policy on a model network', function () {
       assert.equal(history.daemon.handshakes.get(hub!)?.length, 2)
       hub!.handshakeMs = 10
       history.unplug(3_000, true)
+    })
+
+    it(`lets a ${role} find its hub at another address, however long it was between two networks`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8 })
+      for (const ms of [0, 2_000, MINUTE_MS, 10 * MINUTE_MS]) {
+        history.unplug(ms, true, 1 - history.daemon.line.network)
+        history.pass(MINUTE_MS)
+      }
+    })
+
+    it(`lets a ${role} notice the quick restart of a hub with many addresses`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8 })
+      for (let ms = 1_000; ms <= 8_000; ms += 250) {
+        history.stopPeers(ms)
+        history.pass(MINUTE_MS)
+      }
+    })
+
+    it(`lets a ${role} back off from hubs with two addresses that refuse it`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 5, addresses: 2 })
+      for (let count = 0; count < 3; count++) history.refuse()
     })
 
     it(`sends nothing new from a ${role} that is idle`, () => {
@@ -176,6 +203,18 @@ describe('the dial policy on a model network', function () {
       }
     })
   }
+
+  it('dials again within about a minute if many dials to many addresses have failed at once', () => {
+    const history = History.begin(SEED, { ...NEAR, role: 'member', peers: 40, addresses: 8 })
+    const { daemon, peers } = history
+    for (const peer of peers) peer.cut = 'both'
+    for (const peer of peers) daemon.endLinkWith(peer)
+    history.pass(15_000)
+    // Its router has changed the uplink, so no probe is answered and no local address changes.
+    daemon.line.network = 1
+    for (const peer of peers) peer.cut = 'none'
+    history.assertHeals(MINUTE_MS, peers)
+  })
 
   it('spends less than a probe a minute on a member that has been gone for a day', () => {
     const history = History.begin(SEED, {

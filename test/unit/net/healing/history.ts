@@ -15,6 +15,9 @@ export const PROFILES = {
 /** With IPv6. */
 const SYN_BYTES = 94
 const CUT_OFF_BYTES_PER_SECOND = 500
+/** The dial loop and the search each have eight dials, and peers that shut down refuse one round. */
+const FIRST_DIALS_PER_PEER = 4
+const SYNS_PER_CONNECT = 5
 const FAULTS_PER_SEED = 4
 
 export interface Setting {
@@ -27,6 +30,8 @@ export interface Setting {
   isNamedMap: boolean
   /** The daemon starts in an outage of this length, and so knows no path and no round trip. */
   offlineMs: number
+  /** Of each peer. The daemon moves between the networks of the first two, and the others lead nowhere. */
+  addresses: number
 }
 
 export class History {
@@ -40,7 +45,10 @@ export class History {
   private constructor(seed: number, setting: Setting) {
     this.setting = setting
     this.#random = new Seeded(seed, 'faults')
-    this.peers = Array.from({ length: setting.peers }, (_, i) => new ModelPeer(i + 1))
+    this.peers = Array.from(
+      { length: setting.peers },
+      (_, i) => new ModelPeer(i + 1, setting.addresses),
+    )
     const tuning = { ...TUNING_DEFAULTS, ...PROFILES[setting.profile] }
     const { clock, peers } = this
     this.daemon = new ModelDaemon({
@@ -68,6 +76,7 @@ export class History {
       writers: random.pick(['daemon', 'peers', 'both']),
       isNamedMap: random.chance(0.5),
       offlineMs: random.pick([0, 0, drawOutageMs(random)]),
+      addresses: random.pick([1, 1, 2, 8]),
       ...given,
     }
     return new History(seed, setting)
@@ -114,7 +123,12 @@ export class History {
     this.pass(ms)
     this.#assertWithinBudget(began)
     for (const peer of this.peers) peer.cut = 'none'
-    this.assertHeals(2_000, this.peers)
+    // A known limit: a leaf that has had no link yet tries the addresses of four members in turn.
+    const { role, addresses, peers, roundTripMs } = this.setting
+    const isGuessing = role === 'leaf' && began === 0 && addresses > 1
+    // Few of these probes wait for a distant answer, so there the next dial may come first.
+    const roundMs = roundTripMs < 900 ? 500 * addresses * Math.min(peers, 4) : MINUTE_MS
+    this.assertHeals(2_000 + (isGuessing ? roundMs : 0), this.peers)
   }
 
   /** The peers of its links are cut off. A member keeps some others. */
@@ -139,13 +153,14 @@ export class History {
     this.daemon.beyondReach.clear()
   }
 
-  unplug(ms: number, moves: boolean): void {
+  unplug(ms: number, moves: boolean, network = this.#drawNetwork()): void {
     const { line } = this.daemon
     const { address } = line
     line.address = undefined
     if (moves) line.unconfirmedMs = this.#random.pick([0, 5_000])
     this.pass(Math.max(ms, 0))
     line.address = moves ? `${address}1` : address
+    if (moves) line.network = network
     if (ms > 1_000)
       line.resolvedAt = this.clock.now + this.#random.pick([0, this.#random.int(0, 800)])
     // Without a gap, the first write on the dead link is still to come.
@@ -195,7 +210,7 @@ export class History {
       // A search of a leaf reaches its hub by the roster and by its ticket.
       assert.ok(
         length <= (this.setting.role === 'leaf' ? 30 : 15),
-        `${length} handshakes with ${peer.address} in five minutes`,
+        `${length} handshakes with ${peer.id} in five minutes`,
       )
     }
     const perPeer = (this.daemon.probes - probes) / this.peers.length
@@ -307,7 +322,13 @@ export class History {
     const windowMs = 30_000
     for (let from = began; from + windowMs <= this.clock.now; from += windowMs) {
       const { length } = this.daemon.line.syns.filter((at) => at >= from && at < from + windowMs)
-      const rate = (length * SYN_BYTES * 1_000) / windowMs
+      // A known limit: the first dials of an outage try the other addresses of their peers, too.
+      const { addresses, peers } = this.setting
+      const burst =
+        from === began
+          ? FIRST_DIALS_PER_PEER * Math.min(peers, 8) * (addresses - 1) * SYNS_PER_CONNECT
+          : 0
+      const rate = ((length - burst) * SYN_BYTES * 1_000) / windowMs
       assert.ok(rate <= CUT_OFF_BYTES_PER_SECOND, `${rate} B/s after ${from - began} ms`)
       assert.ok(length > 0 || from === began, 'it has stopped trying')
     }
@@ -324,6 +345,10 @@ export class History {
   #settle(): void {
     this.pass(MINUTE_MS + this.#random.int(0, 5_000))
     assert.ok(this.daemon.links.size > 0, 'it has no link a minute after the fault')
+  }
+
+  #drawNetwork(): number {
+    return this.setting.addresses > 1 ? this.#random.int(0, 1) : 0
   }
 
   #linkedPeers(): ModelPeer[] {

@@ -20,6 +20,8 @@ export const HANDSHAKE_ROUND_TRIPS = 6
 /** As `FailureDetector` does for the default map, so that gossip can go around a link. */
 const PROBE_AFTER_PUBLISH_MS = 3_000
 const LEAF_CANDIDATES = 4
+/** As `happyEyeballs` does. */
+const [NEXT_ADDRESS_MS, NEXT_AFTER_ANSWER_MS] = [250, 2_000]
 const SILENT = pino({ level: 'silent' })
 
 export interface ModelOptions {
@@ -43,6 +45,7 @@ export class ModelDaemon {
   readonly beyondReach = new Set<string>()
   /** Those of its containers. */
   otherAddresses: string[] = []
+  /** Those to an address that leads to its peer. */
   probes = 0
   /** Those that the policy asks for. */
   pings = 0
@@ -57,6 +60,7 @@ export class ModelDaemon {
   readonly #targets: MemberTargets | LeafTargets
   readonly #policy: DialPolicy
   readonly #cancel = new Map<Dial, () => void>()
+  readonly #book: ReadonlyMap<string, BookEntry>
   readonly #met = new Set<string>()
   #wroteAt = -Infinity
   #peersWroteAt = -Infinity
@@ -66,7 +70,10 @@ export class ModelDaemon {
   constructor(options: ModelOptions) {
     const { clock, random, peers, tuning } = options
     this.#options = options
-    this.#byAddress = new Map(peers.map((peer) => [peer.address, peer]))
+    this.#byAddress = new Map(peers.flatMap((peer) => peer.addresses.map((one) => [one, peer])))
+    this.#book = new Map(
+      peers.map(({ id, addresses }) => [id, { peer: id, addresses, lastSeen: 0 }]),
+    )
     this.line = new ModelLine(clock, random)
     this.#targets = this.#createTargets()
     this.#policy = new DialPolicy(this.#targets, tuning, { now: () => clock.now })
@@ -92,17 +99,15 @@ export class ModelDaemon {
           ...shuffled(peers, shared.random)
             .filter(({ id }) => !this.links.has(id))
             .slice(0, LEAF_CANDIDATES)
-            .map(({ address, id }) => [`${address}/p2p/${id}`]),
-          [peers[0]!.address],
+            .map(({ addresses, id }) => addresses.map((address) => `${address}/p2p/${id}`)),
+          [peers[0]!.addresses[0]!],
         ],
         uplink: () => (this.links.size > 0 ? { isImpaired: false } : undefined),
         searchFailed: () => undefined,
       })
     }
-    const book = new Map<string, BookEntry>(
-      peers.map(({ id, address }) => [id, { peer: id, addresses: [address], lastSeen: 0 }]),
-    )
-    return new MemberTargets([peers[0]!.address], {
+    const book = this.#book
+    return new MemberTargets([peers[0]!.addresses[0]!], {
       ...shared,
       self: 'self',
       linked: () => new Set(this.links.keys()),
@@ -145,7 +150,10 @@ export class ModelDaemon {
     this.links.delete(id)
     const isStable = this.#options.clock.now - link.sample.upAt >= LINK_STABLE_MS
     if (this.#targets instanceof MemberTargets) this.#targets.linkDown(id, isStable)
-    else this.#targets.onUplinkChanged(isStable, `${link.peer.address}/p2p/${id}`)
+    else {
+      const lost = this.#book.get(id)!.addresses.map((address) => `${address}/p2p/${id}`)
+      this.#targets.onUplinkChanged(isStable, lost)
+    }
   }
 
   #stepSoon(at = this.#options.clock.now): void {
@@ -179,8 +187,10 @@ export class ModelDaemon {
       else this.#cancel.get(action.dial)!()
     } else if ('probe' in action) {
       const { probe } = action
-      this.probes++
-      this.line.connect(this.#byAddress.get(probe.address)!, probe.timeoutMs, (result) => {
+      const { address, timeoutMs } = probe
+      const peer = this.#byAddress.get(address)!
+      if (address === peer.addresses[this.line.network]) this.probes++
+      this.line.connect(peer, address, timeoutMs, (result) => {
         this.#policy.onProbeEnded(probe, result)
         this.#stepSoon()
       })
@@ -199,27 +209,42 @@ export class ModelDaemon {
 
   #dial(dial: Dial): void {
     const { clock, tuning } = this.#options
-    const address = dial.addresses[0]!
-    const peer = this.#byAddress.get(pathOf(address))!
+    const peer = this.#byAddress.get(pathOf(dial.addresses[0]!))!
+    const sockets: (() => void)[] = []
+    let [nextAt, failures] = [Infinity, 0]
     const end = (outcome: DialOutcome): void => {
       if (!this.#cancel.delete(dial)) return
+      for (const close of sockets) close()
       if (outcome !== 'cancelled' && 'peer' in outcome) this.adopt(peer)
       this.#policy.onDialEnded(dial, outcome)
       this.#stepSoon()
     }
     const fail = (reason: string): void => end({ reason, otherPeers: [] })
-    const close = this.line.connect(peer, tuning.connectTimeoutMs, (result) => {
-      if (result !== 'answered') return fail(result)
-      this.#policy.onDialConnected(dial, address)
-      this.#handshake(peer, (isAccepted) =>
-        isAccepted && this.#wants(peer) ? end({ peer: peer.id }) : fail('refused'),
-      )
-    })
+    const onFailure = (reason: string): void => {
+      if (++failures === dial.addresses.length) fail(reason)
+      else tryNext()
+    }
+    const tryNextAfter = (ms: number): void => {
+      const at = (nextAt = clock.now + ms)
+      clock.schedule(ms, () => nextAt === at && tryNext())
+    }
+    const tryNext = (): void => {
+      const address = dial.addresses[sockets.length]
+      if (address === undefined || !this.#cancel.has(dial)) return
+      tryNextAfter(NEXT_ADDRESS_MS)
+      const close = this.line.connect(peer, pathOf(address), tuning.connectTimeoutMs, (result) => {
+        if (result !== 'answered') return onFailure(result)
+        tryNextAfter(NEXT_AFTER_ANSWER_MS)
+        this.#policy.onDialConnected(dial, address)
+        this.#handshake(peer, (isAccepted) =>
+          isAccepted && this.#wants(peer) ? end({ peer: peer.id }) : onFailure('refused'),
+        )
+      })
+      sockets.push(close)
+    }
+    this.#cancel.set(dial, () => end('cancelled'))
+    tryNext()
     clock.schedule(tuning.dialTimeoutMs, () => fail('timed out'))
-    this.#cancel.set(dial, () => {
-      close()
-      end('cancelled')
-    })
   }
 
   /** If the path fails meanwhile, it never ends. */
@@ -248,6 +273,8 @@ export class ModelDaemon {
       for (const other of this.links.values()) this.endLinkWith(other.peer)
     this.#met.add(peer.id)
     const link = new ModelLink(this.line, peer)
+    const entry = this.#book.get(peer.id)!
+    entry.addresses = [...new Set([link.sample.address!, ...entry.addresses])]
     this.links.set(peer.id, link)
     advance(this.delivered, peer, this.#wroteAt)
     advance(this.heard, peer, this.#peersWroteAt)

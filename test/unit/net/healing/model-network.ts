@@ -15,7 +15,8 @@ const SEGMENT_BYTES = 1_400
 
 export class ModelPeer {
   readonly id: string
-  readonly address: string
+  /** Each works from one network. */
+  readonly addresses: string[]
   /** `stalled`: only its kernel answers. `refusing`: it ends each handshake. */
   process: 'running' | 'stopped' | 'stalled' | 'refusing' = 'running'
   /** Packets to it vanish; `one-way` leaves those from it. */
@@ -24,9 +25,12 @@ export class ModelPeer {
   handshakeMs = 10
   busyUntil = 0
 
-  constructor(number: number) {
+  constructor(number: number, networks = 1) {
     this.id = peerId(number)
-    this.address = `/ip4/10.0.${number >> 8}.${number & 255}/tcp/4001`
+    this.addresses = Array.from(
+      { length: networks },
+      (_, network) => `/ip4/10.${network}.${number >> 8}.${number & 255}/tcp/4001`,
+    )
   }
 }
 
@@ -36,6 +40,8 @@ export class ModelLine {
   readonly #random: Seeded
   /** Undefined while its cable is out. */
   address: string | undefined = '10.9.0.1'
+  /** Which of the addresses of each peer it can reach. */
+  network = 0
   /** When its kernel has found the router again (ARP). SYNs wait for that, and old segments are lost. */
   resolvedAt = -Infinity
   roundTripMs = 1
@@ -61,7 +67,12 @@ export class ModelLine {
   }
 
   /** Returns the function that closes the socket. */
-  connect(peer: ModelPeer, timeoutMs: number, done: (result: ProbeResult) => void): () => void {
+  connect(
+    peer: ModelPeer,
+    address: string,
+    timeoutMs: number,
+    done: (result: ProbeResult) => void,
+  ): () => void {
     let isOpen = true
     const end = (result: ProbeResult): void => {
       if (isOpen) done(result)
@@ -73,7 +84,8 @@ export class ModelLine {
         if (!isOpen) return
         this.syns.push(this.clock.now)
         const fullMs = this.isFifo ? this.queueMs + this.downloadQueueMs : 0
-        if (!this.passes(peer.cut !== 'none') || !this.passes(false)) return
+        const isCut = peer.cut !== 'none' || address !== peer.addresses[this.network]
+        if (!this.passes(isCut) || !this.passes(false)) return
         if (fullMs > 0 && this.#random.chance(0.5)) return
         const result = peer.process === 'stopped' ? 'refused' : 'answered'
         const queueMs = fullMs > 0 ? this.#random.int(0, fullMs) : 0
@@ -146,7 +158,7 @@ export class ModelLink {
     this.sample = {
       peer: peer.id,
       upAt: clock.now,
-      address: peer.address,
+      address: peer.addresses[line.network],
       localAddress,
       receivedBytes: 0,
       receivedAt: clock.now,
