@@ -34,6 +34,8 @@ const PROBE_INTERVAL_SHARE = 1 / 1_200
 const SHUTDOWN_MS = 1_000
 /** A link has this long, and a round trip, to answer by itself when its path returns. */
 const REPLACE_GRACE_MS = 50
+/** What a new link takes. TCP waits about as long again as a link has been silent, so a shorter silence is left to it. */
+const DIAL_ROUND_TRIPS = 8
 /** A metered daemon probes only for this long after a change of its own network. A route may follow its address by seconds. */
 const METERED_PROBING_MS = 5_000
 /** The machine has slept if two looks at its network are further apart, and the process was not busy meanwhile. */
@@ -354,7 +356,9 @@ export class DialPolicy {
     if (watch?.stall !== undefined) {
       // The probe may have waited for ARP, and the round trip of the link may include the outage.
       const roundTripMs = Math.min(now - beganAt, watch.sample.roundTripMs)
-      if (wasDown) watch.stall.replaceAt = now + REPLACE_GRACE_MS + roundTripMs
+      const { unansweredSince = now } = watch.sample
+      const paysOffAt = unansweredSince - watch.sleptMs + DIAL_ROUND_TRIPS * roundTripMs
+      if (wasDown) watch.stall.replaceAt = Math.max(now + REPLACE_GRACE_MS + roundTripMs, paysOffAt)
       return
     }
     // While the budget rations dials, the first answer of a path must release its dial.

@@ -216,6 +216,11 @@ describe('the dial policy on a model network', function () {
     history.assertHeals(MINUTE_MS, peers)
   })
 
+  it('keeps a link with a round trip of 3 s whose ping is lost twice, and then its answer', () => {
+    const setting = { role: 'member', profile: 'wan', peers: 40, roundTripMs: 3_000 } as const
+    History.begin(330_079, { ...setting, addresses: 1 }).run()
+  })
+
   it('spends less than a probe a minute on a member that has been gone for a day', () => {
     const history = History.begin(SEED, {
       ...NEAR,
