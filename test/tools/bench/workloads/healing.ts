@@ -149,6 +149,13 @@ async function inWindows(roaming: RoamingDevice, outages: readonly number[]): Pr
   return seconds
 }
 
+/** Between two networks, in each of which the hub has one address. */
+function commuting(): Pick<DeviceCase, 'goal' | 'measure' | 'hasTwoNetworks'> {
+  let moves = 0
+  const measure = afterEach((roaming) => roaming.leaveNetwork(++moves % 2 ? 'second' : 'first'))
+  return { goal: '≤ 1', measure, hasTwoNetworks: true }
+}
+
 const DROPS = { goal: '≤ 2', measure: afterEach((roaming) => roaming.dropPackets()) }
 const CABLE = { goal: '≤ 1', measure: afterEach((roaming) => roaming.pullCable()) }
 const MOVE = { goal: '≤ 1', measure: afterEach((roaming) => roaming.leaveNetwork()) }
@@ -165,6 +172,7 @@ const DEVICE_CASES: DeviceCase[] = [
   { name: 'a member, new address', role: 'member', profile: 'default', ...MOVE },
   { name: 'a spoke, new address', ...WAN_SPOKE, ...MOVE },
   { name: 'a leaf, new address', ...LEAF, ...MOVE },
+  { name: 'a spoke, hub at its other address', ...WAN_SPOKE, ...commuting() },
   { name: 'a leaf, woken up', ...LEAF, ...WAKE },
   { name: 'a spoke, woken up', ...WAN_SPOKE, ...WAKE },
   { name: 'a leaf, hub restarted', ...LEAF, goal: '≤ 2', measure: afterRestart },
