@@ -11,7 +11,7 @@
 import type { PeerId } from '../transport.ts'
 import { LinkWatch, SILENCE_MS } from './link-watch.ts'
 import type { LinkSample } from './link-watch.ts'
-import { Paths } from './paths.ts'
+import { Paths, SYN_RETRY_MS } from './paths.ts'
 import type { PathInterest, Probe, ProbeResult } from './paths.ts'
 import { isFailure, pathOf } from './targets.ts'
 import type {
@@ -351,7 +351,9 @@ export class DialPolicy {
   #onAnswer({ address, beganAt }: Probe): void {
     const now = this.#now()
     const wasDown = this.#paths.stateOf(address) === 'down'
-    const isFirst = this.#paths.onAnswer(address, now)
+    this.#paths.onAnswer(address, now)
+    // The budget is for a network that does not work.
+    this.#synsDrainedAt = -Infinity
     const watch = [...this.#links.values()].find(({ sample }) => sample.address === address)
     if (watch?.stall !== undefined) {
       // The probe may have waited for ARP, and the round trip of the link may include the outage.
@@ -361,10 +363,8 @@ export class DialPolicy {
       if (wasDown) watch.stall.replaceAt = Math.max(now + REPLACE_GRACE_MS + roundTripMs, paysOffAt)
       return
     }
-    // While the budget rations dials, the first answer of a path must release its dial.
-    if (!wasDown && !(isFirst && this.#synsDrainedAt > now)) return
     const missing = this.#missing.find((one) => one.address === address)
-    if (missing !== undefined) this.#dialAtOnce(missing)
+    if (wasDown && missing !== undefined) this.#dialAtOnce(missing)
   }
 
   /** A dial from the time of the outage waits for the kernel's next SYN, so a new one takes its place. */
@@ -374,7 +374,7 @@ export class DialPolicy {
     if (dial !== undefined && state !== undefined) {
       // On a new network the first dial and the first probe leave together.
       const isFresh =
-        state.beganAt >= this.#returnedAt && this.#now() < this.#returnedAt + BUSY_STEP_MS
+        state.beganAt >= this.#returnedAt && this.#now() < this.#returnedAt + SYN_RETRY_MS
       if ((isFresh && state.paths.includes(missing.address)) || this.#isAnswered(state)) return
       this.onDialEnded(dial, 'cancelled')
       this.#actions.push({ type: 'cancel', dial })

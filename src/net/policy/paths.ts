@@ -9,7 +9,7 @@
 /** Three SYNs a second: 222 B/s with IPv4, and 282 with IPv6. */
 const MS_PER_SYN = 1_000 / 3
 /** The kernel repeats a SYN after this time at the earliest. */
-const SYN_RETRY_MS = 1_000
+export const SYN_RETRY_MS = 1_000
 /** Ends before the kernel's first retry. */
 const PROBE_TIMEOUT_MS = 900
 /** While the round trip is unknown, one probe in so many waits long enough for any. */
@@ -97,15 +97,12 @@ export class Paths {
     if (path?.state === 'up') path.state = 'unknown'
   }
 
-  /** Returns whether it is the first answer of the path. */
-  onAnswer(address: string, now: number): boolean {
+  onAnswer(address: string, now: number): void {
     const path = this.#paths.get(address)
-    if (path === undefined) return false
-    const isFirst = path.answeredAt === -Infinity
+    if (path === undefined) return
     // The other paths have probably returned, too.
     this.#nextProbeAt = -Infinity
     Object.assign(path, { state: 'up', answeredAt: now, isRefused: false })
-    return isFirst
   }
 
   onNoAnswer({ address, beganAt }: Probe, isRefused: boolean): void {

@@ -55,6 +55,15 @@ describe('the probes of paths', () => {
     assert.equal(paths.stateOf('hub'), 'up')
   })
 
+  it('believe a refusal that follows the answer of a distant peer', () => {
+    const paths = watching({ address: 'hub', roundTripMs: 3_000 })
+    paths.takeProbe(500)
+    const refused = paths.takeProbe(2_500)!
+    paths.onAnswer('hub', 3_500)
+    paths.onNoAnswer(refused, true)
+    assert.equal(paths.stateOf('hub'), 'down')
+  })
+
   it('begin at once on a new network, whatever the budget', () => {
     const paths = watching({ address: 'hub', roundTripMs: 3_000 })
     paths.takeProbe(500)

@@ -7,7 +7,7 @@ import { Seeded } from '../../../harness/seeded.ts'
 import { HOUR_MS, MINUTE_MS } from '../../../harness/stopped-time.ts'
 import { VirtualClock } from '../../../harness/virtual-clock.ts'
 import { History } from './history.ts'
-import { ModelDaemon } from './model-daemon.ts'
+import { HANDSHAKE_ROUND_TRIPS, ModelDaemon } from './model-daemon.ts'
 import { ModelPeer } from './model-network.ts'
 
 const SEEDS = 100 * SCALE
@@ -72,17 +72,70 @@ describe('the dial policy on a model network', function () {
       }
     })
 
-    it(`lets a ${role} notice the quick restart of a hub with many addresses`, () => {
-      const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8 })
-      for (let ms = 1_000; ms <= 8_000; ms += 250) {
-        history.stopPeers(ms)
+    it(`lets a ${role} dial at once if a new address takes the place of its old one`, () => {
+      const setting = { ...NEAR, role, peers: 1, addresses: 2, writers: 'peers' } as const
+      const history = History.begin(SEED, setting)
+      const { daemon, peers } = history
+      for (let count = 0; count < 4; count++) {
+        Object.assign(daemon.line, { address: `10.9.1.${count}`, network: 1 - daemon.line.network })
+        history.pass(200)
+        history.assertHeals(1_100, peers)
         history.pass(MINUTE_MS)
       }
     })
 
-    it(`lets a ${role} back off from hubs with two addresses that refuse it`, () => {
-      const history = History.begin(SEED, { ...NEAR, role, peers: 5, addresses: 2 })
-      for (let count = 0; count < 3; count++) history.refuse()
+    it(`does not let the first probe of a ${role} on a new network cancel its first dial`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1 })
+      const { daemon, peers } = history
+      daemon.upgradeMs = 20
+      const handshakes = (): number => daemon.handshakes.get(peers[0]!)!.length
+      const before = handshakes()
+      for (let count = 0; count < 4; count++) {
+        history.unplug(MINUTE_MS, true)
+        history.pass(MINUTE_MS)
+      }
+      assert.equal(handshakes(), before + 4)
+    })
+
+    for (const roundTripMs of [1, 3_000]) {
+      it(`lets a ${role} notice the quick restart of a hub with many addresses, ${roundTripMs} ms away`, () => {
+        const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8, roundTripMs })
+        for (let ms = 1_000; ms <= 8_000; ms += 250) {
+          history.stopPeers(ms)
+          history.pass(MINUTE_MS)
+        }
+      })
+    }
+
+    it(`lets only its backoff delay a ${role} that a hub with many addresses has refused`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8 })
+      const { daemon, peers } = history
+      peers[0]!.process = 'refusing'
+      daemon.endLinkWith(peers[0]!)
+      history.pass(3_000)
+      peers[0]!.process = 'running'
+      // The dial first waits for the other addresses.
+      history.assertHeals(10_000, peers)
+    })
+
+    it(`lets a ${role} probe only the address of its link, in one outage after another`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 3, addresses: 8 })
+      for (let ms = 15_000; ms < 20_000; ms += 1_000) {
+        history.outage(ms)
+        history.pass(MINUTE_MS)
+      }
+    })
+
+    it(`counts the sleep of a ${role} as silence of its distant link`, () => {
+      const setting = { ...NEAR, role, peers: 1, roundTripMs: 500, writers: 'peers' } as const
+      const history = History.begin(SEED, setting)
+      const wakesAt = history.clock.now + 12_000
+      history.suspend(12_000)
+      const [link] = history.daemon.links.values()
+      // A ping, a probe, and the new link.
+      const mostMs = 500 + (4 + 1 + HANDSHAKE_ROUND_TRIPS) * setting.roundTripMs
+      const tookMs = (link?.sample.upAt ?? Infinity) - wakesAt
+      assert.ok(tookMs > 0 && tookMs <= mostMs, `${tookMs} ms`)
     })
 
     it(`sends nothing new from a ${role} that is idle`, () => {

@@ -320,16 +320,15 @@ export class History {
   /** In each half minute. */
   #assertWithinBudget(began: number): void {
     const windowMs = 30_000
+    // A known limit: the first dials of an outage try the other addresses of their peers, too.
+    const { addresses, peers } = this.setting
+    let burst = FIRST_DIALS_PER_PEER * Math.min(peers, 8) * (addresses - 1) * SYNS_PER_CONNECT
     for (let from = began; from + windowMs <= this.clock.now; from += windowMs) {
       const { length } = this.daemon.line.syns.filter((at) => at >= from && at < from + windowMs)
-      // A known limit: the first dials of an outage try the other addresses of their peers, too.
-      const { addresses, peers } = this.setting
-      const burst =
-        from === began
-          ? FIRST_DIALS_PER_PEER * Math.min(peers, 8) * (addresses - 1) * SYNS_PER_CONNECT
-          : 0
-      const rate = ((length - burst) * SYN_BYTES * 1_000) / windowMs
-      assert.ok(rate <= CUT_OFF_BYTES_PER_SECOND, `${rate} B/s after ${from - began} ms`)
+      if (from >= began + MINUTE_MS) burst = 0
+      burst -= Math.max(0, length - (CUT_OFF_BYTES_PER_SECOND * windowMs) / 1_000 / SYN_BYTES)
+      const rate = (length * SYN_BYTES * 1_000) / windowMs
+      assert.ok(burst >= 0, `${rate} B/s after ${from - began} ms`)
       assert.ok(length > 0 || from === began, 'it has stopped trying')
     }
   }

@@ -51,6 +51,8 @@ export class ModelDaemon {
   pings = 0
   /** How far the wall clock is ahead of the monotonic one. */
   sleptMs = 0
+  /** The policy learns this much later that a dial has connected, as of a WebSocket. */
+  upgradeMs = 0
   /** The CPU time of its process. */
   cpuMs = 0
   /** It neither writes nor decides anything. Its monotonic clock runs on, as on some systems. */
@@ -235,7 +237,7 @@ export class ModelDaemon {
       const close = this.line.connect(peer, pathOf(address), tuning.connectTimeoutMs, (result) => {
         if (result !== 'answered') return onFailure(result)
         tryNextAfter(NEXT_AFTER_ANSWER_MS)
-        this.#policy.onDialConnected(dial, address)
+        clock.schedule(this.upgradeMs, () => this.#policy.onDialConnected(dial, address))
         this.#handshake(peer, (isAccepted) =>
           isAccepted && this.#wants(peer) ? end({ peer: peer.id }) : onFailure('refused'),
         )
