@@ -90,6 +90,13 @@ export interface Reached {
   address: string
 }
 
+export interface DialProgress {
+  /** Something has accepted a socket at this address. */
+  connected: (address: string) => void
+  /** The dial may go on at other addresses. */
+  failed: (address: string) => void
+}
+
 /** The progress event that the upgrader of libp2p emits when a socket is connected. */
 const CONNECTED = 'upgrader:encrypt-outbound-connection'
 
@@ -106,20 +113,22 @@ export function dialAny(
   addresses: readonly string[],
   signal: AbortSignal,
   resolve = resolveName,
-  onConnected?: (address: string) => void,
+  progress?: DialProgress,
 ): Promise<Reached> {
   const toAddress: Attempt<Reached> = async (address, until, answered) => {
     const to: Attempt<Connection> = (host, own, connected) => {
       const onProgress = ({ type }: { type: string }): void => {
         if (type !== CONNECTED) return
         connected()
-        onConnected?.(address)
+        progress?.connected(address)
       }
       return dial(multiaddr(address), { signal: own, onProgress, host })
     }
     // A WebSocket may go through a proxy, which resolves the name.
     const hosts = isWebSocket(address) ? [hostOf(address)] : await resolveHosts(address, resolve)
-    return { address, connection: await happyEyeballs(hosts, to, until, answered) }
+    const connection = happyEyeballs(hosts, to, until, answered)
+    connection.catch(() => progress?.failed(address))
+    return { address, connection: await connection }
   }
   return happyEyeballs(addresses, toAddress, signal)
 }

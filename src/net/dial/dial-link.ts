@@ -56,7 +56,7 @@ async function connect(
     addresses,
     signal,
     resolveName,
-    control?.connected,
+    control,
   ).finally(clear)
   book.markSeen(connection.remotePeer.toString(), [addressWithoutPeerId(address)])
   return connection

@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
 import { classifyDialError, mismatchedPeerIdsOf } from '../connect/connect-errors.ts'
+import type { DialProgress } from '../connect/happy-eyeballs.ts'
 import type { LinkProgress } from '../link/link.ts'
 import { DialPolicy } from '../policy/dial-policy.ts'
 import type { Action, PolicyTuning } from '../policy/dial-policy.ts'
@@ -29,11 +30,9 @@ export interface WatchedLink {
   abort(error: Error): void
 }
 
-export interface DialControl {
+export interface DialControl extends DialProgress {
   /** The dial is no longer wanted. That is no failure. */
   cancelled: AbortSignal
-  /** Call it when something has accepted a socket at one of the addresses. */
-  connected: (address: string) => void
 }
 
 export interface DiallerHost {
@@ -167,13 +166,14 @@ export class Dialler {
     const cancel = new AbortController()
     this.#dials.set(dial, cancel)
     const connected = (address: string): void => this.#policy.onDialConnected(dial, address)
+    const failed = (address: string): void => this.#policy.onDialFailedAt(dial, address)
     const end = (outcome: DialOutcome): void => {
       this.#dials.delete(dial)
       if (this.#state === 'stopped') return
       this.#policy.onDialEnded(dial, outcome)
       this.#stepSoon()
     }
-    this.#host.dial(dial.addresses, { cancelled: cancel.signal, connected }).then(
+    this.#host.dial(dial.addresses, { cancelled: cancel.signal, connected, failed }).then(
       (peer) => end({ peer }),
       (error: unknown) =>
         end({ reason: classifyDialError(error).reason, otherPeers: mismatchedPeerIdsOf(error) }),

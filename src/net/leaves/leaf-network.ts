@@ -28,7 +28,7 @@ import type { DialControl, WatchedLink } from '../dial/dialler.ts'
 import { socketOf } from '../libp2p/patches/sockets.ts'
 import { LeafTargets } from '../policy/leaf-targets.ts'
 import { shuffled } from '../policy/neighbourhood.ts'
-import { LINK_STABLE_MS } from '../policy/targets.ts'
+import { BLIP_MS, LINK_STABLE_MS } from '../policy/targets.ts'
 import { CHECKS_PER_SILENCE } from '../failure-detection/keep-alive.ts'
 import { rawTransport } from '../libp2p/raw-transport.ts'
 import type { RawTransport } from '../libp2p/raw-transport.ts'
@@ -118,8 +118,8 @@ class Libp2pLeafNetwork implements LeafNetwork {
   #node: Libp2p<{ rawTransport: RawTransport }> | undefined
   #current: Uplink | undefined
   #failure: string | undefined
-  /** Once for each time without a member. */
-  #hasWarned = false
+  /** Monotonic. It warns once for each time without a member. */
+  #warnsFrom = -Infinity
   /** Why each candidate of the current search has failed. */
   readonly #failures = new Map<string, string>()
   readonly #targets: LeafTargets
@@ -265,8 +265,9 @@ class Libp2pLeafNetwork implements LeafNetwork {
     this.#failures.clear()
     if (this.#current !== undefined) return
     const failure = failures.sort().join(' ') || 'no address of a member is known.'
-    this.#options.log[this.#hasWarned ? 'debug' : 'warn']({ failure }, 'no member is reached')
-    this.#hasWarned = true
+    const warns = performance.now() >= this.#warnsFrom
+    this.#options.log[warns ? 'warn' : 'debug']({ failure }, 'no member is reached')
+    if (warns) this.#warnsFrom = Infinity
     this.#failure = failure
   }
 
@@ -291,16 +292,16 @@ class Libp2pLeafNetwork implements LeafNetwork {
   }
 
   /** Resolves when the member has sent its status. The link has no channel until it is adopted. */
-  async #connect(addresses: string[], { cancelled, connected }: DialControl): Promise<Uplink> {
+  async #connect(addresses: string[], control: DialControl): Promise<Uplink> {
     const { roster } = this.#options
     const { signal, clear } = timeoutSignal(
       this.#tuning.dialTimeoutMs,
       this.#closing.signal,
-      cancelled,
+      control.cancelled,
     )
     try {
       const { dial } = this.#node!.services.rawTransport
-      const { connection } = await dialAny(dial, addresses, signal, resolveName, connected)
+      const { connection } = await dialAny(dial, addresses, signal, resolveName, control)
       const stream = this.#streams.get(connection.remotePeer)!
       const peer = connection.remotePeer.toString()
       signal.addEventListener('abort', () => stream.abort(signal.reason as Error))
@@ -382,7 +383,6 @@ class Libp2pLeafNetwork implements LeafNetwork {
   #switchUplink(found: Uplink): void {
     this.#current?.link.end('this leaf moves to another member')
     this.#current = found
-    this.#hasWarned = false
     this.#failures.clear()
     const { peer, address } = found.link.neighbour
     this.#options.log.info({ peer, address }, 'member connected')
@@ -392,6 +392,8 @@ class Libp2pLeafNetwork implements LeafNetwork {
 
   #onUplinkLost(uplink: Uplink, reason: string): void {
     this.#current = undefined
+    this.#warnsFrom = performance.now() + (isStable(uplink) ? BLIP_MS : 0)
+    this.#failures.clear()
     this.#failure = `the link to its member has ended: ${reason}`
     this.#options.log.info({ peer: uplink.link.peer, reason }, 'member disconnected')
     const { peer, address } = uplink.watched

@@ -28,6 +28,8 @@ const CHECKED_LINKS_MAX = 4
 const PROBE_INTERVAL_MS = 500
 /** For a peer that another path reaches, or that never had a link. A daemon that is cut off spends its whole budget. */
 const UNNEEDED_PROBE_INTERVAL_MS = 5_000
+/** The links that one outage breaks all end within this time. */
+const ONE_OUTAGE_MS = 60_000
 /** While other links work, the interval is at least this share of the outage: 500 ms after ten minutes, 72 s after a day. */
 const PROBE_INTERVAL_SHARE = 1 / 1_200
 /** A peer that shuts down closes its port within this time after its links. */
@@ -77,7 +79,7 @@ interface DialState {
   beganAt: number
   paths: string[]
   /** Those on which something has accepted its socket. */
-  connected: Set<string>
+  connected: Map<string, 'open' | 'failed'>
 }
 
 export class DialPolicy {
@@ -94,7 +96,11 @@ export class DialPolicy {
   #actions: Action[] = []
   /** With the address that is probed. */
   #missing: MissingPeer[] = []
+  /** While it is cut off: the peer that matters most, at each of its other addresses. */
+  #alternatives: MissingPeer[] = []
   #isCutOff = true
+  /** When a link was last stalled or lost. */
+  #failedAt = -Infinity
   #dialsDueAt = -Infinity
   #missingDueAt = -Infinity
   /** The last message on any link. The budget of dials goes by this, because `#isCutOff` can be late. */
@@ -155,11 +161,8 @@ export class DialPolicy {
   }
 
   onProbeEnded(probe: Probe, result: ProbeResult): void {
-    if (result === 'answered') return this.#onAnswer(probe)
-    this.#paths.onNoAnswer(probe, result === 'refused')
-    // The process that accepted a dial has gone, although the dial may go on at other addresses.
-    if (result === 'refused')
-      for (const { connected } of this.#dials.values()) connected.delete(probe.address)
+    if (result === 'answered') this.#onAnswer(probe)
+    else this.#paths.onNoAnswer(probe, result === 'refused')
   }
 
   /** The kernel has repeated a segment of this link several times in vain. */
@@ -171,7 +174,12 @@ export class DialPolicy {
 
   /** Something has accepted the socket of a dial. */
   onDialConnected(dial: Dial, address: string): void {
-    this.#dials.get(dial)?.connected.add(pathOf(address))
+    this.#dials.get(dial)?.connected.set(pathOf(address), 'open')
+  }
+
+  onDialFailedAt(dial: Dial, address: string): void {
+    const connected = this.#dials.get(dial)?.connected
+    if (connected?.has(pathOf(address)) === true) connected.set(pathOf(address), 'failed')
   }
 
   /** Does nothing for a dial that was cancelled. */
@@ -180,7 +188,7 @@ export class DialPolicy {
     if (state === undefined) return
     this.#dials.delete(dial)
     // After an answer the backoff applies, and after silence the budget.
-    if (isFailure(outcome) && !this.#isAnswered(state)) {
+    if (isFailure(outcome) && this.#answersTo(state).length === 0) {
       const silent = state.paths.filter((path) => !state.connected.has(path))
       for (const address of silent) this.#paths.doubt(address)
       const now = this.#now()
@@ -219,6 +227,7 @@ export class DialPolicy {
       this.#links.delete(peer)
       const { address, roundTripMs } = sample
       this.#losses.set(peer, { address, roundTripMs, at: now })
+      this.#failedAt = now
       // A peer that has given up on a machine that was away resets its first packet.
       const wasAway = hasMoved || now < this.#returnedAt + SLEEP_MS
       if (wasAway || (stall !== undefined && stall.replaceAt < Infinity)) this.#replaced.add(peer)
@@ -229,6 +238,7 @@ export class DialPolicy {
       if (!this.#links.has(link.peer)) this.#missingDueAt = -Infinity
       this.#links.set(link.peer, watch)
       watch.update(link, this.#writes, now)
+      if (watch.stall?.wasDown === true) this.#failedAt = now
       if (link.receivedAt > this.#heardAt) this.#synsDrainedAt = -Infinity
       this.#heardAt = Math.max(this.#heardAt, link.receivedAt)
     }
@@ -250,6 +260,10 @@ export class DialPolicy {
       for (const one of this.#missingPeers(true))
         if (this.#replaced.delete(one.peer ?? '')) this.#dialAtOnce(one)
     this.#replaced.clear()
+    const first = this.#isCutOff ? this.#firstMissing : undefined
+    const others = new Set(first?.addresses().map(pathOf))
+    others.delete(first?.address ?? '')
+    this.#alternatives = Array.from(others, (address) => ({ ...first!, address, isNeeded: false }))
     const peers = new Set(this.#missing.map(({ peer }) => peer))
     for (const peer of this.#losses.keys()) if (!peers.has(peer)) this.#losses.delete(peer)
   }
@@ -261,11 +275,20 @@ export class DialPolicy {
     }))
   }
 
-  /** From another network a peer may be reachable only at an address that no probe goes to, so one is dialled, too. */
+  get #firstMissing(): MissingPeer | undefined {
+    return this.#missing.find((one) => this.#isJustLost(one)) ?? this.#missing[0]
+  }
+
+  /** A peer that was missing before the latest outage is probably gone, and must not slow down the probes of the others. */
+  #isJustLost({ peer = '', isNeeded }: MissingPeer): boolean {
+    return isNeeded && (this.#losses.get(peer)?.at ?? -Infinity) >= this.#failedAt - ONE_OUTAGE_MS
+  }
+
+  /** From another network a peer may be reachable only at another address, which a dial finds sooner than probes do. */
   #tryNetwork(): void {
     this.#hasJustReturned = false
     for (const watch of this.#links.values()) this.#ping(watch)
-    const first = this.#missing.find(({ isNeeded }) => isNeeded) ?? this.#missing[0]
+    const first = this.#firstMissing
     if (first !== undefined && this.#links.size === 0) this.#dialAtOnce(first)
   }
 
@@ -278,13 +301,16 @@ export class DialPolicy {
       const intervalMs = isQuiet ? Infinity : PROBE_INTERVAL_MS
       interests.push({ address, roundTripMs, intervalMs, isUrgent: true, trustedFrom: -Infinity })
     }
-    for (const { peer = '', address, isNeeded } of this.#missing) {
+    const first = this.#isCutOff ? this.#firstMissing : undefined
+    for (const one of [...this.#missing, ...this.#alternatives]) {
+      const { peer = '', address, isNeeded } = one
       const { at = this.#startedAt, roundTripMs } = this.#losses.get(peer) ?? {}
       const baseMs = isNeeded ? PROBE_INTERVAL_MS : UNNEEDED_PROBE_INTERVAL_MS
       const onlineMs = Math.max(baseMs, (now - at) * PROBE_INTERVAL_SHARE)
       const intervalMs = isQuiet ? Infinity : this.#isCutOff ? PROBE_INTERVAL_MS : onlineMs
-      const trustedFrom = isNeeded ? at + SHUTDOWN_MS : -Infinity
-      interests.push({ address, roundTripMs, intervalMs, isUrgent: isNeeded, trustedFrom })
+      const trustedFrom = isNeeded || this.#isCutOff ? this.#failedAt + SHUTDOWN_MS : -Infinity
+      const isUrgent = (one === first && one.isPreferred) || this.#isJustLost(one)
+      interests.push({ address, roundTripMs, intervalMs, isUrgent, trustedFrom })
     }
     this.#paths.watch(interests, now)
   }
@@ -363,7 +389,7 @@ export class DialPolicy {
       if (wasDown) watch.stall.replaceAt = Math.max(now + REPLACE_GRACE_MS + roundTripMs, paysOffAt)
       return
     }
-    const missing = this.#missing.find((one) => one.address === address)
+    const missing = [...this.#missing, ...this.#alternatives].find((one) => one.address === address)
     if (wasDown && missing !== undefined) this.#dialAtOnce(missing)
   }
 
@@ -375,16 +401,17 @@ export class DialPolicy {
       // On a new network the first dial and the first probe leave together.
       const isFresh =
         state.beganAt >= this.#returnedAt && this.#now() < this.#returnedAt + SYN_RETRY_MS
-      if ((isFresh && state.paths.includes(missing.address)) || this.#isAnswered(state)) return
+      if (isFresh && state.paths.includes(missing.address)) return
+      if ([state.connected.get(missing.address), ...this.#answersTo(state)].includes('open')) return
       this.onDialEnded(dial, 'cancelled')
       this.#actions.push({ type: 'cancel', dial })
     }
     this.#begin(missing.dialNow(missing.address))
   }
 
-  /** Only at an address that is probed. Another may lead to another machine, as that of a container does. */
-  #isAnswered({ connected }: DialState): boolean {
-    return this.#missing.some(({ address }) => connected.has(address))
+  /** Only the first address of a peer counts. Another may lead to another machine, as that of a container does. */
+  #answersTo({ connected }: DialState): ('open' | 'failed')[] {
+    return this.#missing.flatMap(({ address }) => connected.get(address) ?? [])
   }
 
   /** Returns when the next ones are due. */
@@ -408,7 +435,7 @@ export class DialPolicy {
 
   #begin(dial: Dial): void {
     const paths = dial.addresses.map(pathOf)
-    this.#dials.set(dial, { beganAt: this.#now(), paths, connected: new Set() })
+    this.#dials.set(dial, { beganAt: this.#now(), paths, connected: new Map() })
     this.#actions.push({ type: 'dial', dial })
   }
 }

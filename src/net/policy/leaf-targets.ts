@@ -48,6 +48,8 @@ export class LeafTargets implements Targets {
   onUplinkChanged(wasStable: boolean, lost?: string[]): void {
     if (wasStable) this.#searches = 0
     this.#lost = lost
+    // A search that began beside the link has left its member out.
+    if (lost !== undefined) this.#untried?.unshift(lost)
     if (this.#untried === undefined) this.#scheduleSearch()
     this.#deps.changed()
   }
@@ -77,20 +79,20 @@ export class LeafTargets implements Targets {
   missingPeers(isCutOff: boolean): MissingPeer[] {
     if (!isCutOff) return []
     const all = [...(this.#lost === undefined ? [] : [this.#lost]), ...this.#candidates]
-    return all.flatMap((addresses) =>
-      addresses.map((address) => ({
-        peer: address.split('/p2p/')[1],
-        address: pathOf(address),
-        isNeeded: addresses === this.#lost,
-        dialInProgress: () => this.#dial,
-        dialNow: (answered) => {
-          this.#searches = 0
-          this.#untried ??= []
-          const isAnswered = (one: string): number => Number(pathOf(one) === answered)
-          return this.#begin(addresses.toSorted((a, b) => isAnswered(b) - isAnswered(a)))
-        },
-      })),
-    )
+    return all.map((addresses) => ({
+      peer: addresses[0]!.split('/p2p/')[1],
+      address: pathOf(addresses[0]!),
+      isPreferred: addresses === this.#lost,
+      addresses: () => addresses,
+      isNeeded: addresses === this.#lost,
+      dialInProgress: () => this.#dial,
+      dialNow: (answered) => {
+        this.#searches = 0
+        this.#untried ??= []
+        const isAnswered = (one: string): number => Number(pathOf(one) === answered)
+        return this.#begin(addresses.toSorted((a, b) => isAnswered(b) - isAnswered(a)))
+      },
+    }))
   }
 
   #begin(addresses: string[]): Dial {

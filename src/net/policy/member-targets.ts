@@ -19,7 +19,7 @@ import { shuffled, selectPeersToDial } from './neighbourhood.ts'
 import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
 import { selectForSearch } from './search.ts'
-import { backoffMs, isFailure, pathOf } from './targets.ts'
+import { backoffMs, BLIP_MS, isFailure, pathOf } from './targets.ts'
 import type {
   BackoffTuning,
   Dial,
@@ -54,8 +54,10 @@ const FALLBACK_LINKED_MS = 10 * 60_000
 const SEARCHED_BOOTSTRAP_MAX = 16
 /** For how long two peers that pruned their link do not dial each other, while another path joins them. */
 const PRUNE_BACKOFF_MS = 10 * 60_000
-/** A daemon without a link logs why after this many failures of a peer, so that a quick restart of its hub passes. */
+/** A daemon without a link logs why after this many failures of a peer. */
 const CUT_OFF_FAILURES = 3
+/** One in so many failures of a bootstrap address is logged, which is about the longest backoff. */
+const LOGGED_FAILURE_EVERY = 8
 /** Different reasons that are logged in one outage. */
 const CUT_OFF_REASONS_MAX = 8
 /** The member list and the address book change without an event. */
@@ -71,11 +73,13 @@ interface Target {
   /** The peer that answered there, or that must answer. */
   peer: PeerId | undefined
   failures: number
+  /** Since its last link, and not in a blip. */
+  reportableFailures?: number
   dueAt: number
   dial?: Dial | undefined
 }
 
-type Attempts = Pick<Target, 'bootstrap' | 'failures'>
+type Attempts = Pick<Target, 'bootstrap' | 'failures' | 'reportableFailures'>
 
 export interface MemberTargetsDeps extends Environment {
   self: PeerId
@@ -119,6 +123,7 @@ export class MemberTargets implements Targets {
   readonly #fallback = { rounds: 0, endedAt: Infinity, pauseMs: 0 }
   /** The reasons that were logged since the last link was lost. */
   readonly #cutOffReasons = new Set<string>()
+  #blipEndsAt = -Infinity
   #dialling = 0
 
   constructor(bootstrap: readonly string[], deps: MemberTargetsDeps) {
@@ -158,6 +163,7 @@ export class MemberTargets implements Targets {
   linkDown(peer: PeerId, stable: boolean): void {
     if (this.#deps.book.get(peer) !== undefined) this.#targetFromAddressBook(peer)
     if (stable) {
+      this.#blipEndsAt = this.#deps.now() + BLIP_MS
       this.#cutOffReasons.clear()
       Object.assign(this.#fallback, { rounds: 0, pauseMs: 0 })
       this.#searchSoon()
@@ -276,6 +282,8 @@ export class MemberTargets implements Targets {
       missing.set(name, {
         peer,
         address: pathOf(address),
+        isPreferred: bootstrap !== undefined || book.hasMet(name),
+        addresses: () => this.#addressesOfPeer(name),
         isNeeded: isProven && !hasPath,
         dialInProgress: () => target.dial ?? this.#byPeer.get(name)?.dial,
         dialNow: (answered) => {
@@ -483,6 +491,7 @@ export class MemberTargets implements Targets {
       } else if (outcome !== 'cancelled') {
         target.peer = outcome.peer
         target.hasAnswered = true
+        target.reportableFailures = 0
       }
       target.dial = undefined
       release()
@@ -528,15 +537,19 @@ export class MemberTargets implements Targets {
    * The first failure of a bootstrap address is logged, and then each one after the longest backoff. A member of a roster
    * may have no such address, so it logs each reason once while it has no link.
    */
-  #logFailure({ bootstrap, failures }: Attempts, addresses: string[], reason: string): void {
-    const { isOwn, linked, roster, log } = this.#deps
-    if (bootstrap !== undefined && !isOwn(bootstrap) && failures % 8 === 1) {
-      return log.warn({ address: bootstrap, reason }, 'bootstrap peer not reached; retrying')
+  #logFailure(target: Attempts, addresses: string[], reason: string): void {
+    const { isOwn, linked, roster, log, now } = this.#deps
+    const { bootstrap, failures, reportableFailures = 0 } = target
+    const isBlip = now() < this.#blipEndsAt
+    if (bootstrap !== undefined && !isOwn(bootstrap) && !isBlip) {
+      target.reportableFailures = reportableFailures + 1
+      if (reportableFailures % LOGGED_FAILURE_EVERY === 0)
+        return log.warn({ address: bootstrap, reason }, 'bootstrap peer not reached; retrying')
     }
     const reasons = this.#cutOffReasons
     const isCutOff = bootstrap === undefined && roster?.hasRoster === true && linked().size === 0
     const isNews = !reasons.has(reason) && reasons.size < CUT_OFF_REASONS_MAX
-    if (isCutOff && isNews && failures >= CUT_OFF_FAILURES) {
+    if (isCutOff && isNews && !isBlip && failures >= CUT_OFF_FAILURES) {
       reasons.add(reason)
       log.warn({ addresses, reason }, 'no member is reached; retrying')
     } else log.debug({ addresses, failures, reason }, 'dial failed')

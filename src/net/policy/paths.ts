@@ -57,8 +57,12 @@ export class Paths {
     return this.#paths.get(address)?.state ?? 'unknown'
   }
 
+  /** Of those that had a link. */
   get isAnyUrgentPathDown(): boolean {
-    return [...this.#paths.values()].some(({ isUrgent, state }) => isUrgent && state === 'down')
+    return [...this.#paths.values()].some(
+      ({ isUrgent, roundTripMs, state }) =>
+        isUrgent && roundTripMs !== undefined && state === 'down',
+    )
   }
 
   /** Keeps exactly these paths. A new one is first probed an interval from now. Of two interests in one address, the first counts. */

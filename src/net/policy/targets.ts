@@ -4,6 +4,9 @@ import type { PeerId } from '../transport.ts'
 /** If a link lasted this long, the next backoff begins from the shortest wait. */
 export const LINK_STABLE_MS = 10_000
 
+/** Failed dials are no warning for this long after a stable link has ended. A hub may restart, or a route follow its address. */
+export const BLIP_MS = 10_000
+
 export interface BackoffTuning {
   /** Backoff after the first failure; doubles with each. */
   dialBackoffMinMs: number
@@ -43,6 +46,10 @@ export interface MissingPeer {
   peer: PeerId | undefined
   /** Without a peer id. The address of the peer's last link takes its place. */
   address: string
+  /** Whether that address is configured or has worked, and not only the first of a list. */
+  isPreferred: boolean
+  /** All that it is known by. */
+  addresses(): string[]
   /** Whether it had a link with this daemon, and no other path leads to it. */
   isNeeded: boolean
   /** The dial that a new one would replace. */

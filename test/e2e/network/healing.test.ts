@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { BLIP_MS, LINK_STABLE_MS } from '../../../src/net/policy/targets.ts'
 import { skipBecause, until, useFleet } from '../../harness/daemons.ts'
 import { RoamingDevice } from '../../harness/roaming-device.ts'
 import type { DeviceOptions } from '../../harness/roaming-device.ts'
@@ -59,6 +60,25 @@ describe('a device whose network fails', () => {
         await roaming.untilCrossed()
       }
       assert.deepEqual(warnings(), before)
+    })
+  }
+
+  for (const [role, lost] of [
+    ['spoke', 'peer disconnected'],
+    ['leaf', 'member disconnected'],
+  ] as const) {
+    it(`warns of a hub only when it has been away for ten seconds: ${role}`, async function () {
+      const { device, hubs } = await start(this, { role })
+      await sleep(LINK_STABLE_MS)
+      await hubs[0]!.stop()
+      const timeOf = async (text: string): Promise<number> => {
+        const line = await until(text, () => device.logged(text)[0])
+        return Date.parse((JSON.parse(line) as { time: string }).time)
+      }
+      const lostAt = await timeOf(lost)
+      await sleep(BLIP_MS)
+      const quietMs = (await timeOf('no member is reached')) - lostAt
+      assert.ok(quietMs > 9_000, `${quietMs} ms`)
     })
   }
 

@@ -237,6 +237,20 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(5_000), [0, 0])
     })
 
+    it('warns of a peer only when it has been away for ten seconds', async () => {
+      answer = accept
+      const dialler = start([at(1)])
+      await dialsWithin(MINUTE_MS)
+      answer = refuse
+      linked.clear()
+      dialler.linkDown(P, true)
+      const warnings = (): number => log.filter(({ level }) => level === 'warn').length
+      assert.ok((await dialsWithin(9_900)).length > 3)
+      assert.equal(warnings(), 0)
+      await dialsWithin(TUNING.dialBackoffMaxMs)
+      assert.equal(warnings(), 1)
+    })
+
     it('does not redial early when an unrelated peer disconnects', async () => {
       const dialler = start([at(1)])
       await dialsWithin(2_100)
@@ -331,7 +345,7 @@ describe('the dial loop', () => {
     it('takes its turn among dead bootstrap addresses that use up the budget', async () => {
       know(P)
       const dead = [2, 3, 4, 5, 6, 7].map((port) => `${at(port)}/p2p/${peerId(port)}`)
-      start(dead, { dialBackoffMaxMs: 1_000 }, { isSilent: (address) => dead.includes(address) })
+      start(dead, { dialBackoffMaxMs: 1_000 }, { isSilent: (address) => address !== at(1) })
       await dialsWithin(30_000)
       const dialled = await peersWithin(MINUTE_MS)
       assert.ok(dialled.includes(P) && dialled.length < 100, dialled.join())

@@ -2,10 +2,11 @@
 import { Dialler, REAL_ENVIRONMENT } from '../../../src/net/dial/dialler.ts'
 import { MemberTargets } from '../../../src/net/policy/member-targets.ts'
 import type { MemberTargetsDeps } from '../../../src/net/policy/member-targets.ts'
+import { pathOf } from '../../../src/net/policy/targets.ts'
 
 export interface MemberDiallerDeps extends Omit<MemberTargetsDeps, 'changed' | 'now' | 'random'> {
   dial: (addresses: string[]) => Promise<string>
-  /** Where nothing accepts the socket of a dial. */
+  /** Where nothing accepts the socket of a dial or a probe. The address has no peer id. */
   isSilent?: (address: string) => boolean
 }
 
@@ -21,6 +22,7 @@ const HEALTHY = {
 }
 
 export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps): MemberDialler {
+  const isSilent = (address: string): boolean => deps.isSilent?.(pathOf(address)) === true
   const changed = (): void => dialler.onTargetsChanged()
   const targets = new MemberTargets(bootstrap, { ...deps, ...REAL_ENVIRONMENT, changed })
   const dialler: Dialler = new Dialler(
@@ -28,7 +30,7 @@ export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps)
     { ...deps.tuning, isMetered: false },
     {
       dial: (addresses, { connected }) => {
-        addresses.filter((one) => deps.isSilent?.(one) !== true).forEach(connected)
+        addresses.filter((one) => !isSilent(one)).forEach(connected)
         // Stopped time goes on after one turn. The step for a dial that ends at once must be queued before that.
         dialler.onLinkUp()
         return deps.dial(addresses)
@@ -43,7 +45,10 @@ export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps)
           ping: () => undefined,
           abort: () => undefined,
         })),
-      prober: { probe: () => Promise.resolve('answered'), remember: () => undefined },
+      prober: {
+        probe: ({ address }) => Promise.resolve(isSilent(address) ? 'silent' : 'answered'),
+        remember: () => undefined,
+      },
     },
   )
   dialler.start()

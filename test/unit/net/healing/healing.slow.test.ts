@@ -72,6 +72,16 @@ describe('the dial policy on a model network', function () {
       }
     })
 
+    it(`lets a ${role} find its hub at another address if the new network works only later`, () => {
+      const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8 })
+      for (const ms of [2_000, 5_000, 20_000, 10 * MINUTE_MS]) {
+        history.moveBeforeUplink(ms, 1 - history.daemon.line.network)
+        history.pass(MINUTE_MS)
+        history.moveBeforeUplink(ms, history.daemon.line.network)
+        history.pass(MINUTE_MS)
+      }
+    })
+
     it(`lets a ${role} dial at once if a new address takes the place of its old one`, () => {
       const setting = { ...NEAR, role, peers: 1, addresses: 2, writers: 'peers' } as const
       const history = History.begin(SEED, setting)
@@ -272,6 +282,18 @@ describe('the dial policy on a model network', function () {
   it('keeps a link with a round trip of 3 s whose ping is lost twice, and then its answer', () => {
     const setting = { role: 'member', profile: 'wan', peers: 40, roundTripMs: 3_000 } as const
     History.begin(330_079, { ...setting, addresses: 1 }).run()
+  })
+
+  it('heals in time although most of its former neighbours are gone for good', () => {
+    const history = History.begin(SEED, { ...NEAR, role: 'member', peers: 20 })
+    for (const peer of history.peers.slice(1)) {
+      peer.isGone = true
+      history.daemon.beyondReach.add(peer.id)
+    }
+    for (const ms of [5_000, 10_000, 20_000, 45_000, 50_000, 3 * MINUTE_MS]) {
+      history.pass(2 * MINUTE_MS)
+      history.outage(ms)
+    }
   })
 
   it('spends less than a probe a minute on a member that has been gone for a day', () => {

@@ -88,6 +88,7 @@ export class History {
       outage: () => this.outage(drawOutageMs(this.#random), this.#random.pick(['both', 'one-way'])),
       partition: () => this.partition(drawOutageMs(this.#random)),
       'change of address': () => this.unplug(drawOutageMs(this.#random) - 2_000, true),
+      'late uplink': () => this.moveBeforeUplink(drawOutageMs(this.#random)),
       'pulled cable': () => this.unplug(drawOutageMs(this.#random), false),
       suspend: () => this.suspend(drawOutageMs(this.#random)),
       'stopped hub': () => this.stopPeers(drawOutageMs(this.#random)),
@@ -166,6 +167,20 @@ export class History {
     // Without a gap, the first write on the dead link is still to come.
     this.assertHeals(1_000 + (ms < this.setting.writeEveryMs ? 1_000 : 0), this.peers)
     line.unconfirmedMs = 0
+  }
+
+  /** The machine has its new address long before that network leads anywhere. */
+  moveBeforeUplink(ms: number, network = this.#drawNetwork()): void {
+    const { line } = this.daemon
+    const { addresses, peers, roundTripMs } = this.setting
+    const turnMs = 1_400 * Math.ceil((2 * roundTripMs) / 1_000)
+    // A known limit: the other addresses of one peer are probed in turn, beside the first one of each other peer.
+    const roundMs = network === line.network ? 0 : turnMs * (addresses + peers)
+    Object.assign(line, { address: `${line.address}1`, network })
+    for (const peer of this.peers) peer.cut = 'both'
+    this.pass(ms)
+    for (const peer of this.peers) peer.cut = 'none'
+    this.assertHeals(2_000 + roundMs, this.peers)
   }
 
   /** Its peers write on in vain, so their ends of the links back off although nothing is retransmitted here. */

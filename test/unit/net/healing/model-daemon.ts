@@ -238,9 +238,11 @@ export class ModelDaemon {
         if (result !== 'answered') return onFailure(result)
         tryNextAfter(NEXT_AFTER_ANSWER_MS)
         clock.schedule(this.upgradeMs, () => this.#policy.onDialConnected(dial, address))
-        this.#handshake(peer, (isAccepted) =>
-          isAccepted && this.#wants(peer) ? end({ peer: peer.id }) : onFailure('refused'),
-        )
+        this.#handshake(peer, (isAccepted) => {
+          if (isAccepted && this.#wants(peer)) return end({ peer: peer.id })
+          this.#policy.onDialFailedAt(dial, address)
+          onFailure('refused')
+        })
       })
       sockets.push(close)
     }
@@ -256,7 +258,7 @@ export class ModelDaemon {
     this.handshakes.set(peer, [...(this.handshakes.get(peer) ?? []), clock.now])
     peer.busyUntil = Math.max(peer.busyUntil, clock.now) + peer.handshakeMs
     clock.schedule(peer.busyUntil - clock.now + HANDSHAKE_ROUND_TRIPS * roundTripMs, () => {
-      if (peer.cut === 'none' && this.line.address === address && peer.process !== 'stalled')
+      if (!peer.isCut && this.line.address === address && peer.process !== 'stalled')
         done(peer.process === 'running')
     })
   }

@@ -21,6 +21,8 @@ export class ModelPeer {
   process: 'running' | 'stopped' | 'stalled' | 'refusing' = 'running'
   /** Packets to it vanish; `one-way` leaves those from it. */
   cut: 'none' | 'both' | 'one-way' = 'none'
+  /** Its machine is off, whatever the faults. */
+  isGone = false
   /** The CPU time of one handshake. It does one after the other. */
   handshakeMs = 10
   busyUntil = 0
@@ -31,6 +33,10 @@ export class ModelPeer {
       { length: networks },
       (_, network) => `/ip4/10.${network}.${number >> 8}.${number & 255}/tcp/4001`,
     )
+  }
+
+  get isCut(): boolean {
+    return this.cut !== 'none' || this.isGone
   }
 }
 
@@ -84,7 +90,7 @@ export class ModelLine {
         if (!isOpen) return
         this.syns.push(this.clock.now)
         const fullMs = this.isFifo ? this.queueMs + this.downloadQueueMs : 0
-        const isCut = peer.cut !== 'none' || address !== peer.addresses[this.network]
+        const isCut = peer.isCut || address !== peer.addresses[this.network]
         if (!this.passes(isCut) || !this.passes(false)) return
         if (fullMs > 0 && this.#random.chance(0.5)) return
         const result = peer.process === 'stopped' ? 'refused' : 'answered'
@@ -152,7 +158,7 @@ export class ModelLink {
     this.#line = line
     // Without acknowledgements neither direction advances.
     const isCut = (): boolean =>
-      peer.cut !== 'none' || line.address !== localAddress || clock.now < line.resolvedAt
+      peer.isCut || line.address !== localAddress || clock.now < line.resolvedAt
     this.#out = new Direction(line, isCut)
     this.#in = new Direction(line, isCut)
     this.sample = {
