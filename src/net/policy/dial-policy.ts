@@ -77,6 +77,8 @@ interface Loss extends Pick<LinkSample, 'address' | 'roundTripMs'> {
 
 interface DialState {
   beganAt: number
+  /** It began on news of the network. Until then it is not replaced when another of its addresses answers. */
+  freshUntil: number
   paths: string[]
   /** Those on which something has accepted its socket. */
   connected: Map<string, 'open' | 'failed'>
@@ -156,7 +158,8 @@ export class DialPolicy {
     this.#hasJustReturned = true
     // An answer on the old network no longer counts: its socket is dead, and it may have come from a captive portal.
     this.#paths.restart()
-    for (const { connected } of this.#dials.values()) connected.clear()
+    for (const dial of this.#dials.values())
+      Object.assign(dial, { freshUntil: -Infinity, connected: new Map() })
     return true
   }
 
@@ -398,15 +401,14 @@ export class DialPolicy {
     const dial = missing.dialInProgress()
     const state = dial && this.#dials.get(dial)
     if (dial !== undefined && state !== undefined) {
-      // On a new network the first dial and the first probe leave together.
-      const isFresh =
-        state.beganAt >= this.#returnedAt && this.#now() < this.#returnedAt + SYN_RETRY_MS
-      if (isFresh && state.paths.includes(missing.address)) return
+      if (this.#now() < state.freshUntil && state.paths.includes(missing.address)) return
       if ([state.connected.get(missing.address), ...this.#answersTo(state)].includes('open')) return
       this.onDialEnded(dial, 'cancelled')
       this.#actions.push({ type: 'cancel', dial })
     }
-    this.#begin(missing.dialNow(missing.address))
+    // A WebSocket with TLS has connected after three round trips.
+    const { roundTripMs = 0 } = this.#losses.get(missing.peer ?? '') ?? {}
+    this.#begin(missing.dialNow(missing.address), this.#now() + SYN_RETRY_MS + 3 * roundTripMs)
   }
 
   /** Only the first address of a peer counts. Another may lead to another machine, as that of a container does. */
@@ -433,9 +435,9 @@ export class DialPolicy {
     return 2 * this.#tuning.dialBackoffMinMs
   }
 
-  #begin(dial: Dial): void {
+  #begin(dial: Dial, freshUntil = -Infinity): void {
     const paths = dial.addresses.map(pathOf)
-    this.#dials.set(dial, { beganAt: this.#now(), paths, connected: new Map() })
+    this.#dials.set(dial, { beganAt: this.#now(), freshUntil, paths, connected: new Map() })
     this.#actions.push({ type: 'dial', dial })
   }
 }

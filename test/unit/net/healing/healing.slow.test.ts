@@ -108,6 +108,20 @@ describe('the dial policy on a model network', function () {
     })
 
     for (const roundTripMs of [1, 3_000]) {
+      it(`lets a ${role} dial once if all addresses of its hub return, ${roundTripMs} ms away`, () => {
+        const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8, roundTripMs })
+        const { daemon, peers } = history
+        daemon.upgradeMs = 2 * roundTripMs
+        daemon.line.isEverywhere = true
+        peers[0]!.cut = 'both'
+        history.pass(5 * MINUTE_MS)
+        const { cancelled } = daemon
+        peers[0]!.cut = 'none'
+        history.assertHeals(2_000, peers)
+        // That one is from the time of the outage.
+        assert.ok(daemon.cancelled <= cancelled + 1, `${daemon.cancelled - cancelled} cancelled`)
+      })
+
       it(`lets a ${role} notice the quick restart of a hub with many addresses, ${roundTripMs} ms away`, () => {
         const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8, roundTripMs })
         for (let ms = 1_000; ms <= 8_000; ms += 250) {

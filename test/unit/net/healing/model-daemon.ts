@@ -47,6 +47,8 @@ export class ModelDaemon {
   otherAddresses: string[] = []
   /** Those to an address that leads to its peer. */
   probes = 0
+  /** Dials that another has replaced. */
+  cancelled = 0
   /** Those that the policy asks for. */
   pings = 0
   /** How far the wall clock is ahead of the monotonic one. */
@@ -246,7 +248,10 @@ export class ModelDaemon {
       })
       sockets.push(close)
     }
-    this.#cancel.set(dial, () => end('cancelled'))
+    this.#cancel.set(dial, () => {
+      this.cancelled++
+      end('cancelled')
+    })
     tryNext()
     clock.schedule(tuning.dialTimeoutMs, () => fail('timed out'))
   }

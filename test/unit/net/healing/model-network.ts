@@ -48,6 +48,8 @@ export class ModelLine {
   address: string | undefined = '10.9.0.1'
   /** Which of the addresses of each peer it can reach. */
   network = 0
+  /** It reaches the others, too. */
+  isEverywhere = false
   /** When its kernel has found the router again (ARP). SYNs wait for that, and old segments are lost. */
   resolvedAt = -Infinity
   roundTripMs = 1
@@ -90,7 +92,7 @@ export class ModelLine {
         if (!isOpen) return
         this.syns.push(this.clock.now)
         const fullMs = this.isFifo ? this.queueMs + this.downloadQueueMs : 0
-        const isCut = peer.isCut || address !== peer.addresses[this.network]
+        const isCut = peer.isCut || !(this.isEverywhere || address === peer.addresses[this.network])
         if (!this.passes(isCut) || !this.passes(false)) return
         if (fullMs > 0 && this.#random.chance(0.5)) return
         const result = peer.process === 'stopped' ? 'refused' : 'answered'
