@@ -98,7 +98,7 @@ export class DialPolicy {
   #actions: Action[] = []
   /** With the address that is probed. */
   #missing: MissingPeer[] = []
-  /** While it is cut off: the peer that matters most, at each of its other addresses. */
+  /** `#firstMissing`, at each of its other addresses. */
   #alternatives: MissingPeer[] = []
   #isCutOff = true
   /** When a link was last stalled or lost. */
@@ -263,7 +263,7 @@ export class DialPolicy {
       for (const one of this.#missingPeers(true))
         if (this.#replaced.delete(one.peer ?? '')) this.#dialAtOnce(one)
     this.#replaced.clear()
-    const first = this.#isCutOff ? this.#firstMissing : undefined
+    const first = this.#firstMissing
     const others = new Set(first?.addresses().map(pathOf))
     others.delete(first?.address ?? '')
     this.#alternatives = Array.from(others, (address) => ({ ...first!, address, isNeeded: false }))
@@ -278,7 +278,9 @@ export class DialPolicy {
     }))
   }
 
+  /** The peer that matters most to a daemon that is cut off. */
   get #firstMissing(): MissingPeer | undefined {
+    if (!this.#isCutOff) return undefined
     return this.#missing.find((one) => this.#isJustLost(one)) ?? this.#missing[0]
   }
 
@@ -304,7 +306,7 @@ export class DialPolicy {
       const intervalMs = isQuiet ? Infinity : PROBE_INTERVAL_MS
       interests.push({ address, roundTripMs, intervalMs, isUrgent: true, trustedFrom: -Infinity })
     }
-    const first = this.#isCutOff ? this.#firstMissing : undefined
+    const first = this.#firstMissing
     for (const one of [...this.#missing, ...this.#alternatives]) {
       const { peer = '', address, isNeeded } = one
       const { at = this.#startedAt, roundTripMs } = this.#losses.get(peer) ?? {}
