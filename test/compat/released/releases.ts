@@ -7,6 +7,7 @@ export const RELEASES = [
   { version: '0.5.0', commit: '0c35e695' },
   { version: '0.6.0', commit: '3fd2143b' },
   { version: '0.7.0', commit: '90ac8cb8' },
+  { version: '0.8.0', commit: '2412e65b' },
 ]
 
 export const VERSIONS = RELEASES.map(({ version }) => version)
