@@ -28,8 +28,22 @@ export function assertRosterCanGrow(roster: Roster, adds: RosterAdditions = {}):
     )
   const mapsMax = Math.floor(MAP_LINKS_MAX / Math.max(1, members - 1))
   if ((adds.member === true || adds.map === true) && maps > mapsMax)
-    throw rosterFullError(`a fleet of ${members} members has at most ${mapsMax} named maps`)
+    throw rosterFullError(
+      `a fleet of ${members} members has at most ${mapsMax} named maps${describeMapsOfRemovedLeaves(roster)}`,
+    )
   assertRosterBytesBelow(roster, ROSTER_BYTES_MAX.invite)
+}
+
+/** An own map outlives its leaf, and every member keeps it open until it is dropped. */
+function describeMapsOfRemovedLeaves(roster: Roster): string {
+  const { maps } = roster
+  const removed = [...roster.removals.values()].map(({ name }) => name)
+  const unwritten = new Set(
+    removed.filter((name) => maps.sizeLimitsByMap.has(name) && maps.writersOf(name).length === 0),
+  )
+  const [first] = unwritten
+  if (first === undefined) return ''
+  return `. Revoked devices have left ${unwritten.size} of them, which "hearsay map drop ${first}" and so on delete`
 }
 
 /** For many records at once, which must leave the room for removals free. Throws ROSTER_FULL. */

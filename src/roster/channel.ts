@@ -1,4 +1,5 @@
 /** Length-prefixed JSON messages on a connection or a stream, bounded in size and time. */
+import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import type { MessageStream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { encode } from 'it-length-prefixed'
@@ -21,6 +22,8 @@ export class StreamChannel implements Channel {
   readonly #messages: ReturnType<typeof lpStream>
   /** A deadline for all messages together, besides that of each. */
   deadline: AbortSignal | undefined
+  /** Whether each further message is a raw deflate stream. Both ends must switch at the same message. */
+  isCompressed = false
 
   constructor(stream: MessageStream, deadline?: AbortSignal, bytesMax = MESSAGE_BYTES_MAX) {
     this.#stream = stream
@@ -29,13 +32,15 @@ export class StreamChannel implements Channel {
   }
 
   send(message: object): void {
-    this.#stream.send(encode.single(Buffer.from(JSON.stringify(message))))
+    const json = Buffer.from(JSON.stringify(message))
+    this.#stream.send(encode.single(this.isCompressed ? deflateRawSync(json) : json))
   }
 
   async receive(): Promise<Uint8Array> {
     this.deadline?.throwIfAborted()
     const { signal, clear } = timeoutSignal(MESSAGE_MS, this.deadline)
-    return (await this.#messages.read({ signal }).finally(clear)).subarray()
+    const bytes = (await this.#messages.read({ signal }).finally(clear)).subarray()
+    return this.isCompressed ? inflateRawSync(bytes, { maxOutputLength: MESSAGE_BYTES_MAX }) : bytes
   }
 
   /** Waits until the peer hangs up. A reset from this side could destroy the last message before the peer has read it. */

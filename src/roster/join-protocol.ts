@@ -5,7 +5,7 @@
  * 1. The new daemon names its ticket by the public id. The inviter says whether it knows it.
  * 2. Noise, with the secret of the ticket as prologue (`net/admission/admission.ts` explains why that is a proof).
  * 3. The inviter sends a refusal, or the key file and the admin public key. A leaf gets a key file without secrets.
- *    Then both run `exchange.ts`.
+ *    Then both run `exchange.ts`, compressed if both offer that. It goes on where an earlier attempt broke off (`partial-roster.ts`).
  * 4. Every device of a batch knows the secret. So the new daemon accepts the answer only if the
  *    roster of the ticket's admin key, or a successor, names the other side as the redeemer, and lists the daemon.
  */
@@ -26,6 +26,7 @@ import type { WebSocketTls } from '../net/websocket/settings.ts'
 import { StreamChannel } from './channel.ts'
 import { exchangeRoster } from './exchange.ts'
 import { MESSAGE_MS } from './limits.ts'
+import type { PartialRoster } from './partial-roster.ts'
 import { TicketId } from './records.ts'
 import { Roster } from './roster.ts'
 import { keyFromText, keyToText, parseJson } from './signed.ts'
@@ -40,13 +41,22 @@ const CONNECT_MS = 10_000
 /** The errors of `Inviter.redeem` that another attempt would meet again. */
 const FINAL_CODES: readonly ErrorCode[] = ['TICKET_REFUSED', 'BAD_ARGUMENT']
 
-/** `adopts`: the daemon follows endorsements. Absent up to 0.6.0. */
-const Request = z.object({ ticket: TicketId, adopts: z.boolean().optional() })
+const Request = z.object({
+  ticket: TicketId,
+  /** The daemon follows endorsements. Absent up to 0.6.0. */
+  adopts: z.boolean().optional(),
+  /** The daemon offers a compressed exchange. Absent up to 0.8.0, like the same field of the answer. */
+  compresses: z.boolean().optional(),
+})
 const Known = z.object({ isKnown: z.boolean() })
 const Answer = z.union([
   /** `isTransient`: the cause is in the inviter, not in the ticket. Absent up to 0.4.0. */
   z.object({ refusal: z.string().max(1024), isTransient: z.boolean().optional() }),
-  z.object({ keyFile: z.string().max(4096), admin: z.hex().length(64) }),
+  z.object({
+    keyFile: z.string().max(4096),
+    admin: z.hex().length(64),
+    compresses: z.boolean().optional(),
+  }),
 ])
 
 /** Throws PROTOCOL_VIOLATION. */
@@ -101,7 +111,7 @@ export function createJoinEncrypter(
 ): ConnectionEncrypter {
   const inbound: Side = async (connection, options) => {
     const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
-    const { ticket, adopts } = decodeRequest(await plain.receive())
+    const { ticket, adopts, compresses = false } = decodeRequest(await plain.receive())
     const secret = inviter.secretOf(ticket)
     plain.send({ isKnown: secret !== undefined })
     if (secret === undefined) return plain.waitForPeerClose()
@@ -122,7 +132,8 @@ export function createJoinEncrypter(
       const { keyFile, roster } = welcome
       // The peer is listed now, and a large roster may take long on its link.
       channel.deadline = undefined
-      channel.send({ keyFile, admin: keyToText(roster.admin) })
+      channel.send({ keyFile, admin: keyToText(roster.admin), compresses })
+      channel.isCompressed = compresses
       await exchangeRoster(roster, peer, channel)
     }
     await channel.waitForPeerClose()
@@ -151,9 +162,10 @@ async function sendJoinRequest(
   components: NoiseComponents,
   connection: MessageStream,
   options: SecureOptions,
+  partial: PartialRoster | undefined,
 ): Promise<Joined | Refused> {
   const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
-  plain.send({ ticket: ticket.id, adopts: true })
+  plain.send({ ticket: ticket.id, adopts: true, compresses: true })
   // Nobody has vouched for this answer, so the other addresses are still tried.
   if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(FOREIGN)
   plain.detachFromStream()
@@ -169,8 +181,15 @@ async function sendJoinRequest(
     const ErrorClass = answer.isTransient === true ? TransientJoinError : HearsayError
     return { by: peer, error: new ErrorClass('TICKET_REFUSED', answer.refusal) }
   }
-  const roster = new Roster(keyFromText(answer.admin))
-  await exchangeRoster(roster, peer, channel)
+  channel.isCompressed = answer.compresses === true
+  const roster = (await partial?.open(answer.admin)) ?? new Roster(keyFromText(answer.admin))
+  await exchangeRoster(roster, peer, {
+    send: (message) => channel.send(message),
+    receive: async () => {
+      await partial?.save(roster)
+      return channel.receive()
+    },
+  })
   const { lineage } = roster
   if (lineage.admin !== answer.admin || !lineage.hasKey(ticket.admin)) throw new Error(FOREIGN)
   await lineage.verify()
@@ -185,6 +204,7 @@ export async function requestJoin(
   privateKey: PrivateKey,
   { readCa }: WebSocketTls = {},
   signal?: AbortSignal,
+  partial?: PartialRoster,
 ): Promise<Joined> {
   let answered!: { resolve: (joined: Joined) => void; reject: (error: unknown) => void }
   const answer = new Promise<Joined>((resolve, reject) => (answered = { resolve, reject }))
@@ -192,7 +212,7 @@ export async function requestJoin(
   const asking = (components: NoiseComponents): ConnectionEncrypter =>
     createEncrypter({
       outbound: async (connection, options) => {
-        const result = await sendJoinRequest(ticket, components, connection, options)
+        const result = await sendJoinRequest(ticket, components, connection, options, partial)
         if (!('error' in result)) return answered.resolve(result)
         refusal = result.error
         // A refusal has no proof of membership, so only that of the inviter ends the other dials.

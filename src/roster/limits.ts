@@ -24,8 +24,10 @@ export const ROSTER_BYTES_MAX = { invite: 4 * MiB, remove: 6 * MiB, merge: 8 * M
 /** Endorsements of a lineage, and the length of each. Together they fit one message, also with every character escaped. */
 export const ENDORSEMENTS_MAX = 64
 export const ENDORSEMENT_LENGTH_MAX = 640
-/** Removals that a successor lists, and as many revoked tickets, undone grants and dismissals. An earlier one is not listed at all. */
+/** Removals that a successor lists, and as many revoked tickets, undone grants and dismissals. An earlier one leaves only an id. */
 export const TOMBSTONES_MAX = 1000
+/** So many of those ids fit one record. */
+export const RETIRED_IDS_PER_RECORD = 1000
 /** Lost changes that a daemon keeps, and that it reports in one exchange. It reports the next ones when those are decided. */
 export const LOST_CHANGES_MAX = { kept: 8192, reported: 64 }
 /** Unproven peers and unknown tickets that a member remembers having refused, and recovery keys that it was shown. */

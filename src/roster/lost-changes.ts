@@ -82,8 +82,19 @@ function isInRoster(roster: Roster, loss: Loss): boolean {
   return maps.undoneGrants.has(loss.id) || maps.droppedMaps.has(loss.map) || hasGrant(roster, loss)
 }
 
+/** What a `retired` record names for a removed machine or an undone grant. */
+export const retiredIdOf = (kind: 'machine' | 'grant', peerOrId: string): string =>
+  shortIdOf(`retired ${kind} ${peerOrId}`)
+
+function isRetired({ retired }: Roster, change: LostChange): boolean {
+  if (retired.size === 0) return false
+  if (change.kind === 'machine' && retired.has(retiredIdOf('machine', change.peer))) return true
+  if (change.kind === 'grant' && retired.has(retiredIdOf('grant', change.id))) return true
+  return retired.has(idOf(change))
+}
+
 export const isSettled = (roster: Roster, change: LostChange): boolean =>
-  isInRoster(roster, change) || roster.dismissed.has(idOf(change))
+  isInRoster(roster, change) || roster.dismissed.has(idOf(change)) || isRetired(roster, change)
 
 function makesDifference(roster: Roster, loss: Loss): boolean {
   // A full list of removals has forgotten the oldest on purpose.

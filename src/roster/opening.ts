@@ -21,6 +21,7 @@ import type { Joined } from './join-protocol.ts'
 import { retryJoin } from './join-wait.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { changesLostTo } from './lost-changes.ts'
+import { PartialRoster } from './partial-roster.ts'
 import { parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
 import { otherRoleError, REMOVED_PEER_ID } from './tickets.ts'
@@ -267,7 +268,8 @@ async function joinFleetWithTicket(
     throw new HearsayError('TICKET_REFUSED', message)
   }
   await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'), ticket.role === 'leaf')
-  const ask = (until?: AbortSignal) => requestJoinWithUsablePeerId(options, before, until)
+  const partial = new PartialRoster(options.data.path)
+  const ask = (until?: AbortSignal) => requestJoinWithUsablePeerId(options, before, until, partial)
   const { keyFile, roster, redeemer } = await (backoffMaxMs === undefined
     ? ask()
     : retryJoin(() => ask(signal), { backoffMaxMs, signal, log }))
@@ -300,6 +302,7 @@ async function joinFleetWithTicket(
   else await updateConfiguredKeyFile(options, networkKey, keyFile)
   const joined = { ...state, ...extendJoinHistory(before, ticket) }
   await files.write(joined)
+  await partial.delete()
   return { state: joined, redeemer }
 }
 
@@ -311,8 +314,9 @@ async function requestJoinWithUsablePeerId(
   { ticket, data, tls, isDuplicate = false }: JoinOptions,
   before: RosterState | undefined,
   signal: AbortSignal | undefined,
+  partial: PartialRoster,
 ): Promise<Joined> {
-  const ask = (identity: PrivateKey) => requestJoin(ticket, identity, tls, signal)
+  const ask = (identity: PrivateKey) => requestJoin(ticket, identity, tls, signal, partial)
   try {
     if (!isDuplicate) return await ask(data.identity)
   } catch (error) {

@@ -79,6 +79,8 @@ const Statement = z.discriminatedUnion('type', [
   z.object({ type: z.literal('handover'), ticket: TicketId, peer: Peer, epoch: Count }),
   /** The operator has decided against a lost change (A8 report-losses). */
   z.object({ type: z.literal('dismiss'), change: Label }),
+  /** The ids of what was withdrawn or dismissed before the tombstones that a successor lists, without separators (A9 successor-content). */
+  z.object({ type: z.literal('retired'), ids: z.string().regex(/^(?:[0-9a-f]{16})+$/) }),
   /** An endorsement counts only among the first records (A1 lineage-first). */
   z.object({ type: z.literal('endorsement'), endorsement: Endorsement }),
   z.object({ type: z.literal('recovery'), certificate: Certificate }),

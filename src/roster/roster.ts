@@ -79,6 +79,7 @@ export class Roster {
   readonly #uses = new Map<PeerId, Map<string, string[]>>()
   readonly #lateJoins = new Set<PeerId>()
   readonly #dismissed = new Set<string>()
+  readonly #retired = new Set<string>()
   readonly #receipts = new Map<PeerId, RemovalReceipt & { revision: number }>()
   /** The addresses that members had in the roster before. */
   readonly #formerAddresses = new Map<PeerId, string[]>()
@@ -167,6 +168,11 @@ export class Roster {
   /** The ids of the lost changes that the operator has decided against. */
   get dismissed(): ReadonlySet<string> {
     return this.#dismissed
+  }
+
+  /** The ids of the lost changes that earlier rosters have settled, and whose tombstones this one no longer lists. */
+  get retired(): ReadonlySet<string> {
+    return this.#retired
   }
 
   /** The member that the first listing names. In a successor that is its signer, which an endorsement of 0.7.0 does not name. */
@@ -375,6 +381,9 @@ export class Roster {
         return
       case 'dismiss':
         this.#dismissed.add(statement.change)
+        return
+      case 'retired':
+        for (const id of statement.ids.match(/.{16}/g)!) this.#retired.add(id)
         return
       case 'endorsement':
         if (this.#endorsements.length + 1 !== this.size) return

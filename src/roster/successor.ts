@@ -13,9 +13,9 @@ import { assertRemovalFitsRoster } from './capacity.ts'
 import type { RosterState } from './files.ts'
 import { assertNotRemoved, keptOutPeers } from './standing.ts'
 import { factOfGrant, factOfPeer, withNewFacts } from './first-seen.ts'
-import { ENDORSEMENTS_MAX, TOMBSTONES_MAX } from './limits.ts'
+import { ENDORSEMENTS_MAX, RETIRED_IDS_PER_RECORD, TOMBSTONES_MAX } from './limits.ts'
 import type { Certified } from './lineage.ts'
-import { changesLostTo, idOf } from './lost-changes.ts'
+import { changesLostTo, idOf, retiredIdOf } from './lost-changes.ts'
 import type { Statement } from './records.ts'
 import { Roster } from './roster.ts'
 import { maskForKey, redeemableTickets } from './tickets.ts'
@@ -102,8 +102,7 @@ export async function signSuccessor(
 ): Promise<Roster> {
   const statements = [
     ...listingsAndMaps(before, plan),
-    ...removals(before, plan, now),
-    ...otherTombstones(before, plan),
+    ...latestTombstones(before, [removals(before, plan, now), ...otherTombstones(before, plan)]),
     ...plan.tickets.flatMap((one) => ticketStatements(before, one, maskForKey(one, signer, key))),
   ]
   const lineage = await base.lineage.endorse(
@@ -165,11 +164,11 @@ function ticketsByUser(before: Roster, open: readonly OpenTicket[]) {
 function removals(before: Roster, { members, leftOut }: SuccessorPlan, at: number): Statement[] {
   const earlier = [...before.removals.values()].filter(({ peer }) => peer !== members[0]!.peer)
   const added = leftOut.peers.map((one): Statement => ({ type: 'remove', ...one, at }))
-  return [...earlier, ...added].slice(-TOMBSTONES_MAX)
+  return [...earlier, ...added]
 }
 
 /** The revoked tickets, undone grants and dismissals. With them a daemon that adopts can tell what the signer has withdrawn from what it has never heard of (A8 report-losses). */
-function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): Statement[] {
+function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): Statement[][] {
   const revoked = [...before.tickets].flatMap(([id, one]) => (before.isRevoked(one) ? [id] : []))
   const tickets = [...revoked, ...leftOut.tickets.map(({ ticket }) => ticket)]
   const ended = new Set(leftOut.grants.map(describeGrant))
@@ -187,7 +186,27 @@ function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): S
     tickets.map((ticket): Statement => ({ type: 'revoke', ticket })),
     grants.map((grant): Statement => ({ type: 'ungrant', grant })),
     dismissed.map((change): Statement => ({ type: 'dismiss', change })),
-  ].flatMap((all) => all.slice(-TOMBSTONES_MAX))
+  ]
+}
+
+/**
+ * The latest tombstones of each list, and the ids of all earlier ones. Without those, a spare that returns after years would report
+ * each machine and grant that was withdrawn meanwhile as lost.
+ */
+function latestTombstones(before: Roster, lists: readonly Statement[][]): Statement[] {
+  const earlier = lists.flatMap((all) => all.slice(0, -TOMBSTONES_MAX))
+  const ids = [...new Set([...before.retired, ...earlier.flatMap(retiredIdsOf)])]
+  const statements = lists.flatMap((all) => all.slice(-TOMBSTONES_MAX))
+  while (ids.length > 0)
+    statements.push({ type: 'retired', ids: ids.splice(0, RETIRED_IDS_PER_RECORD).join('') })
+  return statements
+}
+
+/** A revoked ticket needs no id, because a ticket without its invitation admits nobody. */
+function retiredIdsOf(tombstone: Statement): string[] {
+  if (tombstone.type === 'remove') return [retiredIdOf('machine', tombstone.peer)]
+  if (tombstone.type === 'ungrant') return [retiredIdOf('grant', tombstone.grant)]
+  return tombstone.type === 'dismiss' ? [tombstone.change] : []
 }
 
 /** The uses of removed machines are no longer listed, so the ticket has that many fewer. */

@@ -15,7 +15,7 @@ import { formatRosterCopy, parseRosterCopy } from '../../../src/roster/files.ts'
 import { Refusals } from '../../../src/roster/refusals.ts'
 import { takeOverWithLaterKey } from '../../../src/roster/take-over.ts'
 import { Roster } from '../../../src/roster/roster.ts'
-import { keyToText, sign } from '../../../src/roster/signed.ts'
+import { hashOf, keyToText, sign } from '../../../src/roster/signed.ts'
 import type { Signed } from '../../../src/roster/signed.ts'
 import { planSuccessor, signSuccessor, stateAfterSigning } from '../../../src/roster/successor.ts'
 import { redeemableTickets, takeOverJoinTickets } from '../../../src/roster/tickets.ts'
@@ -119,6 +119,26 @@ describe('a change of the admin key', () => {
     second = await hub.add('second')
     pump = await hub.add('pump', LEAF)
     await connect(hub, second)
+  })
+
+  it('raises no alarm at a spare for a device and a grant that were withdrawn over 1,000 withdrawals ago (A9)', async () => {
+    const { roster, admin } = hub
+    const grant = { pattern: 'pump', map: 'default', access: 'read' } as const
+    await roster.append(admin, ...(statementsToGrantAccess(roster, grant) as [Statement]))
+    const spare = await hub.add('spare', LEAF)
+    await hub.remove(pump)
+    await roster.append(
+      admin,
+      ...(statementsToGrantAccess(roster, { ...grant, undo: true }) as [Statement]),
+    )
+    for (let count = 0; count < 1_000; count++) {
+      await roster.append(admin, { type: 'remove', peer: `device ${count}`, name: 'gone', at: 0 })
+      await roster.append(admin, { type: 'ungrant', grant: hashOf(String(count)) })
+    }
+    await rotate(hub)
+    const label = await rotate(hub)
+    await connect(spare, hub)
+    assert.deepEqual([spare.roster.label, textsOf(spare)], [label, []])
   })
 
   it('is adopted by a leaf that has missed two changes and the recovery key (A3)', async () => {
