@@ -159,11 +159,16 @@ export function withoutOrder(bytes: Uint8Array): Uint8Array {
   return encodeLinkMessage('hello', { ...message.body, isOrdered: false, takesRemovalsLast: false })
 }
 
-/** A message on a link with a release up to 0.7.0, which serves each page of a context as a part of the pull. */
+/** A message on a link with a release up to 0.7.0, which serves each page of a context as a part of the pull, and whole key states. */
 export function withoutPages(bytes: Uint8Array): Uint8Array {
   const message = bytes[0] === PULL_REQUEST ? decodeLinkMessage(bytes) : 'unknown'
   if (typeof message === 'string' || message.type !== 'pullRequest') return bytes
-  return encodeLinkMessage('pullRequest', { ...message.body, hasMorePages: false })
+  return encodeLinkMessage('pullRequest', {
+    ...message.body,
+    hasMorePages: false,
+    takesShares: false,
+    takesSubBuckets: false,
+  })
 }
 
 export function gossipWithoutOrder(payload: Uint8Array): Uint8Array {

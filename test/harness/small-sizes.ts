@@ -4,7 +4,17 @@ import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
 import type { Seeded } from './seeded.ts'
 
 const SMALL: Record<
-  Exclude<keyof RepairSizes, 'compared' | 'fill' | 'atomic' | 'spareGaps' | 'exactIntervals'>,
+  Exclude<
+    keyof RepairSizes,
+    | 'compared'
+    | 'fill'
+    | 'atomic'
+    | 'spareGaps'
+    | 'exactIntervals'
+    | 'summaryBytes'
+    | 'shardsPerItem'
+    | 'unsplitActors'
+  >,
   readonly number[]
 > = {
   chunkBytes: [1, 100, 1_000],

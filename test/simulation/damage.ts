@@ -170,7 +170,12 @@ export class DamageInjector {
     const from = intervals.maxCounter(node.live.replica.context.get(actor)) + 1
     node.broken = true
     this.#fleet.mutations.falsify(actor, 'bad-memory')
-    node.live.replica.context.add(actor, [from, from + 2 ** bit])
+    // The first dot changes the hash, so that peers pull. The hash does not follow the flip itself.
+    const { context } = node.live.replica
+    context.add(actor, [from, from])
+    context.hash()
+    const counters = context.get(actor) as number[]
+    counters[counters.length - 1]! += 2 ** bit
     const repairFault = (): void => {
       if (!node.broken || node.gone) return
       this.#host.crash(node)

@@ -281,7 +281,7 @@ export class Recovery {
   }
 
   get #isOrdinary(): boolean {
-    const { isFormed, kinds, sizes, settings, endMs, closedActors } = this.#world
+    const { isFormed, kinds, sizes, settings, endMs, closedActors, departedPods = 0 } = this.#world
     const isPatient = holdBackTimeoutMs(settings) === PATIENT_MS && endMs < PATIENT_MS / 2
     const isAtomic = sizes.atomic === undefined && this.#world.pullsInParts !== true
     const isFast = settings.repair.bytesPerSecond === SETTINGS.repair.bytesPerSecond
@@ -293,7 +293,7 @@ export class Recovery {
       isPatient &&
       isAtomic &&
       isFast &&
-      closedActors === 0 &&
+      closedActors + departedPods === 0 &&
       kinds.every((kind) => ORDINARY.has(kind))
     )
   }

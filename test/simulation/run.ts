@@ -5,13 +5,16 @@ import { encodeBatch } from '../../src/core/map/records/records.ts'
 import { Replica } from '../../src/core/map/replica.ts'
 import type { AuditCounts } from '../harness/checks/audit.ts'
 import { check } from '../harness/checks/check-failure.ts'
+import { increment } from '../../src/core/data-types/index.ts'
+import { DAY_MS, History } from '../harness/history.ts'
+import { START_WALL_MS } from '../harness/sim-node.ts'
 import { quickHash } from '../harness/quick-hash.ts'
 import { Seeded } from '../harness/seeded.ts'
 import { isLeaf } from '../harness/sim-network.ts'
 import type { SimNode } from '../harness/sim-node.ts'
 import { Coverage } from './coverage.ts'
 import { Recovery } from './recovery.ts'
-import { POISON, POISONED_KEY, describeStep, membersOf, MINUTE_MS } from './scenario.ts'
+import { PODS_KEY, POISON, POISONED_KEY, describeStep, membersOf, MINUTE_MS } from './scenario.ts'
 import type { Step } from './scenario.ts'
 import { Simulation } from './simulation.ts'
 import { keyOf } from './workloads/registers.ts'
@@ -85,7 +88,7 @@ export class Run extends Simulation {
     const present = fleet.nodes.filter(
       ({ index }) => index < members - world.joiners || index >= members,
     )
-    if (world.closedActors > 0) this.#closeActors(random, present)
+    if (world.closedActors > 0 || (world.departedPods ?? 0) > 0) this.#addHistory(random, present)
     for (const node of fleet.nodes) node.wallAhead = random.int(-world.skewMs, world.skewMs)
     for (const leaf of present.filter(isLeaf))
       leaf.member = present[leaf.index % (members - world.joiners)]
@@ -111,14 +114,21 @@ export class Run extends Simulation {
     this.completeness.hasSeenSyncing = false
   }
 
-  /** An old fleet: all replicas have seen the same actors, and their items are gone. */
-  #closeActors(random: Seeded, nodes: readonly SimNode[]): void {
+  /** An old fleet: all replicas have seen the same actors. Only the departed pods among them have left items. */
+  #addHistory(random: Seeded, nodes: readonly SimNode[]): void {
     const change = new Change(new Replica(quickHash))
     for (let i = 0; i < this.scenario.world.closedActors; i++) {
       const actor = toBinaryString(random.bytes(16))
       const head = random.int(1, 9)
       change.markSeen(actor, 1, head)
       this.checks.facts.close(actor, head)
+    }
+    const history = new History({ hash: quickHash, random, beginsAt: START_WALL_MS - 30 * DAY_MS })
+    for (let pod = 0; pod < (this.scenario.world.departedPods ?? 0); pod++) {
+      const item = history.write(history.start(), (txn) => increment(txn, PODS_KEY, 1n)).deltas[0]!
+        .item!
+      change.add(item)
+      this.checks.facts.executed(Object.assign(this.checks.facts.add(item), { item }))
     }
     const batch = encodeBatch(change, { completeAsOf: 1, clock: 0, lossAt: 0 }, quickHash)
     for (const node of nodes) {

@@ -20,6 +20,8 @@ export const PATIENT_MS = 2 * MINUTE_MS
 /** The longest TTL of a register. */
 export const LEASE_MS_MAX = 60_000
 export const HEAVY_NODES_MIN = 30
+/** The counter that the departed pods of a world have incremented. */
+export const PODS_KEY = 'pods'
 
 export const TOPOLOGIES = ['full', 'ring', 'star', 'chain', 'sparse'] as const
 export const FORMATS = ['format 2', 'format 1', 'upgrade'] as const
@@ -80,6 +82,8 @@ export interface World {
   skewMs: number
   /** Actors that wrote before the run began, and whose items are all gone. */
   closedActors: number
+  /** Daemons that incremented one counter before the run began, and are gone. None if absent. */
+  departedPods?: number
   /** Whether the nodes know no pages of a context, as 0.7.0. No seed draws it: `older release` includes it. */
   pullsInParts?: boolean
   /** Nobody is told the addresses of this many nodes, the last ones: they dial, and are not dialled. None if absent. */

@@ -22,6 +22,7 @@ const CALMING: Record<string, (world: World) => Partial<World>> = {
   formation: () => ({ isFormed: true }),
   logs: () => ({ logBytes: Infinity }),
   actors: () => ({ closedActors: 0 }),
+  pods: () => ({ departedPods: 0 }),
   sizes: () => ({ sizes: SIZES }),
   settings: ({ settings }) => ({
     settings: {

@@ -29,7 +29,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   KEY_TOO_LARGE:
     'A key has at most 1 KiB, together with its field or member. The key of a list has 39 bytes less.',
   VALUE_TOO_LARGE:
-    'A value has at most 16 MiB (or limits.valueBytes on this daemon), and a counter at most 4,096 shards of one daemon, one for each start.',
+    'A value has at most 16 MiB (or limits.valueBytes on this daemon), and a counter of data format 1 at most 4,096 shards of one daemon, one for each start.',
   TOO_MANY_SIBLINGS:
     'The key has too many concurrent values. Read them with "hearsay get KEY --all", then write the right one without a token: it replaces all. See "hearsay help siblings".',
   WRONG_KIND:

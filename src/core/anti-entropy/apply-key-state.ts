@@ -9,14 +9,16 @@
  * (R5 atomic-replacement). The replacement may be missing because it did not fit into the message,
  * or was malformed.
  *
+ * A state with `shares` says nothing about the other items of its key (K24 share-state).
+ *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { isSupersededBy } from '../data-types/hooks/item-rules.ts'
+import { createSupersededTest, soleCountingPeerOf } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import { removedItemWinsDotConflict } from '../map/recently-removed-cache.ts'
 import { compareDots, dotToLookupKey, hashPrefix } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
-import { includesItem } from '../map/item-identity.ts'
+import { findItemsByDots } from '../map/delta.ts'
 import type { UnfinishedPull } from '../map/unfinished-pulls.ts'
 import type { KeyState } from './key-state.ts'
 
@@ -97,24 +99,37 @@ export function applyKeyState(
     needsPeerQuery: false,
     expiredAtPeer: [],
   }
+  // Only a replica that is short of memory needs this list.
+  let unheld: Item[] | undefined
+  const findReplaced = (): Item[] => (unheld ??= findUnheldSiblings(change, state))
   for (const item of state.items) {
     const isUnseen = !change.covers(item.actor, item.counter)
     if (isUnseen && change.takeIfReplaced(item, checks.pull)) result.itemsReplaced++
-    else applyItem(change, item, state, result)
+    else applyItem(change, item, findReplaced, result)
   }
   result.missingDots = state.held.filter((dot) => !change.covers(dot.actor, dot.counter))
-  if (result.missingDots.length > 0 && state.held.length > 1)
+  if (state.shares !== undefined || (result.missingDots.length > 0 && state.held.length > 1))
     for (const dot of state.held) checks.pull?.exclude(dot)
   if (result.missingDots.length > 0 || state.key === '') return result
-  const siblings = change.siblings(state.key)
-  const localOnly = excludeDots(siblings, state.held)
-  const removedAtPeer = localOnly.filter(
+  const removedAtPeer = findUnheldSiblings(change, state).filter(
     (own) => checks.isDead(own) && !change.replica.kept.has(own),
   )
   if (removedAtPeer.length === 0) return result
-  const commonSiblings = siblings.filter((item) => !includesItem(localOnly, item))
+  const commonSiblings = findItemsByDots(change, state.held).filter(({ key }) => key === state.key)
   removeMissingSiblings(change, removedAtPeer, { state, commonSiblings, checks, result })
   return result
+}
+
+/** The local siblings that a state covers, but does not list. */
+function findUnheldSiblings(change: Change, { key, held, shares }: KeyState): Item[] {
+  if (shares === undefined) return excludeDots(change.siblings(key), held)
+  // An item that this commit adds is left to a later state: a search of those would be quadratic.
+  const summary = change.replica.counters.get(key)
+  const stored = summary
+    ? [...shares].flatMap((peer) => summary.itemsOf(peer))
+    : change.replica.siblings(key)
+  const isCovered = (item: Item): boolean => shares.has(soleCountingPeerOf(item) ?? '')
+  return excludeDots(stored, held).filter((item) => !change.removed.has(item) && isCovered(item))
 }
 
 /** The items whose dots are not among `dots`. */
@@ -152,9 +167,10 @@ function removeMissingSiblings(
   const mutations = new Map(state.logged.map((one) => [dotToLookupKey(one.removed), one.mutation]))
   for (const mutation of mutations.values()) change.recordPeerDelete(mutation, state.key)
   const inferred: Item[] = []
+  const isSuperseded = createSupersededTest(commonSiblings)
   for (const own of removedAtPeer) {
     const mutation = mutations.get(dotToLookupKey(own))
-    if (mutation === undefined && !isSupersededBy(own, commonSiblings)) {
+    if (mutation === undefined && !isSuperseded(own)) {
       const left = checks.mayHavePurged(own) ? result.expiredAtPeer : inferred
       left.push(own)
       continue
@@ -197,10 +213,14 @@ function dropItemOnPeerReport(change: Change, item: Item): void {
   change.secondHandRemovals.addRange(item.actor, item.counter, item.counter)
 }
 
-function applyItem(change: Change, item: Item, { held }: KeyState, result: KeyMergeResult): void {
+function applyItem(
+  change: Change,
+  item: Item,
+  findReplaced: () => Item[],
+  result: KeyMergeResult,
+): void {
   if (!change.covers(item.actor, item.counter)) {
-    const replaced = (): Item[] => excludeDots(change.siblings(item.key), held)
-    if (!change.hasMemoryForItem(item, replaced)) {
+    if (!change.hasMemoryForItem(item, findReplaced)) {
       result.itemsSkipped++
       return
     }

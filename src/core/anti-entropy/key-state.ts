@@ -3,7 +3,8 @@
  * it at the initiator.
  *
  * `held` lists all dots that the responder stores for the key. `items` are the items that the
- * initiator lacks, as far as they fit.
+ * initiator lacks, as far as they fit. The state of a large counter may cover only the shares of
+ * some daemons (K24 share-state).
  *
  * Each item carries a checksum, to detect bit flips in the sender's memory. The checksum is a
  * prefix of the hash that the sender computed when it first got the item, perhaps weeks ago.
@@ -22,6 +23,7 @@ import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeDots } from '../dots/codec.ts'
 import type { ActorTable } from '../dots/codec.ts'
+import { PEER_HASH_BYTES } from '../dots/dot.ts'
 import { decodeItem, INTERNAL_KEY_BYTES_MAX, readInt32BE, writeInt32BE } from '../map/item.ts'
 import type { Dot, Hash, Item } from '../map/item.ts'
 import type { Arena } from '../wire/arena.ts'
@@ -52,6 +54,8 @@ export interface KeyState {
   hearsay: readonly Dot[]
   /** The number of items that could not be decoded, or that exceed a limit. */
   itemsRefused: number
+  /** The hashes of the daemons whose shares of a counter the state covers. Absent if it covers the key. */
+  shares?: ReadonlySet<string>
 }
 
 export interface KeyStateFields {
@@ -61,6 +65,7 @@ export interface KeyStateFields {
   removed?: readonly Dot[]
   logged?: readonly LoggedRemoval[]
   hearsay?: readonly Dot[]
+  shares?: ReadonlySet<string>
 }
 
 export const CHECKSUM_BYTES = 4
@@ -86,6 +91,7 @@ export function encodeKeyState(fields: KeyStateFields, table: ActorTable): WireK
     wire.proved = table.encodeDots(logged.map(({ removed }) => removed))
   }
   if (hearsay.length > 0) wire.hearsay = table.encodeDots(hearsay)
+  if (fields.shares !== undefined) wire.shares = fromBinaryString([...fields.shares].join(''))
   return wire
 }
 
@@ -104,6 +110,7 @@ export function estimateKeyStateBytes(fields: KeyStateFields): number {
   const { held, removed = EMPTY_LIST, logged = EMPTY_LIST, hearsay = EMPTY_LIST } = fields
   const dots = held.length + removed.length + 2 * logged.length + hearsay.length
   let bytes = STATE_BYTES + fields.key.length + DOT_BYTES * dots
+  bytes += PEER_HASH_BYTES * (fields.shares?.size ?? 0)
   for (const item of fields.items) bytes += ITEM_BYTES + item.envelopeBytes
   return bytes
 }
@@ -142,7 +149,18 @@ export function decodeKeyState(
   }
   const items = filterOrReuseArray(decoded, (item): item is Item => item?.key === key)
   const itemsRefused = decoded.length - items.length
-  return { key, held, items, removed, logged, hearsay, itemsRefused }
+  const state = { key, held, items, removed, logged, hearsay, itemsRefused }
+  if (wire.shares === undefined) return state
+  const shares = decodeShares(wire.shares)
+  return shares && { ...state, shares }
+}
+
+function decodeShares(bytes: Uint8Array): Set<string> | undefined {
+  if (bytes.length % PEER_HASH_BYTES !== 0) return undefined
+  const shares = new Set<string>()
+  for (let at = 0; at < bytes.length; at += PEER_HASH_BYTES)
+    shares.add(toBinaryString(bytes.subarray(at, at + PEER_HASH_BYTES)))
+  return shares
 }
 
 /** Decodes an item. Returns undefined if it is malformed or fails its checksum. */

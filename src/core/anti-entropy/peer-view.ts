@@ -21,7 +21,7 @@ export class PeerView {
   readonly #host: RepairHost
   /** The finished pulls of this session. They show which dots the peer has seen. */
   readonly #pulls: PullInitiator[] = []
-  /** The peer's highest counter for each actor in which the two contexts differ. */
+  /** The peer's highest counter for each actor in which the two contexts differ, unless it is proven. */
   readonly #maxCounters = new Map<ActorId, number>()
   /** Those of these actors whose counter is not yet known to be plausible (R15 far-range). */
   readonly #uncheckedActors = new Set<ActorId>()
@@ -39,8 +39,10 @@ export class PeerView {
     this.#host = host
   }
 
-  recordSeenCounters(actor: ActorId, seen: Intervals): void {
-    this.#maxCounters.set(actor, intervals.maxCounter(seen))
+  /** @param isProven whether the peer has checked these dots, so that any counter is plausible */
+  recordSeenCounters(actor: ActorId, seen: Intervals, isProven = false): void {
+    if (isProven) this.#maxCounters.delete(actor)
+    else this.#maxCounters.set(actor, intervals.maxCounter(seen))
     this.#uncheckedActors.add(actor)
   }
 

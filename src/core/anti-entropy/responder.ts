@@ -12,11 +12,12 @@ import { BUCKETS } from '../dots/context.ts'
 import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
 import type { DotsByActor } from '../dots/context.ts'
-import { decodeContext, encodeContext } from '../dots/codec.ts'
+import { decodeContext } from '../dots/codec.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import type { PullRequest } from '../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
-import { BucketComparison } from './pull/bucket-comparison.ts'
+import { encodeWithProofs } from './pull/far-counters.ts'
+import { BUCKET_SUMMARY_BYTES, BucketComparison } from './pull/bucket-comparison.ts'
 import { countChunkKeys } from './pull/single-value-keys.ts'
 import { PullResponder } from './pull/pull-responder.ts'
 import { respondToRanges } from './ranges/range-reconciliation.ts'
@@ -31,7 +32,6 @@ import type { InitiatorState } from './pull/peer-watermarks.ts'
 import type { PullScope } from './pull/pull-responder.ts'
 import { OutgoingTransfer } from './pull/outgoing-transfer.ts'
 
-const BUCKET_HASH_BYTES = 8
 const NO_DOTS: DotsByActor = new Map()
 /** Retry delay for a rejected initiator, before jitter. */
 const BUSY_RETRY_MS = 1_000
@@ -229,7 +229,7 @@ export class Responder {
     const theirs = decodeContext(wire.context)
     const skipped = decodeContext(wire.skipped)
     const bucketList = unpackNumbers(wire.buckets, BUCKETS)
-    const hasSummary = wire.summary.length === BUCKETS * BUCKET_HASH_BYTES
+    const hasSummary = wire.summary.length === BUCKET_SUMMARY_BYTES
     const marks = decodeWatermarks(wire.order?.marks ?? [])
     if (
       theirs === undefined ||
@@ -237,6 +237,7 @@ export class Responder {
       skipped === undefined ||
       bucketList === undefined ||
       bucketList.some((bucket) => bucket >= BUCKETS) ||
+      (wire.subBuckets.length > 0 && wire.subBuckets.length !== bucketList.length) ||
       (wire.summary.length > 0 && !hasSummary)
     ) {
       return this.#host.violation('pull request')
@@ -256,9 +257,12 @@ export class Responder {
     }
     const page = { theirs, buckets }
     const compared = buckets && this.#bucketComparison
-    const scope = { ...(compared?.addPage(theirs, buckets!) ?? page), skipped }
+    if (wire.subBuckets.length > 0 && compared === undefined) return this.#abortAsBusy(session)
+    compared?.completePage(theirs, bucketList, wire.subBuckets)
+    const takesShares = wire.takesShares === true
+    const scope = { ...(compared?.addPage(theirs, buckets!) ?? page), skipped, takesShares }
     if (wire.hasMorePages === true && compared?.hasRoomForPage(replica) === true) {
-      const context = encodeContext(compared.answerPage(page))
+      const context = encodeWithProofs(replica.context, compared.answerPage(page), theirs)
       return void this.#host.send('pullOpen', { session, context, awaitsNextPage: true })
     }
     this.#bucketComparison = undefined
@@ -279,7 +283,7 @@ export class Responder {
     const context = compared?.answerLastPage(pull.differingContext) ?? pull.differingContext
     this.#host.send('pullOpen', {
       session,
-      context: encodeContext(context),
+      context: encodeWithProofs(replica.context, context, initiator?.context ?? scope.theirs),
       ...(order && { order }),
     })
     this.#endPullIfDone()
@@ -309,7 +313,7 @@ export class Responder {
       order &&
       !isOrderingOff &&
       !hasTooManyMarks &&
-      (scope.buckets === undefined ? scope.theirs : compared?.inferInitiatorContext())
+      (scope.buckets === undefined ? scope : compared?.inferInitiatorContext(replica.context))
     const isFresh = fresh || this.hasSkippedGossip
     if (!context || !isFresh) {
       const pull = new PullResponder(
@@ -326,8 +330,8 @@ export class Responder {
     // This pull covers all actors and all writes so far. So each item overwritten earlier in the
     // session gets its new value, and the removals tracked so far need not be hidden any more.
     this.#removalTracker = new RepairRemovalTracker(session, true)
-    const fullScope = { ...scope, theirs: context, buckets: undefined }
-    const initiator = { context, marks, isVerified: order.isVerified }
+    const fullScope = { ...scope, ...context, buckets: undefined }
+    const initiator = { context: context.theirs, marks, isVerified: order.isVerified }
     return {
       pull: new PullResponder(replica, this.#removalTracker, fullScope, NO_DOTS, sizes),
       initiator,
@@ -346,25 +350,15 @@ export class Responder {
 
   #sendDifferingBuckets(wire: PullRequest): void {
     const { context } = this.#host.replica
-    const mine = context.bucketHashes()
-    const differing: number[] = []
-    for (let bucket = 0; bucket < BUCKETS; bucket++) {
-      const at = bucket * BUCKET_HASH_BYTES
-      const differs =
-        wire.summary.length === 0
-          ? context.actorsIn(bucket) > 0
-          : mine
-              .subarray(at, at + BUCKET_HASH_BYTES)
-              .some((byte, i) => byte !== wire.summary[at + i])
-      if (differs) differing.push(bucket)
-    }
-    const snapshot = context.snapshot()
-    this.#bucketComparison = new BucketComparison(snapshot, differing)
-    this.#removalTracker!.contextOfParts ??= snapshot
+    const compared = (this.#bucketComparison = new BucketComparison(context, wire.summary))
+    const { differingBuckets } = compared
+    this.#removalTracker!.contextOfParts ??= compared.context
+    const { unsplitActors } = this.#host.sizes
     this.#host.send('pullBuckets', {
       session: wire.session,
-      buckets: packNumbers(differing),
-      actorCounts: packNumbers(differing.map((bucket) => context.actorsIn(bucket))),
+      buckets: packNumbers(differingBuckets),
+      actorCounts: packNumbers(differingBuckets.map((bucket) => context.actorsIn(bucket))),
+      subHashes: wire.takesSubBuckets === true ? compared.splitBuckets(context, unsplitActors) : [],
     })
   }
 

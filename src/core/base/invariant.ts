@@ -14,6 +14,7 @@ type Rule =
   | 'R9 dot-per-change'
   | 'R14 dot-conflict'
   | 'R18 sync-before-send'
+  | 'K22 exact-summary'
   | 'O2 hold-back'
   | 'O4 atomic-pull'
   | 'O6 exact-watermarks'

@@ -65,8 +65,9 @@ export class EngineContext {
 
     this.replica = replica
     replica.memory.hasHardLimits = policy.isNamedMap
-    const { spareGaps, exactIntervals } = options.sizes
+    const { spareGaps, exactIntervals, summaryBytes } = options.sizes
     if (spareGaps !== undefined) replica.memory.spareGaps = spareGaps
+    if (summaryBytes !== undefined) replica.counters.summaryBytes = summaryBytes
     if (exactIntervals !== undefined) replica.storedContext.exactIntervalsMax = exactIntervals
     this.#logRateLimiter = policy.isNamedMap ? new LogRateLimiter(replica.memory) : undefined
     this.staging = new StagingMemory(replica.memory, options.sizes)

@@ -28,6 +28,21 @@ export interface RepairSizes {
    */
   exactIntervals?: number
   /**
+   * The encoded size from which a counter has a summary. Default: `SUMMARY_BYTES`.
+   * @internal
+   */
+  summaryBytes?: number
+  /**
+   * The most shards in the item that an increment writes. Default: `SHARDS_PER_ITEM`.
+   * @internal
+   */
+  shardsPerItem?: number
+  /**
+   * A differing bucket with more actors is split. Default: `UNSPLIT_ACTORS_MAX`.
+   * @internal
+   */
+  unsplitActors?: number
+  /**
    * If the context has more actors than this, a pull first compares hashes of buckets of actors.
    */
   actorsInline: number

@@ -63,6 +63,7 @@ const BUCKET_HASH_BYTES = 8
 interface EncodedActorDots {
   actor: ActorId
   set: Intervals
+  maxCounter: number
   bytes: Uint8Array<ArrayBuffer>
   hash: Uint8Array
 }
@@ -265,18 +266,37 @@ export class CausalContext extends CausalContextView {
   }
 
   /**
+   * Whether the actors of a bucket still have the hash that was summed up as their dots arrived. A
+   * flipped bit in memory makes this false.
+   * @internal
+   */
+  isBucketIntact(bucket: number): boolean {
+    this.#updateHashes()
+    const rest = this.#bucketHashSums.slice(bucket * HASH_WORDS, (bucket + 1) * HASH_WORDS)
+    for (const [actor, set] of this.bucket(bucket)) {
+      const { hash } = this.encode(actor, set)
+      const lanes = new DataView(hash.buffer, hash.byteOffset, hash.byteLength)
+      for (let i = 0; i < HASH_WORDS; i++) rest[i]! -= lanes.getInt32(i * 4)
+    }
+    return rest.every((lane) => lane === 0)
+  }
+
+  /**
    * Returns the canonical encoding of an actor's dots, and its keyed hash. The hash of the context
    * is the sum of these hashes.
    */
   encode(actor: ActorId, set: Intervals): EncodedActorDots {
+    // A counter that has flipped in memory must miss the cache, or the sums would absorb it (R15 far-range).
+    const maxCounter = intervals.maxCounter(set)
     for (const known of this.#encodingCache) {
-      if (known.set === set && known.actor === actor) return known
+      if (known.set === set && known.actor === actor && known.maxCounter === maxCounter)
+        return known
     }
     const bytes = intervals.encodeIntervals(set)
     const hashed = new Uint8Array(ACTOR_BYTES + bytes.length)
     hashed.set(fromBinaryString(actor))
     hashed.set(bytes, ACTOR_BYTES)
-    const encoded = { actor, set, bytes, hash: this.#hash(hashed) }
+    const encoded = { actor, set, maxCounter, bytes, hash: this.#hash(hashed) }
     if (bytes.length > CACHED_ENCODING_BYTES_MAX) return encoded
     this.#encodingCache[this.#nextCacheSlot] = encoded
     this.#nextCacheSlot = (this.#nextCacheSlot + 1) % ENCODING_CACHE_SIZE
@@ -361,7 +381,7 @@ function int32sToBigEndian(lanes: Int32Array): Uint8Array<ArrayBuffer> {
 /** A subset of a causal context as sent to peers: intervals by actor. */
 export type DotsByActor = ReadonlyMap<ActorId, Intervals>
 
-export function intervalsOfActor(dots: DotsByActor, actor: ActorId): Intervals {
+export function intervalsOfActor(dots: Pick<DotsByActor, 'get'>, actor: ActorId): Intervals {
   return dots.get(actor) ?? intervals.EMPTY
 }
 

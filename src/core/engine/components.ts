@@ -11,6 +11,7 @@ import { ExpiryPurger } from '../expiry/expiry-purger.ts'
 import { GarbageCollector } from '../expiry/gc/collector.ts'
 import { KeyDeadlines } from '../expiry/key-deadlines.ts'
 import { GossipBroadcaster } from '../gossip/broadcaster.ts'
+import { CounterLayout } from '../members/counter-layout.ts'
 import { MemberGossip } from '../gossip/member-gossip.ts'
 import { NeighbourTracker } from '../gossip/neighbours.ts'
 import { DigestPush } from '../links/digest-push.ts'
@@ -83,7 +84,9 @@ export function createEngineComponents(
     originToName: () => neighbours.originToName(),
   })
   const identity = options.keyless === true ? createMapIdentity() : undefined
+  const counterLayout = new CounterLayout(options.members, meta.format2?.maySplitShares === true)
   const writes = new LocalWrites(engine, {
+    maySplitShares: () => counterLayout.maySplitShares,
     latestCommitAt: () => metaWriter.currentMeta.clock,
     mustWaitForMemory: (bytes) => collector.mustWaitForMemory(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
@@ -151,7 +154,12 @@ export function createEngineComponents(
       format2: () => {
         const { founderAsOf } = completeness
         const isShared = !format.mayUndoUpgrade
-        return { ...history, isShared, ...(founderAsOf !== undefined && { founderAsOf }) }
+        return {
+          ...history,
+          isShared,
+          ...(counterLayout.maySplitShares && { maySplitShares: true }),
+          ...(founderAsOf !== undefined && { founderAsOf }),
+        }
       },
     },
   )

@@ -20,11 +20,12 @@ import {
 } from '../data-types/hooks/subkey-changes.ts'
 import { isDeleteOfCounter, isStringValue } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import { requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
+import { KIND_COUNTER, requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
 import { isSameItem, ItemMap, ItemSet } from './item-identity.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
+import { SiblingEdits } from './sibling-edits.ts'
 import { addOrMoveToEnd, sortInWriteOrder } from './write-order.ts'
 import type { KeyMutation } from './write-order.ts'
 import { TentativeRemovalLogUpdate } from './tentative-removal-log.ts'
@@ -60,6 +61,8 @@ export class Change {
   #dotsToForget: Map<ActorId, Intervals> | undefined
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
+  /** The changes of the counters that have a summary. */
+  #counterEdits: Map<string, SiblingEdits> | undefined
   readonly #removals: Removal[] = []
   readonly #deletes: KeyMutation[] = []
   #mutations: readonly KeyMutation[] | undefined
@@ -158,6 +161,30 @@ export class Change {
   }
 
   /**
+   * Like `Replica.condensedSiblings`, after this change.
+   * @internal
+   */
+  condensedSiblings(key: string): Item[] {
+    return this.replica.counters.get(key)?.condense(this.counterEditsOf(key)) ?? this.siblings(key)
+  }
+
+  /**
+   * What this change does to a counter that has a summary.
+   * @internal
+   */
+  counterEditsOf(key: string): SiblingEdits | undefined {
+    return this.#counterEdits?.get(key)
+  }
+
+  #editCounter({ key }: Item): SiblingEdits | undefined {
+    if (this.replica.counters.get(key) === undefined) return undefined
+    let edits = this.counterEditsOf(key)
+    if (edits === undefined)
+      (this.#counterEdits ??= new Map()).set(key, (edits = new SiblingEdits()))
+    return edits
+  }
+
+  /**
    * Whether a peer's item fits the memory limit. If not, the item is recorded as skipped. For the
    * callbacks, see `MemoryLimiter.admitOrSkipItem`.
    */
@@ -205,8 +232,10 @@ export class Change {
   exceedsHardLimit(item: Item): boolean {
     const { replica } = this
     if (!replica.memory.hasHardLimits) return false
-    const siblings = replica.siblingCount(item.key) + (this.#addedByKey.get(item.key)?.length ?? 0)
-    return replica.memory.exceedsHardLimit(this, item, siblings)
+    // Summed counter items slow no update, so only the size of the map limits them.
+    const stored = replica.counters.get(item.key)?.listedCount ?? replica.siblingCount(item.key)
+    const added = item.kind === KIND_COUNTER ? 0 : this.#addedByKey.get(item.key)?.length
+    return replica.memory.exceedsHardLimit(this, item, stored + (added ?? 0))
   }
 
   /**
@@ -396,6 +425,7 @@ export class Change {
     this.#heapBytes += estimateCommitHeapBytes(item)
     this.#growthBytes += estimateItemBytes(item)
     this.subkeys.recordAddedItem(item)
+    this.#editCounter(item)?.add(item)
     const byKey = this.#addedByKey.get(item.key)
     if (byKey === undefined) this.#addedByKey.set(item.key, [item])
     else byKey.push(item)
@@ -414,6 +444,7 @@ export class Change {
     this.#heapBytes += estimateCommitHeapBytes(item)
     this.#growthBytes -= estimateItemBytes(item)
     this.subkeys.recordRemovedItem(item)
+    this.#editCounter(item)?.remove(item)
     if (!this.added.delete(item)) {
       this.removed.add(item)
       return
@@ -435,6 +466,7 @@ export class Change {
     )
     this.#growthBytes += estimateItemBytes(item)
     this.subkeys.recordAddedItem(item)
+    this.#editCounter(item)?.add(item)
     this.#removedItemsToCache.delete(item)
   }
 

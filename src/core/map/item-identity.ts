@@ -22,6 +22,16 @@ export function includesItem(items: readonly Item[], item: Item): boolean {
   return items.some((one) => isSameItem(one, item))
 }
 
+/** Below this many, a linear search is faster than a set. */
+const SEARCHED_ITEMS_MAX = 8
+
+export function excludeItems(items: readonly Item[], excluded: readonly Item[]): Item[] {
+  if (excluded.length <= SEARCHED_ITEMS_MAX)
+    return items.filter((item) => !includesItem(excluded, item))
+  const set = new ItemSet(excluded)
+  return items.filter((item) => !set.has(item))
+}
+
 /** The one object that stands for each item in a Set or Map. */
 class Representatives {
   /** By the first word of the hash. Created lazily, because most sets of a commit stay empty. */

@@ -4,6 +4,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { isSummaryExact } from '../data-types/hooks/item-rules.ts'
 import { invariant } from '../base/invariant.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Replica } from './replica.ts'
@@ -13,6 +14,7 @@ export function assertReplicaInvariants(replica: Replica): void {
   assertContext(replica)
   assertItems(replica)
   assertWatermarks(replica)
+  for (const key of replica.counters.keys()) assertSummary(replica, key)
 }
 
 function assertContext({ context }: Replica): void {
@@ -43,6 +45,11 @@ function assertItems(replica: Replica): void {
     const isCounted = replica.siblingCount(key) === siblings
     invariant(isCounted, 'R5 atomic-replacement', 'a pull would not list all siblings of a key')
   }
+}
+
+function assertSummary(replica: Replica, key: string): void {
+  const isExact = isSummaryExact(replica.condensedSiblings(key), replica.siblings(key))
+  invariant(isExact, 'K22 exact-summary', 'a counter differs from the merge of its items')
 }
 
 function assertWatermarks({ watermarks }: Replica): void {

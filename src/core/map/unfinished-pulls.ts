@@ -19,6 +19,7 @@ import type { ActorId } from '../dots/bytes.ts'
 import { decodeContext, encodeContext } from '../dots/codec.ts'
 import { ACTOR_ENTRY_BYTES, INTERVAL_BYTES } from '../dots/context.ts'
 import type { DotsByActor } from '../dots/context.ts'
+import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { MutableDotSet } from '../dots/mutable-sets.ts'
 import { UnfinishedPullRecord } from '../wire/messages.ts'
@@ -29,7 +30,7 @@ import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 /** The record numbers, between those of the tentative removals and those of the removed items. */
 const FIRST_RECORD_NUMBER = 2 ** 31 + 2 ** 30
 const RECORD_NUMBERS = 2 ** 29
-/** Each item that arrives or is removed is looked up in every pull. */
+/** Each item that arrives or is removed is looked up in every pull. Beyond this many, two are merged. */
 const PULLS_MAX = 64
 /** The memory of a remembered key beyond its bytes, and of a record. */
 const ENTRY_BYTES = 64
@@ -106,7 +107,41 @@ export class UnfinishedPull {
     this.all.delivered.covers(actor, counter) && !this.all.excluded.covers(actor, counter)
 }
 
+/**
+ * Joins the keys of two pulls, with the dots that both responders had seen. That forgets only the
+ * values that one of the two had not seen.
+ */
+function mergePulls(a: UnfinishedPull, b: UnfinishedPull): UnfinishedPull {
+  const merged = new UnfinishedPull()
+  for (const [actor, dots] of a.all.seen)
+    merged.addDots(
+      'seen',
+      actor,
+      intervals.subtract(dots, b.all.seen.countersNotInSet(actor, dots)),
+    )
+  for (const { all } of [a, b]) {
+    for (const [actor, dots] of all.delivered)
+      merged.addDots('delivered', actor, all.excluded.countersNotInSet(actor, dots))
+    for (const key of all.removedKeys) merged.rememberKey(key)
+  }
+  merged.bytes = ENTRY_BYTES + merged.all.bytes
+  return merged
+}
+
+/** The number of dots that only one of the two responders had seen. */
+function countUnsharedDots(a: UnfinishedPull, b: UnfinishedPull): number {
+  let count = 0
+  for (const [one, other] of [
+    [a, b],
+    [b, a],
+  ] as const)
+    for (const [actor, dots] of one.all.seen)
+      count += intervals.count(other.all.seen.countersNotInSet(actor, dots))
+  return count
+}
+
 export class UnfinishedPulls {
+  /** The pull with the latest chunk is last. */
   readonly #pulls = new Set<UnfinishedPull>()
   /** A pull that was dropped has missed arrivals since, so it must not return. */
   readonly #dropped = new WeakSet<UnfinishedPull>()
@@ -127,6 +162,7 @@ export class UnfinishedPulls {
     if (this.#dropped.has(pull)) return
     // The pulls of a full replica may change nothing, so that no commit enforces the limits.
     if (this.#pulls.size > PULLS_MAX && !this.#pulls.has(pull)) this.#enforceLimits()
+    this.#pulls.delete(pull)
     this.#pulls.add(pull)
     for (const [actor, dots] of ranges)
       pull.addDots('delivered', actor, change.findUnseenDots(actor, dots))
@@ -140,9 +176,11 @@ export class UnfinishedPulls {
    */
   isReplaced(change: PendingChange, item: Item, source?: UnfinishedPull): boolean {
     for (const pull of this.#pulls) {
-      if (pull === source || !pull.all.seen.covers(item.actor, item.counter)) continue
+      if (pull === source) continue
       const { key } = item
-      if (pull.all.removedKeys.has(key) || change.siblings(key).some(pull.isWitness)) return true
+      const wasSeen = pull.all.seen.covers(item.actor, item.counter)
+      if (wasSeen && (pull.all.removedKeys.has(key) || change.siblings(key).some(pull.isWitness)))
+        return true
       if (pull.isWitness(item)) pull.exclude(item)
     }
     return false
@@ -191,13 +229,27 @@ export class UnfinishedPulls {
       deletes.push(encodeAuxiliaryRecord(number, NO_BYTES).key)
   }
 
-  /** The pull that has shown the least goes first. */
+  /** Merges the two most similar neighbours in the older half, where no pull is likely to go on. */
+  #mergeTwoPulls(): void {
+    const pulls = [...this.#pulls]
+    const older = pulls.slice(0, Math.max(2, pulls.length / 2))
+    const losses = older.slice(1).map((pull, at) => countUnsharedDots(older[at]!, pull))
+    const at = losses.indexOf(Math.min(...losses))
+    const [a, b] = pulls.splice(at, 2, mergePulls(pulls[at]!, pulls[at + 1]!))
+    this.#drop(a!)
+    this.#drop(b!)
+    this.#pulls.clear()
+    for (const pull of pulls) this.#pulls.add(pull)
+  }
+
+  /** If memory is short, the pull that has shown the least goes first. */
   #enforceLimits(): void {
     if (this.#pulls.size === 0) return
+    while (this.#pulls.size > PULLS_MAX) this.#mergeTwoPulls()
     const largestFirst = [...this.#pulls].sort((a, b) => b.bytes - a.bytes)
     let room = this.#bytesMax()
-    for (const [index, pull] of largestFirst.entries()) {
-      if (index >= PULLS_MAX || pull.bytes > room) this.#drop(pull)
+    for (const pull of largestFirst) {
+      if (pull.bytes > room) this.#drop(pull)
       else room -= pull.bytes
     }
   }

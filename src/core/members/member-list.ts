@@ -145,7 +145,7 @@ export class MemberList {
       Math.floor(now.wall),
       before ? this.#restoreRecord(before).version + 1 : 1,
     )
-    const offers = { isOrdered: true, holdsMaps: true }
+    const offers = { isOrdered: true, holdsMaps: true, sumsCounters: true }
     const fields = { ...emptyMemberFields(self.peer), ...self, ...offers, version, isProxy: false }
     this.#self = this.#add(makeRecord(fields, hash), now)
     this.#self.isReachable = true
@@ -536,6 +536,7 @@ export class MemberList {
       'isNew',
       'isOrdered',
       'holdsMaps',
+      'sumsCounters',
       'format',
     ] as const
     if (stored.some((field) => entry.record[field] !== record[field])) this.revision++

@@ -48,6 +48,8 @@ export interface MemberFields {
    * leaves: daemons that have access to only some maps (L3 leaf-prerequisites).
    */
   holdsMaps: boolean
+  /** Whether the member's release reads a counter of many items quickly (K23 bounded-increment). */
+  sumsCounters: boolean
   /** The highest data format that the member is ready to switch to (`links/format-switch.ts`). */
   format: number
   /** Fingerprints of the shared secrets that the member accepts in a connection handshake. */
@@ -78,6 +80,7 @@ export function emptyMemberFields(peer: string): MemberFields {
     release: undefined,
     replacedBy: undefined,
     format: 1,
+    sumsCounters: false,
     ...flags,
     ...lists,
   }
@@ -97,6 +100,7 @@ export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
     isNew,
     isOrdered,
     holdsMaps: fields.holdsMaps,
+    sumsCounters: fields.sumsCounters,
     name: fields.name.slice(0, TEXT_MAX),
     ...(release === undefined ? {} : { release: release.slice(0, TEXT_MAX) }),
     ...(replacedBy === undefined ? {} : { replacedBy }),

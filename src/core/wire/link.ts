@@ -142,6 +142,8 @@ const DECODE_LIMITS: object = {
   members: ENTRIES_MAX,
   laggards: ENTRIES_MAX,
   updates: ENTRIES_MAX,
+  subBuckets: ENTRIES_MAX,
+  subHashes: ENTRIES_MAX,
   participants: ENTRIES_MAX,
   keys$: { items: ENTRIES_MAX },
 }

@@ -38,6 +38,12 @@ const ACTOR_SALT_BYTES = 8
 /** A placeholder actor for the transactions of a read-only replica, which create no dots. */
 const NO_ACTOR = '\0'.repeat(16)
 
+/**
+ * The most shards in the item that an increment writes. More would make each increment larger, and
+ * fewer would take more memory, since an item costs as much as eight shards.
+ */
+const SHARDS_PER_ITEM = 8
+
 type WriteRefusal = Extract<WriteOutcome, { ok: false }>['refusal']
 
 interface Dependencies {
@@ -47,6 +53,7 @@ interface Dependencies {
    * Whether a write of this size must wait for free memory, until `resumePausedWrites` is called.
    */
   mustWaitForMemory(bytes: number): boolean
+  maySplitShares(): boolean
   broadcast(deltas: readonly Delta[]): void
 }
 
@@ -73,6 +80,10 @@ export class LocalWrites {
   /** Client writes that wait for memory or for an exclusive command, in arrival order. */
   readonly #pausedWrites: LocalWrite[] = []
   #writerState: WriterState | undefined
+  readonly #shardsPerItemMax = (): number =>
+    this.#engine.replica.format === 2 && this.#deps.maySplitShares()
+      ? (this.#engine.options.sizes.shardsPerItem ?? SHARDS_PER_ITEM)
+      : Infinity
   #queuedBytes = 0
   /** The number of writes that are queued for a commit, or are being committed. */
   #queuedWriteCount = 0
@@ -269,6 +280,7 @@ export class LocalWrites {
       fixedPrefixes: this.#fixedPrefixes,
       isWhole: write.isWhole,
       isReadOnly: this.#isReadOnly,
+      shardsPerItemMax: this.#shardsPerItemMax,
     }
     const { lastDot } = change.watermarks
     const step = runCommandStep(host, write.run)

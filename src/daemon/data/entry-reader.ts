@@ -42,7 +42,7 @@ import type {
 } from '../../api/daemon.ts'
 import { deferValue, isDeferred } from '../../util/deferred-value.ts'
 import { peerHash } from '../engine/cluster.ts'
-import { encodeToken, latestDotsOfKey } from './token.ts'
+import { dotsOfValues, encodeToken, latestDotsOfKey } from './token.ts'
 import { toBinaryArgument } from './operation-types.ts'
 
 /** How many peer ids are remembered for readers: more than a fleet has. The oldest are forgotten first. */
@@ -80,7 +80,7 @@ export class EntryReader {
     const past = source instanceof SnapshotView && source.hasChanged(key) ? source : undefined
     const shown = readVisibleValues(replica, key, wallMs, past)
     if (shown.length === 0) return undefined
-    const values: readonly Dot[] = source.siblings(key)
+    const values = dotsOfValues(source, key)
     // A token must not name changes that its reader has not seen.
     const hasParts = past === undefined && shown.some(({ kind }) => isCollection(kind))
     return {

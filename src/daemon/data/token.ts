@@ -15,7 +15,8 @@
 import { hash } from 'node:crypto'
 import { toBinaryString } from '../../core/dots/bytes.ts'
 import { ACTOR_BYTES, isValidCounter } from '../../core/dots/dot.ts'
-import { compareDots } from '../../core/map/item.ts'
+import { SnapshotView } from '../../core/data-types/index.ts'
+import { compareDots, KIND_COUNTER } from '../../core/map/item.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { unpackNumbers } from '../../core/wire/numbers.ts'
@@ -27,6 +28,11 @@ const CHECKSUM_BYTES = 4
 const COUNTER_BYTES_MAX = 8
 /** If a key has more siblings than this, one token cannot name all. The others stay siblings of the next write. */
 export const DOTS_MAX = 256
+/**
+ * The most counter items and removed items that a token names, together. A counter has an item for each daemon that has
+ * ever counted, and a proxy such as nginx allows 4 kB for all headers.
+ */
+const HISTORY_DOTS_MAX = 100
 
 export interface TokenParts {
   /** The dots that the reader had seen. */
@@ -44,9 +50,25 @@ export function encodeToken(
 ): string {
   const dots = observed.slice(0, DOTS_MAX)
   if (deleted === undefined) return encodeWithChecksum(FORMAT, key, encodeDots(dots))
-  const gone = deleted.gone.slice(0, DOTS_MAX)
+  const gone = deleted.gone.slice(0, Math.max(0, HISTORY_DOTS_MAX - dots.length))
   const head = encodeDots([deleted.made]) + encodeVarint(gone.length)
   return encodeWithChecksum(FORMAT_OF_DELETE, key, head + encodeDots([...gone, ...dots]))
+}
+
+/** The dots that a reader of a string or a counter has seen: all values, and the latest counter items. */
+export function dotsOfValues(source: Replica | SnapshotView, key: string): readonly Dot[] {
+  const items = source.condensedSiblings(key)
+  if (items.length <= 1 && items[0]?.kind !== KIND_COUNTER) return items
+  const isPast = source instanceof SnapshotView && source.hasChanged(key)
+  const summary = isPast
+    ? undefined
+    : (source instanceof SnapshotView ? source.committed : source).counters.get(key)
+  const counted =
+    summary?.latestDots(HISTORY_DOTS_MAX) ?? items.filter(({ kind }) => kind === KIND_COUNTER)
+  return [
+    ...items.filter(({ kind }) => kind !== KIND_COUNTER),
+    ...counted.slice(0, HISTORY_DOTS_MAX),
+  ]
 }
 
 /**

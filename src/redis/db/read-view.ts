@@ -107,6 +107,7 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
       return txn.hasKinds
     },
     siblings: (name) => txn.siblings(name),
+    condensedSiblings: (name) => txn.condensedSiblings(name),
     subkeys: (key, tag, after) => txn.subkeys(key, tag, after),
     committed,
     budget: txn.budget,

@@ -80,7 +80,7 @@ function sampleElementSubkey(
     for (const name of names) {
       if (at-- > 0) continue
       const isRepeat =
-        committed.siblings(name).length > 0 ||
+        committed.countItems(name) > 0 ||
         uncommittedSubkeys.slice(0, index).some((earlier) => earlier.has(name))
       return isRepeat ? undefined : name
     }

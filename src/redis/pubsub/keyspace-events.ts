@@ -184,7 +184,7 @@ function findExpiredIncarnationOrItem(
 ): KeyIncarnation | Item | undefined {
   const { incarnations } = view.committed
   const isOfKey = subkey === undefined || subkey.tag === 'e'
-  const values = view.siblings(isOfKey ? key : encodeSubkey(key, subkey.tag, subkey.field))
+  const values = view.condensedSiblings(isOfKey ? key : encodeSubkey(key, subkey.tag, subkey.field))
   const all = [
     ...values.flatMap((item) => (isTombstone(item) ? [] : (incarnations.of(item) ?? []))),
     ...(isOfKey ? incarnations.listWithElements(key) : []),
@@ -223,7 +223,7 @@ function inferSubkeyChangeEvent(
 
 /** Whether a changed subkey had already expired, so that readers see no change. */
 function wasElementAlreadyExpired(view: ReadView, key: string, elementSubkey: string): boolean {
-  const items = view.siblings(elementSubkey)
+  const items = view.condensedSiblings(elementSubkey)
   if (items.length > 0 && unexpiredSiblings(view, key, elementSubkey, view.wall).length === 0)
     return true
   const wasHidden = (item: Item): boolean =>

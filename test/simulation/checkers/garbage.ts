@@ -1,10 +1,11 @@
 /** After recovery, what has expired or was deleted must be freed on every node. */
 import { gcIntervalMs } from '../../../src/core/contract/pacing.ts'
+import { removeKey } from '../../../src/core/data-types/index.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { PURGE_INTERVAL_MS } from '../../harness/redis-fleet.ts'
 import type { RedisFleet } from '../../harness/redis-fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
-import { DAY_MS, HOUR_MS, LEASE_MS_MAX, MINUTE_MS } from '../scenario.ts'
+import { DAY_MS, HOUR_MS, LEASE_MS_MAX, MINUTE_MS, PODS_KEY } from '../scenario.ts'
 import type { Simulation } from '../simulation.ts'
 import { isRegisterKey } from '../workloads/registers.ts'
 import { keysIn } from './counts.ts'
@@ -95,6 +96,10 @@ export class GarbageChecker {
     for (const key of commands.keys) {
       commands.send(node, `DEL ${key}`)
       commands.awaitResponses()
+    }
+    if (node.live.replica.siblings(PODS_KEY).length > 0) {
+      this.#fleet.command(node, (txn) => removeKey(txn, PODS_KEY))
+      this.#fleet.until(() => node.live.idle, MINUTE_MS)
     }
     commands.agree()
     if (node.live.replica.size > 0) this.#wait(TOMBSTONE_MS + this.#datedAheadMs())

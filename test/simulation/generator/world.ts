@@ -105,11 +105,13 @@ export function drawWorld(seed: number): World {
     sizes: {
       ...(!isHeavy && random.chance(0.25) ? drawSizes(random) : SIZES),
       ...drawGapBounds(stream('gaps')),
+      ...drawSizesOfAge(stream('age')),
     },
     faults: drawRates(stream('rates'), kinds),
     ...(has('short logs') && { logBytes: random.pick([0, 1_000, 4_000]) }),
     skewMs: has('skew') ? random.pick([2_000, 60_000, 600_000]) : 0,
     closedActors: drawClosedActors(random, isHeavy),
+    ...(fleet.format === 'format 2' && !isHeavy && drawDepartedPods(stream('pods'))),
     endMs: isHeavy ? 10_000 : random.pick(durations),
   }
 }
@@ -118,6 +120,15 @@ function drawGapBounds(random: Seeded): Partial<World['sizes']> {
   return {
     ...(random.chance(0.4) && { spareGaps: random.pick([0, 2]) }),
     ...(random.chance(0.3) && { exactIntervals: random.pick([0, 1]) }),
+  }
+}
+
+/** With these a young map takes the paths of an old one. */
+function drawSizesOfAge(random: Seeded): Partial<World['sizes']> {
+  return {
+    ...(random.chance(0.6) && { summaryBytes: random.pick([1, 1, 200]) }),
+    ...(random.chance(0.6) && { shardsPerItem: random.pick([1, 1, 2]) }),
+    ...(random.chance(0.6) && { unsplitActors: 0 }),
   }
 }
 
@@ -196,6 +207,10 @@ function isPossible(kind: FaultKind, world: FleetPart & WorkloadPart): boolean {
 /** The shortest that the setting allows, or a little more. */
 function drawForgetAfter(random: Seeded): Pick<World, 'forgetAfterMs'> {
   return random.chance(0.1) ? { forgetAfterMs: random.pick([10_000, 30_000]) } : {}
+}
+
+function drawDepartedPods(random: Seeded): Pick<World, 'departedPods'> {
+  return random.chance(0.04) ? { departedPods: random.pick([5, 30, 300]) } : {}
 }
 
 function drawClosedActors(random: Seeded, isHeavy: boolean): number {

@@ -101,7 +101,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E5 outlive',
     what: 'an increment takes the trace of a reset into its incarnation',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/counter/increments.js',
     find: `hasOnlyCounterShardsOf(item, txn.localPeerHash) && !isTombstone(item)`,
     replace: `hasOnlyCounterShardsOf(item, txn.localPeerHash)`,
   },

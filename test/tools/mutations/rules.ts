@@ -95,8 +95,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R3 replaced',
     what: 'an old value is stored although its replacement has been here',
     file: 'map/unfinished-pulls.js',
-    find: `pull === source ||`,
-    replace: `true ||`,
+    find: `if (pull === source)`,
+    replace: `if (true)`,
   },
   {
     name: 'R3 stored',
@@ -356,7 +356,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'a value goes beside any other of its key, not only beside a later one',
     file: 'data-types/hooks/item-rules.js',
     find: `peerItem.field === localItem.field &&
-        compareStamps(peerItem, localItem) > 0`,
+            compareStamps(peerItem, localItem) > 0`,
     replace: `peerItem.field === localItem.field`,
   },
   {

@@ -3,6 +3,7 @@
  * every checker must still pass. Sizes that are options of the engine are drawn by the simulator itself (`harness/small-sizes.ts`).
  */
 export const LOW_VALUES: Readonly<Record<string, number>> = {
+  'anti-entropy/pull/bucket-comparison.ts HASHED_ACTORS_MAX': 2,
   'anti-entropy/ranges/range-reconciliation-phase.ts PASSES_MAX': 2,
   'anti-entropy/ranges/range-reconciliation-phase.ts ROUND_TRIPS_MAX': 2,
   'anti-entropy/ranges/range-reconciliation.ts RANGES_MAX': 64,
@@ -22,6 +23,7 @@ export const LOW_VALUES: Readonly<Record<string, number>> = {
   'convergence/write-confirmations.ts RELAY_IDS_MAX': 1,
   'convergence/write-confirmations.ts WAITS_MAX': 2,
   'data-types/counter/resets.ts SHARDS_PER_ACTOR_MAX': 1,
+  'data-types/counter/summary.ts COMPARED_REMOVALS_MAX': 1,
   'data-types/counter/tombstone-commands.ts SCAN_ITEMS_PER_COMMIT': 3,
   'data-types/keys/key-counts.ts EXPIRED_SCAN_MAX': 0,
   'data-types/keys/rank-indexes.ts SMALL_ITEMS_MAX': 2,
@@ -39,6 +41,7 @@ export const LOW_VALUES: Readonly<Record<string, number>> = {
   'expiry/key-deadlines.ts KEYS_PER_BATCH': 2,
   'gossip/recent-dots.ts RANGES_MAX': 2,
   'map/delta.ts SUPERSEDES_MAX': 1,
+  'map/item-identity.ts SEARCHED_ITEMS_MAX': 0,
   'map/recently-removed-cache.ts ITEMS_MAX': 16,
   'map/records/records.ts REWRITE_BATCH_RECORDS': 2,
   'map/removal-log.ts REMOVALS_MAX': 4,
@@ -70,9 +73,12 @@ export const ENDS_ORDER: readonly string[] = [
 
 /** Defaults of the options that every seed of the simulator may lower (`simulation/generator/world.ts`). */
 export const DRAWN_AS_OPTIONS: readonly string[] = [
+  'anti-entropy/pull/bucket-comparison.ts UNSPLIT_ACTORS_MAX',
   'contract/repair-sizes.ts ATOMIC',
   'contract/settings.ts EXPIRY_HOLD_MS',
   'contract/settings.ts ORDER_WAIT_MS',
+  'data-types/counter/summary-index.ts SUMMARY_BYTES',
   'map/memory-limiter.ts SPARE_GAPS',
   'map/records/stored-context.ts EXACT_INTERVALS_MAX',
+  'writes/local-writes.ts SHARDS_PER_ITEM',
 ]

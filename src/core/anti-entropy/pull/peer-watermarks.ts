@@ -42,7 +42,7 @@ import type { PullResponder } from './pull-responder.ts'
  * has applied each actor's writes in order.
  */
 export interface InitiatorState {
-  context: DotsByActor
+  context: Pick<DotsByActor, 'get'>
   marks: WatermarksByActor
   isVerified: boolean
 }

@@ -27,6 +27,9 @@ import type { RepairSizes } from '../../contract/repair-sizes.ts'
 import { encodeWatermarks, watermarkOrDefault } from '../../map/watermarks/watermarks.ts'
 import type { WatermarksByActor, WatermarkState } from '../../map/watermarks/watermarks.ts'
 import type { Replica } from '../../map/replica.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
+import { isProven } from './far-counters.ts'
+import { isValidSubBucketHashes, narrowBucket } from './sub-buckets.ts'
 import type { Change } from '../../map/change.ts'
 
 const NO_BYTES = new Uint8Array(0)
@@ -41,6 +44,7 @@ export class PullInitiator {
   readonly #session: number
   readonly #options: PullOptions
   readonly #sizes: RepairSizes
+  readonly #context: CausalContext
   /** The initiator's context, as sent in the request. */
   readonly #sentContext: CausalContextSnapshot
   /**
@@ -51,11 +55,13 @@ export class PullInitiator {
   /** The buckets that have been requested; undefined if the request had the whole context. */
   #buckets: Set<number> | undefined
   /** The differing buckets that have not, each with the higher of the two sides' actor counts. */
-  #remainingBuckets: { bucket: number; actors: number }[] = []
+  #remainingBuckets: { bucket: number; actors: number; subHashes?: Uint8Array | undefined }[] = []
   #isFirstPart = true
   /** Actors are grouped into buckets. In these buckets, both sides have seen the same dots. */
   #equalBuckets: ReadonlySet<number> = new Set()
   readonly #responderContext = new Map<ActorId, Intervals>()
+  /** The actors of that context whose far counters the responder has proven (R15 far-range). */
+  readonly provenActors = new Set<ActorId>()
   /** Whether the responder's context has arrived with all its pages. */
   hasResponderContext = false
 
@@ -65,6 +71,7 @@ export class PullInitiator {
     this.#session = session
     this.#options = options
     this.#sizes = sizes
+    this.#context = context
     this.#sentContext = context.snapshot()
     this.#skipped = encodeContext(replica.memory.skipped.dots)
   }
@@ -124,6 +131,9 @@ export class PullInitiator {
       buckets: NO_BYTES,
       context: inline ? encodeContext(new Map(this.#sentContext)) : [],
       skipped: inline ? this.#skipped : [],
+      takesShares: true,
+      subBuckets: [],
+      ...(!inline && { takesSubBuckets: true }),
       ...(inline && this.#buildWatermarkFields()),
     }
   }
@@ -150,6 +160,7 @@ export class PullInitiator {
     const buckets = unpackNumbers(wire.buckets, BUCKETS)
     const counts = unpackNumbers(wire.actorCounts, BUCKETS)
     if (buckets === undefined || counts?.length !== buckets.length) return 'malformed'
+    if (!wire.subHashes.every(isValidSubBucketHashes)) return 'malformed'
     if (this.#buckets !== undefined || buckets.some((bucket) => bucket >= BUCKETS)) {
       return 'malformed'
     }
@@ -161,6 +172,7 @@ export class PullInitiator {
       .map((bucket, at) => ({
         bucket,
         actors: Math.max(counts[at]!, this.#sentContext.actorsIn(bucket)),
+        subHashes: wire.subHashes[at],
       }))
       .filter(({ bucket }) => !pulledBuckets.has(bucket))
     // Replicas with equal contexts can still have different watermarks. The response to any bucket
@@ -174,14 +186,17 @@ export class PullInitiator {
   buildNextPage(pulledBuckets: Set<number>): PullRequest {
     const page: number[] = []
     const context = new Map<ActorId, Intervals>()
+    const subBuckets: PullRequest['subBuckets'] = []
     let total = 0
-    for (const { bucket, actors } of this.#remainingBuckets) {
+    for (const { bucket, actors, subHashes } of this.#remainingBuckets) {
       total += actors
       if (page.length > 0 && total > this.#sizes.actorsPerPull) break
       page.push(bucket)
       pulledBuckets.add(bucket)
       this.#buckets!.add(bucket)
-      for (const [actor, set] of this.#sentContext.bucket(bucket)) context.set(actor, set)
+      const narrowed = narrowBucket(this.#context, this.#sentContext, bucket, subHashes ?? NO_BYTES)
+      if (subHashes !== undefined) subBuckets.push(narrowed.differing)
+      for (const [actor, set] of narrowed.actors) context.set(actor, set)
     }
     this.#remainingBuckets.splice(0, page.length)
     const coversAllActors = this.#isFirstPart && !this.hasMoreBuckets
@@ -192,8 +207,10 @@ export class PullInitiator {
       fresh: this.#options.fresh || !coversAllActors,
       summary: NO_BYTES,
       buckets: packNumbers(page),
+      subBuckets,
       context: encodeContext(context),
       skipped: this.#skipped,
+      takesShares: true,
       ...(this.hasMoreBuckets && { hasMorePages: true }),
       ...(coversAllActors && this.#buildWatermarkFields()),
     }
@@ -210,6 +227,12 @@ export class PullInitiator {
       // A later page can revoke a difference.
       if (intervals.equals(dots, this.#sentContext.get(actor))) this.#responderContext.delete(actor)
       else this.#responderContext.set(actor, dots)
+    }
+    for (const entry of wire.context) {
+      if (entry.proof === undefined && this.provenActors.size === 0) continue
+      const actor = toBinaryString(entry.actor)
+      if (isProven(this.#context, actor, page.get(actor)!, entry)) this.provenActors.add(actor)
+      else this.provenActors.delete(actor)
     }
     if (wire.awaitsNextPage === true) return this.hasMoreBuckets ? 'next page' : 'malformed'
     this.hasResponderContext = true

@@ -167,7 +167,7 @@ export class PullPhase {
     if (peerContext === 'next page')
       return this.#channel.sendRequest('pullRequest', pull.buildNextPage(this.#pulledBuckets))
     for (const [actor, theirs] of peerContext) {
-      this.#peerView.recordSeenCounters(actor, theirs)
+      this.#peerView.recordSeenCounters(actor, theirs, pull.provenActors.has(actor))
       const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
       if (lacking.length === 0) continue
       this.missingDots.set(actor, lacking)

@@ -10,7 +10,8 @@
  * counts as removed. If the initiator cannot decode an item, that list still shows that the item
  * exists, so the initiator leaves its dot out of the context instead of treating it as removed.
  *
- * Two kinds of dots are left out:
+ * Three kinds of dots are left out:
+ * - Dots whose items an earlier key state has carried (`chunk-builder.ts`).
  * - Dots whose items are removed during the session. The next pull reports them
  *   (`repair-removal-tracker.ts`).
  * - Recent dots, which gossip may still deliver. Some pulls include them, such as the first on a
@@ -26,33 +27,31 @@ import type { ActorId } from '../../dots/bytes.ts'
 import type { CausalContextSnapshot } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
-import { compareDots, Item } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
-import { includesItem, isSameItem } from '../../map/item-identity.ts'
-import type { Removal } from '../../map/removal-log.ts'
+import { MutableDotSet } from '../../dots/mutable-sets.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
 import type { DotsByActor } from '../../dots/context.ts'
 import type { Replica } from '../../map/replica.ts'
-import { ActorTable, encodeRanges, groupRangesByActor } from '../../dots/codec.ts'
+import { groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
-import type { Chunk, OrderAnswer, KeyState as WireKeyState } from '../../wire/messages.ts'
-import { encodeKeyState, estimateKeyStateBytes, estimateSingleValueKeyBytes } from '../key-state.ts'
-import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
-import { packSingleValueKeys } from './single-value-keys.ts'
+import type { Chunk, OrderAnswer } from '../../wire/messages.ts'
+import { ChunkBuilder } from './chunk-builder.ts'
+import type { ChunkSource } from './chunk-builder.ts'
 import type { RepairRemovalTracker } from './repair-removal-tracker.ts'
 import type { RepairSizes } from '../../contract/repair-sizes.ts'
 import { ATOMIC, LARGE_CHUNK_FACTOR } from '../../contract/repair-sizes.ts'
 
-/** Upper bound of the encoded size of one logged removal. */
-const LOGGED_REMOVAL_BYTES = 18
-
 export interface PullScope {
   /** The initiator's context for the actors that the pull covers. An absent actor has no dots. */
-  theirs: DotsByActor
+  theirs: Pick<DotsByActor, 'get' | 'keys'>
+  /** If present, the two contexts are equal in all other buckets, and `theirs.keys` omits those. */
+  unequalBuckets?: readonly number[]
   /** The hash buckets of actors that the pull covers; undefined if it covers all actors. */
   buckets: ReadonlySet<number> | undefined
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skipped?: DotsByActor
+  /** Whether the initiator understands key states that cover only a part of a counter. */
+  takesShares?: boolean
 }
 
 export class PullResponder {
@@ -69,6 +68,7 @@ export class PullResponder {
   #pendingRanges: DotRange[] = []
   readonly #removalTracker: RepairRemovalTracker
   readonly #sizes: RepairSizes
+  readonly #source: ChunkSource
   /** The chunks of an atomic pull, stored in reverse so that `pop` returns the next chunk. */
   #plannedChunks: ChunkBuilder[] = []
 
@@ -84,6 +84,12 @@ export class PullResponder {
     this.#replica = replica
     this.#removalTracker = removalTracker
     this.#scope = scope
+    this.#source = {
+      replica,
+      takesShares: scope.takesShares === true,
+      sentAhead: new MutableDotSet(),
+      isMissingAtInitiator: (dot) => this.#isMissingAtInitiator(dot),
+    }
     this.#omittedDots = replica.heldDotsOf(scope.skipped ?? new Map())
     const snapshot = removalTracker.contextOfParts ?? replica.context.snapshot()
     this.differingContext = findDifferingActors(snapshot, scope)
@@ -165,7 +171,7 @@ export class PullResponder {
 
   #planChunk(chunkBytes = this.#sizes.chunkBytes): ChunkBuilder {
     const sizes = { ...this.#sizes, chunkBytes }
-    const chunk = new ChunkBuilder(this.#replica, (item) => this.#isMissingAtInitiator(item), sizes)
+    const chunk = new ChunkBuilder(this.#source, sizes)
     while (this.#pendingRanges.length > 0 && !chunk.isFull) {
       const range = this.#popNextRange()
       const rest = range && chunk.addRange(range)
@@ -174,18 +180,20 @@ export class PullResponder {
         break
       }
     }
+    chunk.close()
     return chunk
   }
 
   /**
-   * Pops the next range of dots to send, skipping dots whose items were removed during this
-   * session. The check happens this late because items can be removed between any two chunks, and
+   * Pops the next range of dots to send, skipping dots whose items were sent or removed during
+   * this session. The check happens this late because items can be removed between any two chunks, and
    * rechecking all pending ranges each time would be too slow.
    */
   #popNextRange(): DotRange | undefined {
     const { actor, from, to } = this.#pendingRanges.pop()!
+    const unremoved = this.#removalTracker.dotsNotRemoved(actor, from, to)
     const [first, ...later] = intervals.rangesOf(
-      this.#removalTracker.dotsNotRemoved(actor, from, to),
+      this.#source.sentAhead.countersNotInSet(actor, unremoved),
     )
     for (const range of later.reverse()) this.#pendingRanges.push({ actor, ...range })
     return first && { actor, ...first }
@@ -195,7 +203,7 @@ export class PullResponder {
    * Whether the pull request shows that the initiator needs this item. False if the request does
    * not cover the item's actor, or lists the item as skipped for lack of memory.
    */
-  #isMissingAtInitiator(item: Item): boolean {
+  #isMissingAtInitiator(item: Dot): boolean {
     const { theirs, buckets } = this.#scope
     if (buckets !== undefined && !buckets.has(item.actor.charCodeAt(0))) return false
     if (intervals.covers(intervalsOfActor(this.#omittedDots, item.actor), item.counter))
@@ -207,10 +215,11 @@ export class PullResponder {
 /** The dots in `context` of those actors in `scope` for which the initiator has other dots. */
 export function findDifferingActors(
   context: CausalContextSnapshot,
-  { theirs, buckets }: PullScope,
+  { theirs, buckets, unequalBuckets }: PullScope,
 ): DotsByActor {
   const differing = new Map<ActorId, Intervals>()
-  const inScope = buckets ? Array.from(buckets, (bucket) => context.bucket(bucket)) : [context]
+  const scanned = buckets ?? unequalBuckets
+  const inScope = scanned ? Array.from(scanned, (bucket) => context.bucket(bucket)) : [context]
   for (const actors of inScope) {
     for (const [actor, mine] of actors)
       if (!intervals.equals(mine, intervalsOfActor(theirs, actor))) differing.set(actor, mine)
@@ -218,166 +227,4 @@ export function findDifferingActors(
   for (const actor of theirs.keys())
     if (context.get(actor).length === 0) differing.set(actor, intervals.EMPTY)
   return differing
-}
-
-interface ChunkKey extends KeyStateFields {
-  logged: LoggedRemoval[]
-}
-
-function toLoggedRemoval({ actor, counter, removed }: Removal): LoggedRemoval {
-  return { mutation: { actor, counter }, removed }
-}
-
-class ChunkBuilder {
-  readonly #replica: Replica
-  readonly #isMissingAtInitiator: (item: Item) => boolean
-  readonly #sizes: RepairSizes
-  readonly #table = new ActorTable()
-  readonly #ranges: DotRange[] = []
-  /**
-   * The items of keys with a single value. This common case is encoded compactly, without `#keys`.
-   */
-  readonly #singleValueItems: Item[] = []
-  readonly #keys = new Map<string, ChunkKey>()
-  /** The dot of the first item or removal that was added to the chunk. */
-  #firstDot: Dot | undefined
-  #bytes = 0
-
-  constructor(replica: Replica, isMissingAtInitiator: (item: Item) => boolean, sizes: RepairSizes) {
-    this.#replica = replica
-    this.#isMissingAtInitiator = isMissingAtInitiator
-    this.#sizes = sizes
-  }
-
-  get isFull(): boolean {
-    const { chunkBytes, chunkRanges } = this.#sizes
-    return this.#bytes >= chunkBytes || this.#ranges.length >= chunkRanges
-  }
-
-  /** Adds as much of a range as fits, and returns the rest. */
-  addRange(range: DotRange): DotRange | undefined {
-    const { actor, from, to } = range
-    const stop = this.#addKeysInRange(range)
-    if (stop === undefined) {
-      this.#ranges.push(range)
-      return undefined
-    }
-    if (stop > from) this.#ranges.push({ actor, from, to: stop - 1 })
-    return { actor, from: stop, to }
-  }
-
-  build(session: number): Chunk {
-    const keys: WireKeyState[] = []
-    for (const entry of this.#keys.values()) keys.push(encodeKeyState(entry, this.#table))
-    return {
-      session,
-      ranges: encodeRanges(this.#ranges, this.#table),
-      keys,
-      ...packSingleValueKeys(this.#singleValueItems, this.#table),
-      actors: this.#table.actors,
-    }
-  }
-
-  /**
-   * Adds the key of every item and logged removal in the range. If the chunk fills up, returns the
-   * first counter that did not fit.
-   */
-  #addKeysInRange({ actor, from, to }: DotRange): number | undefined {
-    const removals = this.#replica.removals.inRange(actor, from, to)
-    let removal = removals.next()
-    const items = this.#replica.fromDot(actor, from)
-    for (let item = items.nextItem(); item !== undefined; item = items.nextItem()) {
-      if (item.actor !== actor || item.counter > to) break
-      while (removal.done !== true && removal.value.counter < item.counter) {
-        if (!this.#addKey(removal.value.key, removal.value)) return removal.value.counter
-        removal = removals.next()
-      }
-      if (!this.#addKey(item.key, item)) return item.counter
-    }
-    while (removal.done !== true) {
-      if (!this.#addKey(removal.value.key, removal.value)) return removal.value.counter
-      removal = removals.next()
-    }
-    return undefined
-  }
-
-  /**
-   * Adds an item or a removal to the chunk, along with the state of its key. Returns false if there
-   * is no room.
-   *
-   * Whatever belongs to the chunk's first dot is added regardless of size, so that every chunk
-   * makes progress. That can be several keys, if the dot was issued twice (R14 dot-conflict).
-   */
-  #addKey(key: string, itemOrRemoval: Item | Removal): boolean {
-    const entry = this.#keys.get(key) ?? this.#convertSingleValueToKeyState(key, itemOrRemoval)
-    if (entry !== undefined) return this.#addToExistingKey(entry, itemOrRemoval)
-    const isSingleValue = itemOrRemoval instanceof Item && this.#replica.isAlone(itemOrRemoval)
-    const content = isSingleValue ? itemOrRemoval : this.#buildKeyState(key, itemOrRemoval)
-    const bytes =
-      content instanceof Item
-        ? estimateSingleValueKeyBytes(content)
-        : estimateKeyStateBytes(content)
-    this.#firstDot ??= itemOrRemoval
-    if (
-      compareDots(itemOrRemoval, this.#firstDot) !== 0 &&
-      this.#bytes + bytes > this.#sizes.chunkBytes
-    ) {
-      return false
-    }
-    if (content instanceof Item) this.#singleValueItems.push(content)
-    else this.#keys.set(key, content)
-    this.#bytes += bytes
-    return true
-  }
-
-  /**
-   * Before a removal is added, moves its key from `#singleValueItems`, which cannot hold removals,
-   * to `#keys`. Returns the new entry, or undefined if nothing moved.
-   */
-  #convertSingleValueToKeyState(key: string, itemOrRemoval: Item | Removal): ChunkKey | undefined {
-    if (itemOrRemoval instanceof Item) return undefined
-    const at = this.#singleValueItems.findIndex((item) => item.key === key)
-    if (at < 0) return undefined
-    const items = this.#singleValueItems.splice(at, 1)
-    const entry = { key, held: items, items, logged: [] }
-    this.#keys.set(key, entry)
-    return entry
-  }
-
-  /**
-   * Adds an item or a removal for a key that is already in the chunk. Returns whether the chunk now
-   * has it. A removal is always added. An item never is: `entry` already has all of the key's
-   * siblings that fit, and the others must wait for the next chunk.
-   */
-  #addToExistingKey(entry: ChunkKey, itemOrRemoval: Item | Removal): boolean {
-    if (itemOrRemoval instanceof Item) return includesItem(entry.items, itemOrRemoval)
-    entry.logged.push(toLoggedRemoval(itemOrRemoval))
-    this.#bytes += LOGGED_REMOVAL_BYTES
-    return true
-  }
-
-  #buildKeyState(key: string, itemOrRemoval: Item | Removal): ChunkKey {
-    const held = this.#replica.siblings(key)
-    if (!(itemOrRemoval instanceof Item)) {
-      return {
-        key,
-        held,
-        items: this.#takeItemsThatFit(held, 0),
-        logged: [toLoggedRemoval(itemOrRemoval)],
-      }
-    }
-    const others = held.filter((item) => !isSameItem(item, itemOrRemoval))
-    const items = [itemOrRemoval, ...this.#takeItemsThatFit(others, itemOrRemoval.envelopeBytes)]
-    return { key, held, items, logged: [] }
-  }
-
-  #takeItemsThatFit(items: readonly Item[], bytesBefore: number): Item[] {
-    let bytes = bytesBefore
-    return items.filter((item) => {
-      if (!this.#isMissingAtInitiator(item) || bytes + item.envelopeBytes > this.#sizes.chunkBytes)
-        return false
-      bytes += item.envelopeBytes
-      return true
-    })
-  }
 }

@@ -2,7 +2,13 @@
 import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { isSameItem } from '../../map/item-identity.ts'
-import { hasLiveIncrements, EMPTY_COUNTER_STATE, mergeCounterStates } from './shards.ts'
+import {
+  contributingPeers,
+  hasLiveIncrements,
+  EMPTY_COUNTER_STATE,
+  mergeCounterStates,
+} from './shards.ts'
+import { SumItem } from './sum-item.ts'
 import { decodeCounterState } from './shard-codec.ts'
 import type { CounterState } from './shards.ts'
 
@@ -11,6 +17,7 @@ let lastDecoded: { item: Item; counts: CounterState } | undefined
 
 export function counterStateOfItem(item: Item): CounterState {
   if (!item.hasCounts) return EMPTY_COUNTER_STATE
+  if (item instanceof SumItem) return item.counts
   if (lastDecoded === undefined || !isSameItem(lastDecoded.item, item)) {
     const { tallies } = item.content()
     lastDecoded = {
@@ -19,6 +26,11 @@ export function counterStateOfItem(item: Item): CounterState {
     }
   }
   return lastDecoded.counts
+}
+
+/** The hashes of the daemons whose increments an item adds or cancels. */
+export function peersOfItem(item: Item): string[] {
+  return [...contributingPeers(counterStateOfItem(item))]
 }
 
 /** Whether an item is a tombstone: a counter item in which every increment has been reset. */

@@ -14,20 +14,17 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import { appendTo } from '../../base/append-to.ts'
 import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item, KeyLifetime } from '../../map/item.ts'
-import { includesItem } from '../../map/item-identity.ts'
-import {
-  newTombstoneExpiry,
-  isUnexpiredForWrite,
-  hasOnlyCounterShardsOf,
-} from '../keys/subkey-items.ts'
+import { ItemSet } from '../../map/item-identity.ts'
+import { newTombstoneExpiry, isUnexpiredForWrite } from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
-import { NO_SHARDS, shardsOfPeer, contributingPeers, mergeCounterStates } from './shards.ts'
+import { NO_SHARDS, shardsByPeer, contributingPeers, mergeCounterStates } from './shards.ts'
 import type { CounterShard, CounterShards } from './shards.ts'
-import { counterStateOfItem, isTombstone } from './item-state.ts'
+import { counterStateOfItem, isTombstone, peersOfItem } from './item-state.ts'
 
 /**
  * The maximum number of counter shards (running totals) that a tombstone lists per actor. Each
@@ -57,23 +54,20 @@ export function replaceWithTombstones(
     if (!item.hasCounts || !isUnexpiredForWrite(txn, item)) continue
     const id = keyIncarnationIdOf(item)
     if (isUnexpired(item)) unexpired.push(item)
-    else if (item.incarnation !== undefined)
-      expiredByIncarnation.set(id, [...(expiredByIncarnation.get(id) ?? []), item])
+    else if (item.incarnation !== undefined) appendTo(expiredByIncarnation, id, item)
   }
   writeTombstonePerDaemon(txn, internalKey, unexpired)
   for (const [incarnation, expired] of expiredByIncarnation) {
     if (expired.every(isTombstone)) continue
     const lifetime = { incarnation, deadline: deadlineOfItem(txn, key, expired[0]!) }
-    writeResetTombstone(
-      txn,
-      internalKey,
-      expired,
-      mergeCounterStates(expired.map(counterStateOfItem)).plus,
+    const { plus } = mergeCounterStates(expired.map(counterStateOfItem))
+    writeResetTombstone(txn, internalKey, expired, plus, {
+      expiry: newTombstoneExpiry(txn, expired),
       lifetime,
-    )
+    })
   }
-  const remaining = txn.siblings(internalKey)
-  return items.filter((item) => includesItem(remaining, item) && !isTombstone(item))
+  const remaining = new ItemSet(txn.siblings(internalKey))
+  return items.filter((item) => remaining.has(item) && !isTombstone(item))
 }
 
 /**
@@ -91,40 +85,38 @@ function writeTombstonePerDaemon(
   const peers = contributingPeers(
     mergeCounterStates(items.filter((item) => !isTombstone(item)).map(counterStateOfItem)),
   )
-  let remaining = items
+  const [first] = peers
+  if (first === undefined) return
+  const itemsByPeer = new Map<string, Item[]>()
+  for (const item of items) {
+    const [peer = first, other] = peersOfItem(item)
+    if (other === undefined) appendTo(itemsByPeer, peer, item)
+  }
+  const shards = shardsByPeer(plus)
+  const expiry = newTombstoneExpiry(txn, items)
   for (const peer of peers) {
-    const itemsOfPeer = remaining.filter((item) => hasOnlyCounterShardsOf(item, peer))
     // An atomic write may make only so many mutations. This loop writes one tombstone per daemon
     // for a single reset, so raise the limit for each tombstone after the first.
-    if (remaining !== items) txn.step.allowExtraMutation()
-    remaining = remaining.filter((item) => !includesItem(itemsOfPeer, item))
-    writeResetTombstone(txn, internalKey, itemsOfPeer, shardsOfPeer(plus, peer), undefined, items)
+    if (peer !== first) txn.step.allowExtraMutation()
+    const observed = shards.get(peer) ?? NO_SHARDS
+    writeResetTombstone(txn, internalKey, itemsByPeer.get(peer) ?? [], observed, { expiry })
   }
 }
 
 /**
  * Replaces the counter items among `items` with one tombstone.
  * @param observedShards the increments that the tombstone cancels
- * @param itemsForExpiry the items to pass to `newTombstoneExpiry`
  */
 function writeResetTombstone(
   txn: WriteTransaction,
   internalKey: string,
   items: readonly Item[],
   observedShards: CounterShards,
-  lifetime: KeyLifetime | undefined,
-  itemsForExpiry = items,
+  ttl: { expiry: number; lifetime?: KeyLifetime },
 ): void {
   const counterItems = items.filter(({ kind }) => kind === KIND_COUNTER)
-  const tombstone = {
-    counts: { plus: NO_SHARDS, minus: keepLatestShardsPerActor(observedShards) },
-    expiry: newTombstoneExpiry(txn, itemsForExpiry),
-  }
-  txn.replaceItems(internalKey, counterItems, {
-    kind: KIND_COUNTER,
-    ...tombstone,
-    ...(lifetime && { lifetime }),
-  })
+  const counts = { plus: NO_SHARDS, minus: keepLatestShardsPerActor(observedShards) }
+  txn.replaceItems(internalKey, counterItems, { kind: KIND_COUNTER, counts, ...ttl })
 }
 
 function keepLatestShardsPerActor(shards: CounterShards): CounterShards {

@@ -15,7 +15,7 @@ import type { CounterState, CounterShard, CounterShards } from './shards.ts'
  * The maximum number of shards per item. Each restart of a daemon can add a shard, which is
  * compacted after two weeks. So 100 daemons that each restart 20 times a week have about 4,000.
  */
-const SHARDS_MAX = 65_536
+export const SHARDS_MAX = 65_536
 /** Protobuf tags (`fieldNumber << 3 | wireType`) of `Tallies` and `Shard` in messages.proto. */
 const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40, decimal: 50 }
 

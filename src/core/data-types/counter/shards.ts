@@ -27,11 +27,10 @@ export const TOMBSTONE_RETENTION_MS = 7 * 24 * 60 * 60_000
 /** The idle time after which a shard is folded into its daemon's rollup. */
 const ROLLUP_AFTER_MS = 2 * TOMBSTONE_RETENTION_MS
 /**
- * Maximum counter shards (running totals) that one daemon may have in one counter. Further
- * increments are rejected. The limit is far below the decoder's `SHARDS_MAX` (`shard-codec.ts`),
- * because one tombstone may list the shards of several daemons.
+ * The same for a daemon whose shards are in several items. A rollup rewrites them all, so this delay
+ * lets it happen once a week, and not at every start.
  */
-export const SHARDS_PER_DAEMON_MAX = 4_096
+const LATE_ROLLUP_AFTER_MS = 3 * TOMBSTONE_RETENTION_MS
 
 const SUM_MIN = -(2n ** 63n)
 const SUM_MAX = 2n ** 63n - 1n
@@ -59,12 +58,22 @@ export interface CounterShard {
   readonly ms: number
 }
 
+export type Increment = Pick<CounterShard, 'sum' | 'decimal'>
+
 /** Shards by `shardId`. */
 export type CounterShards = ReadonlyMap<string, CounterShard>
 
 export interface CounterState {
   readonly plus: CounterShards
   readonly minus: CounterShards
+}
+
+/** The times of one daemon's shards. */
+export interface ShardTimes {
+  /** The cutoff of the rollup; 0 if there is none. */
+  rollupAt: number
+  /** The earliest timestamp of any other shard; Infinity if none has one. */
+  oldestMs: number
 }
 
 export const NO_SHARDS: CounterShards = new Map()
@@ -95,7 +104,7 @@ export function findRollupOfOldShards(
  * daemon has summed its old shards into one (a rollup), drops those old shards, so that they do not
  * count twice.
  */
-export function mergeShards(...lists: readonly CounterShards[]): CounterShards {
+export function mergeShards(lists: readonly CounterShards[]): CounterShards {
   const nonEmpty = lists.filter(({ size }) => size > 0)
   if (nonEmpty.length <= 1) return nonEmpty[0] ?? NO_SHARDS
   const all = new Map<string, CounterShard>()
@@ -132,8 +141,8 @@ export function sumShards(shards: CounterShards): bigint {
  * saw a total of 5 and removed the item that held it, the value must be 5 - 5, not 0 - 5.
  */
 export function mergeCounterStates(states: readonly CounterState[]): CounterState {
-  const minus = mergeShards(...states.map((one) => one.minus))
-  return { plus: mergeShards(minus, ...states.map((one) => one.plus)), minus }
+  const minus = mergeShards(states.map((one) => one.minus))
+  return { plus: mergeShards([minus, ...states.map((one) => one.plus)]), minus }
 }
 
 export function counterValue({ plus, minus }: CounterState): bigint {
@@ -198,27 +207,67 @@ export function shardsOfPeer(shards: CounterShards, peer: string): CounterShards
   return own.length === shards.size ? shards : new Map(own)
 }
 
+/** Splits shards by daemon, in one pass. */
+export function shardsByPeer(shards: CounterShards): Map<string, CounterShards> {
+  const byPeer = new Map<string, Map<string, CounterShard>>()
+  for (const [id, shard] of shards) {
+    const peer = peerHashOfActor(shard.actor)
+    byPeer.set(peer, (byPeer.get(peer) ?? new Map<string, CounterShard>()).set(id, shard))
+  }
+  return byPeer
+}
+
+export function shardTimesOf(shards: CounterShards): ShardTimes {
+  const times = { rollupAt: 0, oldestMs: Infinity }
+  for (const shard of shards.values()) {
+    if (isRollupOfOldShards(shard)) times.rollupAt = Math.max(times.rollupAt, shard.at)
+    else times.oldestMs = Math.min(times.oldestMs, shard.ms)
+  }
+  return times
+}
+
+/**
+ * Those of `resets` that an item with the shards `plus` must repeat (K3 repeat-resets): the resets of
+ * these shards, all resets of a daemon whose rollup it has, and any reset rollup of their daemons.
+ */
+export function resetsAffecting(plus: CounterShards, resets: CounterShards): CounterShards {
+  if (resets.size === 0) return resets
+  const peers = contributingPeers({ plus, minus: NO_SHARDS })
+  const isAffecting = ([id, shard]: [string, CounterShard]): boolean => {
+    const peer = peerHashOfActor(shard.actor)
+    if (!peers.has(peer)) return false
+    return plus.has(id) || isRollupOfOldShards(shard) || !!findRollupOfOldShards(plus, peer)
+  }
+  return new Map([...resets].filter(isAffecting))
+}
+
 /**
  * Sums a daemon's own counter shards that have been idle for `ROLLUP_AFTER_MS` into one shard. Call
  * this only while the clock is trusted, because a wrong clock could make an active shard look idle.
- *
+ */
+export function compactShards(state: CounterState, peer: string, wallMs: number): CounterState {
+  // Keep `now` at or after the rollup's cutoff, even if the clock went back. A merge discards any
+  // shard with an earlier timestamp as already counted in the rollup (K6 delayed-compaction).
+  const now = Math.max(wallMs, findRollupOfOldShards(state.plus, peer)?.at ?? 0)
+  const { plus, minus } = timestampShards(state, now)
+  return { plus: rollUpOldShards(plus, peer, now), minus }
+}
+
+/**
  * A shard written under an untrusted clock has no timestamp and would never count as idle, so it
  * gets the current time. So does its copy in `minus`: a merge copies `minus` into `plus`, where a
  * shard without a timestamp would count again beside the rollup that includes it.
  */
-export function compactShards(
-  { plus, minus }: CounterState,
-  peer: string,
-  wallMs: number,
-): CounterState {
-  // Keep `now` at or after the rollup's cutoff, even if the clock went back. A merge discards any
-  // shard with an earlier timestamp as already counted in the rollup (K6 delayed-compaction).
-  const now = Math.max(wallMs, findRollupOfOldShards(plus, peer)?.at ?? 0)
+export function timestampShards({ plus, minus }: CounterState, now: number): CounterState {
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
     lacksTimestamp(shard) ? { ...shard, ms: timed.get(shardId(shard))?.ms ?? Infinity } : shard,
   )
-  return { plus: rollUpOldShards(timed, peer, now), minus: timedMinus }
+  return { plus: timed, minus: timedMinus }
+}
+
+export function isLateRollupDue({ oldestMs }: ShardTimes, wallMs: number): boolean {
+  return oldestMs < wallMs - LATE_ROLLUP_AFTER_MS
 }
 
 /** Whether `compactShards` would change nothing. */
@@ -239,7 +288,7 @@ export function hasOrNeedsShardRollup(shards: CounterShards, wallMs: number): bo
   )
 }
 
-function lacksTimestamp(shard: CounterShard): boolean {
+export function lacksTimestamp(shard: CounterShard): boolean {
   return shard.ms === Infinity && !isRollupOfOldShards(shard)
 }
 

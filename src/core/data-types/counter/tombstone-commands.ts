@@ -11,22 +11,20 @@
 import type { Change } from '../../map/change.ts'
 import { KIND_COUNTER, estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { includesItem } from '../../map/item-identity.ts'
 import { rangeBoundAtTime, itemToBound } from '../../map/range-bound.ts'
 import { hasOnlyCounterShardsOf, newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { counterStateOfItem, isTombstone } from './item-state.ts'
+import { counterStateOfItem, isTombstone, peersOfItem } from './item-state.ts'
 import {
   hasLiveIncrements,
   mergeShards,
   includesIncrement,
   NO_SHARDS,
-  shardsOfPeer,
-  contributingPeers,
+  resetsAffecting,
   mergeCounterStates,
 } from './shards.ts'
-import type { CounterShard, CounterShards } from './shards.ts'
+import type { CounterShard, CounterShards, CounterState } from './shards.ts'
 
 /** Maximum items scanned per commit. */
 const SCAN_ITEMS_PER_COMMIT = 2_000
@@ -60,7 +58,7 @@ export function makeEvictTombstonesCommand(bytes: number, whose: 'own' | 'all'):
         (whose === 'own' && !hasOnlyCounterShardsOf(item, txn.localPeerHash))
       )
         continue
-      if (!includesItem(txn.siblings(item.key), item)) continue
+      if (!txn.isStored(item)) continue
       deleteTombstoneKeepingCounterReset(txn, item)
       bytesLeft -= estimateItemBytes(item)
       count++
@@ -76,17 +74,19 @@ export function makeEvictTombstonesCommand(bytes: number, whose: 'own' | 'all'):
 function deleteTombstoneKeepingCounterReset(txn: WriteTransaction, tombstone: Item): void {
   const internalKey = tombstone.key
   const reset = counterStateOfItem(tombstone).minus
-  for (const item of txn.siblings(internalKey)) {
+  const [peer, other] = peersOfItem(tombstone)
+  const isOfOneDaemon = peer !== undefined && other === undefined
+  for (const item of isOfOneDaemon
+    ? txn.counterShare(internalKey, peer)
+    : txn.siblings(internalKey)) {
     if (item.kind !== KIND_COUNTER || isTombstone(item)) continue
     const { plus, minus: itemResets } = counterStateOfItem(item)
-    const resets = Array.from(contributingPeers({ plus, minus: NO_SHARDS }), (peer) =>
-      shardsOfPeer(reset, peer),
-    )
-    if (resets.every((shards) => shardsMissingFromKnown(itemResets, shards).length === 0)) continue
-    const counts = { plus, minus: mergeShards(itemResets, ...resets) }
+    const resets = resetsAffecting(plus, reset)
+    if (shardsMissingFromKnown(itemResets, resets).length === 0) continue
+    const counts = { plus, minus: mergeShards([itemResets, resets]) }
     if (hasLiveIncrements(mergeCounterStates([counts])))
       rewriteWithNewDot(txn, internalKey, item, { counts })
-    else if (includesItem(txn.siblings(internalKey), item)) txn.replaceItems(internalKey, [item])
+    else if (txn.isStored(item)) txn.replaceItems(internalKey, [item])
   }
   txn.replaceItems(internalKey, [tombstone])
 }
@@ -130,15 +130,24 @@ export function makeRestoreTombstonesCommand(change: Change): Command<void> | un
  * increments that are still stored.
  */
 export function* findTombstonesRemovedTooEarly(change: Change): Generator<Item> {
+  const states = new Map<string, CounterState>()
   for (const item of change.removed) {
     if (!isStandaloneCounterTombstone(item) || item.expiry <= change.wall) continue
-    const siblings = change.siblings(item.key)
-    const { minus } = mergeCounterStates(siblings.map(counterStateOfItem))
-    // Not the merged `plus`, which repeats the resets. An eviction leaves those as they are, so
-    // counting them would undo it, without end.
-    const live = siblings.filter((one) => !isTombstone(one))
-    const plus = mergeShards(...live.map((one) => counterStateOfItem(one).plus))
-    if (shardsMissingFromKnown(minus, counterStateOfItem(item).minus).some(([id]) => plus.has(id)))
-      yield item
+    const state = states.get(item.key) ?? storedShardsOf(change.siblings(item.key))
+    states.set(item.key, state)
+    const lost = shardsMissingFromKnown(state.minus, counterStateOfItem(item).minus)
+    if (lost.some(([id]) => state.plus.has(id))) yield item
+  }
+}
+
+/**
+ * Unlike in a merged state, `plus` does not repeat the resets. An eviction leaves those as they are,
+ * so counting them would undo it, without end.
+ */
+function storedShardsOf(siblings: readonly Item[]): CounterState {
+  const live = siblings.filter((one) => !isTombstone(one))
+  return {
+    plus: mergeShards(live.map((one) => counterStateOfItem(one).plus)),
+    minus: mergeShards(siblings.map((one) => counterStateOfItem(one).minus)),
   }
 }

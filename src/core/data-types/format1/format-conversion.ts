@@ -47,7 +47,7 @@ export function makeTtlUpgradeCommand(key: string, deadline: number, wall: numbe
     for (const name of hasSubkeys ? iterateKeyAndSubkeys(txn, key, cursor, shouldConvert) : [key]) {
       // RENAME and a restore give a new key its TTL right after its first element, and cannot resume there.
       if (hasSubkeys) txn.step.yieldIfFull()
-      for (const item of txn.siblings(name).filter(shouldConvert).reverse()) {
+      for (const item of txn.condensedSiblings(name).filter(shouldConvert).reverse()) {
         rewriteWithNewDot(txn, name, item, {
           expiry: 0,
           lifetime: { incarnation: keyIncarnationIdOf(item), deadline },

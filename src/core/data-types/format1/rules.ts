@@ -4,7 +4,6 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { INCARNATION_ZERO } from '../incarnations/key-incarnation.ts'
-import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { keyExpiryTime, visibleKeyType } from '../read/reading.ts'
 import { expireInCurrentFormat } from '../write/format-rules.ts'
 import type { FormatRules } from '../write/format-rules.ts'
@@ -38,14 +37,7 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   removeElement: writing.removeElement,
   removeAllElements: writing.removeAllElements,
 
-  resolveCounterItemsAndTtl(txn, { key, name }) {
-    const { items, expiry } = writing.resolveCounterItemsAndTtl(txn, key, name)
-    return {
-      items,
-      gone: items.filter((item) => hasOnlyCounterShardsOf(item, txn.localPeerHash)),
-      ttl: { expiry },
-    }
-  },
+  writeIncrement: writing.writeIncrement,
 
   removeKey: writing.removeKey,
   makeExpireCommand: writing.makeExpireCommand,

@@ -10,6 +10,7 @@
 import { KIND_COUNTER, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import {
+  hasOnlyCounterShardsOf,
   iterateKeyAndSubkeys,
   newTombstoneExpiry,
   isUnexpiredForWrite,
@@ -19,7 +20,11 @@ import { userKeyOf } from '../keys/subkeys.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { latestExpiryOf, mergeSiblings, visibleKeyType } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
+import { RefusedWrite } from '../write/refusals.ts'
+import type { WriteTarget } from '../write/format-rules.ts'
+import { computeIncrementedState } from '../counter/increments.ts'
 import { NO_SHARDS, mergeCounterStates } from '../counter/shards.ts'
+import type { Increment } from '../counter/shards.ts'
 import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
 import {
   removeKeyTtl,
@@ -65,17 +70,33 @@ function filterUnexpiredItems(
 }
 
 /**
- * Prepares an increment: returns the counter's current items, and the expiry that the incremented
- * item must get. If the key has expired, first starts a new incarnation (lifetime) of the key.
+ * The most shards that one daemon may have in one counter. The limit is far below the decoder's
+ * `SHARDS_MAX`, because a reset of this format lists the shards of all daemons in one item.
  */
-export function resolveCounterItemsAndTtl(
+const SHARDS_PER_DAEMON_MAX = 4_096
+
+/**
+ * Replaces this daemon's items in a counter with one that includes `by`. If the key has expired,
+ * first starts a new incarnation (lifetime) of the key.
+ */
+export function writeIncrement(
   txn: WriteTransaction,
-  key: string,
-  internalKey: string,
-): { items: Item[]; expiry: number } {
-  const { expiry, isNew } = joinOrStartKeyIncarnation(txn, key)
-  const items = isNew ? [] : filterUnexpiredItems(txn, internalKey)
-  return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegisters(items) : expiry }
+  { key, name }: WriteTarget,
+  by: Increment,
+): void {
+  const { expiry: keyExpiry, isNew } = joinOrStartKeyIncarnation(txn, key)
+  const items = isNew ? [] : filterUnexpiredItems(txn, name)
+  const expiry = keyTtlOf(txn, key) === undefined ? expiryOfRegisters(items) : keyExpiry
+  const state = mergeCounterStates(items.map(counterStateOfItem))
+  const counts = computeIncrementedState(txn, name, state, by)
+  // Throwing here leaves no visible partial write. The code above makes a visible change only to
+  // recreate an expired key, and that key's new counter cannot exceed the shard limit.
+  if (counts.plus.size > SHARDS_PER_DAEMON_MAX) {
+    const message = `this daemon has started ${SHARDS_PER_DAEMON_MAX} times and counted here each time, which is the limit of data format 1: finish the upgrade of the fleet, or use another key`
+    throw new RefusedWrite('VALUE_TOO_LARGE', message)
+  }
+  const gone = items.filter((item) => hasOnlyCounterShardsOf(item, txn.localPeerHash))
+  txn.replaceItems(name, gone, { kind: KIND_COUNTER, counts, isIncrement: true, expiry })
 }
 
 /**

@@ -6,15 +6,24 @@
 import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
-import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
+import { counterStateOfItem, isTombstone, peersOfItem } from '../counter/item-state.ts'
 import {
-  contributingPeers,
+  counterFloatPart,
+  counterValue,
+  hasLiveIncrements,
   includesAllIncrements,
   mergeCounterStates,
-  shardsOfPeer,
+  resetsAffecting,
 } from '../counter/shards.ts'
+import type { CounterState } from '../counter/shards.ts'
 
 export { isTombstone }
+
+/** The daemon whose increments or resets are all that the item holds, if there is one. */
+export function soleCountingPeerOf(item: Item): string | undefined {
+  const [peer, other] = item.kind === KIND_COUNTER ? peersOfItem(item) : []
+  return other === undefined ? peer : undefined
+}
 
 /**
  * Whether the item holds a plain string value. False for counters, and for all internal keys that
@@ -50,28 +59,32 @@ export function isDeleteOfCounter(item: Item, getSupersededItems: () => readonly
 }
 
 /**
- * Whether a peer's items explain why that peer no longer stores `localItem`: they supersede it. All
- * the items have the same internal key.
+ * Returns a test of whether a peer's items explain why that peer no longer stores a local item: they
+ * supersede it. All the items have the same internal key.
  *
  * A register counts as superseded if the peer has an item with a later timestamp, other than an
  * increment. That item need not be the direct successor, which may have been overwritten too.
  *
  * A counter item is superseded only if the peer's items include all its increments and resets.
  */
-export function isSupersededBy(localItem: Item, peerItems: readonly Item[]): boolean {
-  if (localItem.kind === KIND_COUNTER) {
-    const peerCounts = mergeCounterStates(peerItems.map(counterStateOfItem))
-    const { plus, minus } = counterStateOfItem(localItem)
-    return (
-      includesAllIncrements(peerCounts.plus, plus) && includesAllIncrements(peerCounts.minus, minus)
+export function createSupersededTest(peerItems: readonly Item[]): (localItem: Item) => boolean {
+  let peerCounts: CounterState | undefined
+  return (localItem) => {
+    if (localItem.kind === KIND_COUNTER) {
+      peerCounts ??= mergeCounterStates(peerItems.map(counterStateOfItem))
+      const { plus, minus } = counterStateOfItem(localItem)
+      return (
+        includesAllIncrements(peerCounts.plus, plus) &&
+        includesAllIncrements(peerCounts.minus, minus)
+      )
+    }
+    return peerItems.some(
+      (peerItem) =>
+        peerItem.field === localItem.field &&
+        compareStamps(peerItem, localItem) > 0 &&
+        !isIncrement(peerItem),
     )
   }
-  return peerItems.some(
-    (peerItem) =>
-      peerItem.field === localItem.field &&
-      compareStamps(peerItem, localItem) > 0 &&
-      !isIncrement(peerItem),
-  )
 }
 
 /**
@@ -80,12 +93,12 @@ export function isSupersededBy(localItem: Item, peerItems: readonly Item[]): boo
  * result is cached per key, because a counter can have many tombstones, one per daemon.
  */
 export function createVisibleExpiryTest(replica: {
-  siblings(key: string): readonly Item[]
+  condensedSiblings(key: string): readonly Item[]
 }): (item: Item) => boolean {
   const results = new Map<string, boolean>()
   return (item) => {
     if (!isTombstone(item)) return true
-    const result = results.get(item.key) ?? dependsOnTombstones(replica.siblings(item.key))
+    const result = results.get(item.key) ?? dependsOnTombstones(replica.condensedSiblings(item.key))
     results.set(item.key, result)
     return result
   }
@@ -98,11 +111,18 @@ function dependsOnTombstones(siblings: readonly Item[]): boolean {
   const cancelled = mergeCounterStates(siblings.filter(isTombstone).map(counterStateOfItem)).minus
   return liveItems
     .map(counterStateOfItem)
-    .some(({ plus, minus }) =>
-      [...contributingPeers({ plus, minus: new Map() })].some(
-        (peer) => !includesAllIncrements(minus, shardsOfPeer(cancelled, peer)),
-      ),
-    )
+    .some(({ plus, minus }) => !includesAllIncrements(minus, resetsAffecting(plus, cancelled)))
+}
+
+/** Whether a counter's condensed siblings have the same value as its items, whichever incarnation has expired. */
+export function isSummaryExact(condensed: readonly Item[], items: readonly Item[]): boolean {
+  const valueWithout = (siblings: readonly Item[], expired: string | undefined): string => {
+    const unexpired = siblings.filter(({ incarnation }) => (incarnation ?? '') !== expired)
+    const state = mergeCounterStates(unexpired.map(counterStateOfItem))
+    return [hasLiveIncrements(state), counterValue(state), counterFloatPart(state)].join()
+  }
+  const cases = new Set([undefined, ...items.map(({ incarnation }) => incarnation)])
+  return [...cases].every((id) => valueWithout(condensed, id) === valueWithout(items, id))
 }
 
 function isIncrement(item: Item): boolean {

@@ -11,14 +11,17 @@ import { SubkeyCountIndex } from '../keys/subkey-counts.ts'
 import { isSubkey, isNonStringItem, isExpiryRecordSubkey, userKeyOf } from '../keys/subkeys.ts'
 import { KeyCounts } from '../keys/key-counts.ts'
 import { RankIndexes } from '../keys/rank-indexes.ts'
+import { CounterSummaryIndex } from '../counter/summary-index.ts'
+import type { ActorId } from '../../dots/bytes.ts'
 import { isTombstone } from '../counter/item-state.ts'
 
 /** The replica's items by internal key. It is updated before the secondary indexes. */
 interface PrimaryIndex {
-  siblings(internalKey: string): readonly Item[]
+  countItems(internalKey: string): number
   findSiblings(internalKey: string): readonly Item[]
   siblingCount(internalKey: string): number
   fromKey(internalKey: string): Iterable<Item>
+  held(actor: ActorId, counter: number): Item | undefined
 }
 
 export class ReplicaIndexes {
@@ -29,6 +32,7 @@ export class ReplicaIndexes {
     (item) => this.incarnations.of(item),
   )
   readonly incarnations: KeyIncarnationIndex
+  readonly counters: CounterSummaryIndex
   /** The number and the total size of counter tombstones. */
   readonly tombstones = { items: 0, bytes: 0 }
   readonly #primaryIndex: PrimaryIndex
@@ -42,7 +46,8 @@ export class ReplicaIndexes {
 
   constructor(primaryIndex: PrimaryIndex) {
     this.#primaryIndex = primaryIndex
-    this.incarnations = new KeyIncarnationIndex(primaryIndex, this.subkeyCounts, (one) =>
+    this.counters = new CounterSummaryIndex(primaryIndex)
+    this.incarnations = new KeyIncarnationIndex(primaryIndex, this, (one) =>
       this.keyCounts.invalidateCachedExpiry(one),
     )
   }
@@ -54,7 +59,7 @@ export class ReplicaIndexes {
 
   /** The estimated real memory of the indexes. */
   get memoryBytes(): number {
-    return this.incarnations.memoryBytes + this.rankIndexes.memoryBytes
+    return this.incarnations.memoryBytes + this.rankIndexes.memoryBytes + this.counters.memoryBytes
   }
 
   /** Whether any stored item belongs to a counter or is under a subkey, such as a hash field. */
@@ -82,6 +87,7 @@ export class ReplicaIndexes {
    */
   insert(item: Item, siblingCount: number): void {
     const { storedKeyCount } = this
+    this.counters.insert(item, siblingCount > 0)
     this.#updateItemTotals(item, 1)
     if (!isExpiryRecordSubkey(item.key)) this.#incrementKeyTotals(item, siblingCount)
     this.#updateKeyCounts(item, storedKeyCount)
@@ -90,6 +96,7 @@ export class ReplicaIndexes {
   /** Unindexes a removed item. `siblingCount`: the items that remain under its internal key. */
   remove(item: Item, siblingCount: number): void {
     const { storedKeyCount } = this
+    this.counters.remove(item)
     this.#updateItemTotals(item, -1)
     if (!isExpiryRecordSubkey(item.key)) this.#decrementKeyTotals(item, siblingCount)
     this.#updateKeyCounts(item, storedKeyCount)
@@ -179,7 +186,7 @@ export class ReplicaIndexes {
 
   /** Whether a string or counter value is stored for the key. Tombstones do not count. */
   #hasStringOrCounter(key: string): boolean {
-    return this.#primaryIndex.siblings(key).length > this.#countTombstones(key)
+    return this.#primaryIndex.countItems(key) > this.#countTombstones(key)
   }
 
   /**

@@ -55,7 +55,7 @@ export class SubkeyChanges {
     const prefix = subkeyPrefix(key, tag)
     yield* subkeysWithPrefix(this.#replica, prefix, after)
     for (const name of this.#changedSubkeys.withPrefix(prefix)) {
-      if (name > after && this.#replica.siblings(name).length === 0) yield name
+      if (name > after && this.#replica.countItems(name) === 0) yield name
     }
   }
 

@@ -82,14 +82,17 @@ export function createUnexpiredFilter(
   }
 }
 
-/** The siblings of one string, hash field or set member, except those hidden by the key's TTL. */
+/**
+ * The condensed siblings of one string, hash field or set member, except those hidden by the key's
+ * TTL. A write that removes some of them gives its own `items`.
+ */
 export function unexpiredSiblings(
   view: MapView,
   key: string,
   internalKey: string,
   wallMs: number,
+  items = view.condensedSiblings(internalKey),
 ): readonly Item[] {
-  const items = view.siblings(internalKey)
   // Fast path: most reads are on a map of plain strings.
   if (items.length === 0 || (!view.hasKinds && items.every(hasNoKeyIncarnation))) {
     return items

@@ -28,6 +28,8 @@ import {
   SIZE_UNIT_BYTES,
 } from './key-incarnation-entry.ts'
 import { KeyIncarnationTable } from './key-incarnation-table.ts'
+import { SumItem } from '../counter/sum-item.ts'
+import type { CounterSummaryIndex } from '../counter/summary-index.ts'
 import { LoneCollections } from './lone-collections.ts'
 
 /** The measured memory of an entry and its places in the indexes, without its key. */
@@ -50,6 +52,7 @@ export class KeyIncarnationIndex {
   /** Incremented by each commit that changes a key incarnation. */
   version = 0
   readonly #primaryIndex: PrimaryIndex
+  readonly #counters: CounterSummaryIndex
   readonly #table = new KeyIncarnationTable<KeyIncarnation>()
   readonly #loneCollections: LoneCollections
   /** The number of entries that have collection elements. */
@@ -82,12 +85,13 @@ export class KeyIncarnationIndex {
   /** @param onChange called for each changed key incarnation, before its deadline is updated */
   constructor(
     primaryIndex: PrimaryIndex,
-    subkeyCounts: SubkeyCountIndex,
+    { subkeyCounts, counters }: { subkeyCounts: SubkeyCountIndex; counters: CounterSummaryIndex },
     onChange: (incarnation: KeyIncarnation) => void,
   ) {
     this.#loneCollections = new LoneCollections(subkeyCounts)
     this.#onChange = onChange
     this.#primaryIndex = primaryIndex
+    this.#counters = counters
   }
 
   get bytes(): number {
@@ -135,9 +139,9 @@ export class KeyIncarnationIndex {
   hasLoneItem(key: string, id: string): boolean {
     return (
       this.#loneCount > 0 &&
-      this.#primaryIndex
-        .findSiblings(key)
-        .some((item) => this.#isLone(item) && keyIncarnationIdOf(item) === id)
+      this.#siblingsFor(key, id).some(
+        (item) => this.#isLone(item) && keyIncarnationIdOf(item) === id,
+      )
     )
   }
 
@@ -243,7 +247,7 @@ export class KeyIncarnationIndex {
 
   /**
    * Marks the key incarnation of a string or counter item as dirty, without updating its counts. A
-   * key has few siblings, so `recomputeDirty` simply recounts them.
+   * key has few siblings or a summary of them, so `recomputeDirty` simply recounts them.
    */
   #markStringItemDirty(item: Item, delta: 1 | -1): void {
     const incarnation = this.of(item)
@@ -341,9 +345,13 @@ export class KeyIncarnationIndex {
   }
 
   #stringItemsOf(incarnation: KeyIncarnation): Item[] {
-    return this.#primaryIndex
-      .findSiblings(incarnation.key)
-      .filter((item) => incarnation.hasItem(item))
+    const { key, id } = incarnation
+    return this.#siblingsFor(key, id).filter((item) => incarnation.hasItem(item))
+  }
+
+  /** The siblings of a key that include those of one incarnation, some of them as a `SumItem`. */
+  #siblingsFor(key: string, id: string): readonly Item[] {
+    return this.#counters.get(key)?.condenseIncarnation(id) ?? this.#primaryIndex.findSiblings(key)
   }
 
   #expiryRecordsOf(incarnation: KeyIncarnation): readonly Item[] {
@@ -355,10 +363,16 @@ export class KeyIncarnationIndex {
     const strings = this.#stringItemsOf(incarnation)
     const records = this.#expiryRecordsOf(incarnation)
     incarnation.changedInVersion = this.version
-    incarnation.stringsWithId = strings.filter((item) => item.incarnation !== undefined).length
-    incarnation.valueCount = strings.length + (subkeys?.itemCount ?? 0)
+    incarnation.stringsWithId = 0
+    incarnation.valueCount = subkeys?.itemCount ?? 0
     incarnation.bytes = bytesWithElements(subkeys)
-    for (const item of [...strings, ...records]) incarnation.bytes += estimateItemBytes(item)
+    for (const item of strings) {
+      const total = item instanceof SumItem ? item.total : undefined
+      if (item.incarnation !== undefined) incarnation.stringsWithId += total?.itemCount ?? 1
+      incarnation.valueCount += total?.itemCount ?? 1
+      incarnation.bytes += total?.itemBytes ?? estimateItemBytes(item)
+    }
+    for (const item of records) incarnation.bytes += estimateItemBytes(item)
     if (records.length > 0) incarnation.deadline = latestDeadline(records)
     else if (incarnation.valueCount === 0) incarnation.deadline = NEVER
     else

@@ -44,13 +44,13 @@ export class KeyRangeCountIndex {
   }
 
   /**
-   * Re-indexes a key after a commit. `stringItems` are its string and counter items, including
-   * tombstones. `isStoredKey` is whether the key counts towards `Replica.keys`.
+   * Re-indexes a key after a commit. `stringItems` are its condensed string and counter items, and
+   * `itemCount` counts the stored ones, including tombstones. `isStoredKey` is whether the key counts towards `Replica.keys`.
    */
-  update(key: string, stringItems: readonly Item[], isStoredKey: boolean): void {
-    if (isStoredKey && stringItems.length === 0) this.#collectionKeys.insert(key)
+  update(key: string, stringItems: readonly Item[], itemCount: number, isStoredKey: boolean): void {
+    if (isStoredKey && itemCount === 0) this.#collectionKeys.insert(key)
     else this.#collectionKeys.delete(key)
-    const extraCount = Math.max(0, stringItems.length - (isStoredKey ? 1 : 0))
+    const extraCount = Math.max(0, itemCount - (isStoredKey ? 1 : 0))
     let ordinal = extraCount
     while (ordinal > 0 && this.#extraItems.insert({ key, ordinal })) ordinal--
     ordinal = extraCount + 1

@@ -17,6 +17,11 @@ export interface MapView {
   /** The concurrent items stored under an internal key, the winner first. */
   siblings(internalKey: string): readonly Item[]
   /**
+   * Few items that merge into the same value as all of `siblings`, the winner first
+   * (K22 exact-summary). A write must not remove them, because some are sums.
+   */
+  condensedSiblings(internalKey: string): readonly Item[]
+  /**
    * Iterates the subkeys (internal keys) of a collection's elements, starting after the subkey
    * `after`. `tag` selects the collection type. The result may include deleted elements.
    */
@@ -81,6 +86,10 @@ export class CommittedView implements MapView {
     // If the map holds only plain strings (`hasKinds` is false), no subkey exists, so a subkey
     // needs no lookup.
     return isSubkey(internalKey) && !this.hasKinds ? NONE : this.committed.siblings(internalKey)
+  }
+
+  condensedSiblings(internalKey: string): readonly Item[] {
+    return this.committed.counters.get(internalKey)?.condense() ?? this.siblings(internalKey)
   }
 
   subkeys(key: string, tag: SubkeyTag, after?: string): Iterable<string> {
@@ -168,15 +177,24 @@ function* findCommittedSubkeys(
   const skippedMax = changed.every(({ size }) => size === 0) ? SKIPS_PER_END_CHECK : 0
   let skipped = 0
   let last = ''
-  for (const item of committed.fromKey(after >= prefix ? `${after}\0` : prefix)) {
-    const isMatch = isWanted(item)
-    if (!isMatch && skipped++ < skippedMax) continue
-    skipped = 0
-    const name = item.key
-    if (!name.startsWith(prefix)) break
-    if (name === last || (!isMatch && !isChanged(name))) continue
-    last = name
-    yield name
+  let start: string | undefined = after >= prefix ? `${after}\0` : prefix
+  while (start !== undefined) {
+    const items = committed.fromKey(start)
+    start = undefined
+    for (const item of items) {
+      const isMatch = isWanted(item)
+      if (!isMatch && skipped++ < skippedMax) continue
+      skipped = 0
+      const name = item.key
+      if (!name.startsWith(prefix)) return
+      if (name === last || (!isMatch && !isChanged(name))) continue
+      last = name
+      yield name
+      if (committed.counters.get(name) === undefined) continue
+      // A large counter has an item for each daemon, so the scan seeks past them.
+      start = `${name}\0`
+      break
+    }
   }
 }
 
@@ -189,7 +207,7 @@ function* findUncommittedSubkeys(
     for (const name of names) {
       const isNew =
         name > after && !changed.some((others, before) => before < at && others.has(name))
-      if (isNew && view.committed.siblings(name).length === 0) yield name
+      if (isNew && view.committed.countItems(name) === 0) yield name
     }
   }
 }

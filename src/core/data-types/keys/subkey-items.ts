@@ -3,7 +3,7 @@ import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { unexpiredSiblings } from '../incarnations/item-expiry.ts'
+import { createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import { findSubkeys } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
@@ -19,18 +19,18 @@ export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean 
 }
 
 /**
- * The unexpired siblings under an internal key, as a write must see them. A write must not forget a
- * counter reset, whose tombstone expires after seven days. So if the local clock may be wrong, the
- * result also includes tombstones that appear to have expired.
+ * The unexpired among `items`, as a write must see them. A write must not forget a counter reset,
+ * whose tombstone expires after seven days. So if the local clock may be wrong, the result also
+ * includes tombstones that appear to have expired.
  */
-export function unexpiredSiblingsForWrite(
+export function filterUnexpiredForWrite(
   txn: WriteTransaction,
   key: string,
-  internalKey: string,
+  items: readonly Item[],
 ): Item[] {
-  return unexpiredSiblings(txn, key, internalKey, txn.wall).filter((item) =>
-    isUnexpiredForWrite(txn, item),
-  )
+  if (items.length === 0) return []
+  const isUnexpired = createUnexpiredFilter(txn, key, txn.wall)
+  return items.filter((item) => isUnexpired(item) && isUnexpiredForWrite(txn, item))
 }
 
 /**
@@ -68,5 +68,6 @@ export function newTombstoneExpiry(
   { latestWall }: WriteTransaction,
   items: readonly Item[],
 ): number {
-  return Math.floor(Math.max(latestWall, ...items.map(({ ms }) => ms))) + TOMBSTONE_RETENTION_MS
+  const latest = items.reduce((max, { ms }) => Math.max(max, ms), latestWall)
+  return Math.floor(latest) + TOMBSTONE_RETENTION_MS
 }

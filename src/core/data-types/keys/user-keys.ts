@@ -108,7 +108,11 @@ function* stringKeysFrom(replica: Replica, from: string): Generator<string, unde
     const items = replica.fromKey(start)
     start = undefined
     for (const { key } of items) {
-      if (key === last) continue
+      if (key === last) {
+        // A key may have thousands of siblings, so the scan seeks past them.
+        start = `${key}\0`
+        break
+      }
       if (isSubkey(key)) {
         const subkey = parseSubkey(key)
         if (subkey !== undefined) start = findResumeKeyAfterSubkeys(replica, subkey)
@@ -313,7 +317,10 @@ function countElementsHiddenByReset(
   const prefix = subkeyPrefix(key, tag)
   let count = 0
   for (const name of elementsWithCancelledItems(replica, key)) {
-    if (name.startsWith(prefix) && mergeSiblings(replica.findSiblings(name), wallMs) === undefined)
+    if (
+      name.startsWith(prefix) &&
+      mergeSiblings(replica.findCondensedSiblings(name), wallMs) === undefined
+    )
       count++
   }
   return count

@@ -64,12 +64,14 @@ function recomputeDirtyKeys(replica: Replica, wallMs: number, checkMemory?: Memo
   if (keyCounts.dirtyKeys.size === 0) return
   let count = 0
   for (const key of keyCounts.dirtyKeys) {
-    const stringItems = replica.findSiblings(key)
+    const stringItems = replica.findCondensedSiblings(key)
+    const itemCount = replica.counters.get(key) ? replica.siblingCount(key) : stringItems.length
     keyCounts.setKeyExpiry(key, computeKeyExpiry(replica, key, stringItems, wallMs), stringItems)
-    const hasString = stringItems.length > 0 && !replica.hasOnlyTombstones(key)
+    const hasString = itemCount > 0 && !replica.hasOnlyTombstones(key)
     keyCounts.rangeCounts.update(
       key,
       stringItems,
+      itemCount,
       hasString || replica.subkeyCounts.of(key) !== undefined,
     )
     if (++count % LOAD_STEP_ITEMS === 0) checkMemory?.()
@@ -113,7 +115,7 @@ function lastTombstoneExpiry(replica: Replica, key: string, wallMs: number): num
   if (replica.tombstones.items === 0) return 0
   let last = 0
   for (const name of [key, encodeSubkey(key, 't'), ...elementsWithCancelledItems(replica, key)]) {
-    for (const item of replica.findSiblings(name))
+    for (const item of replica.findCondensedSiblings(name))
       if (item.expiry <= wallMs && mayHideValues(item)) last = Math.max(last, item.expiry)
   }
   return last

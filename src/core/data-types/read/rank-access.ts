@@ -44,7 +44,7 @@ function refreshIndex(view: MapView, key: string, tag: PartTag, wallMs: number):
   )
   const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const indexElement = (target: RankIndex, name: string): void => {
-    const items = view.siblings(name).filter(isUnexpired)
+    const items = view.condensedSiblings(name).filter(isUnexpired)
     target.setScore(name.slice(prefix.length), elementScoreOf(items, tag, wallMs))
     for (const moment of scoreChangeTimes(items, tag))
       target.narrowValidTimeInterval(moment, wallMs)

@@ -164,7 +164,7 @@ export function readMergedValue(
 
 /** Whether the key's visible value is a string with a fixed TTL (E18 fixed-ttl). */
 export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean {
-  if (!view.siblings(key).some(({ isFixed }) => isFixed)) return false
+  if (!view.condensedSiblings(key).some(({ isFixed }) => isFixed)) return false
   return readMergedValue(view, key, key, wallMs)?.register?.isFixed === true
 }
 
@@ -243,14 +243,15 @@ export function elementsWithCancelledItems(replica: Replica, key: string): Itera
   for (const name of candidates ?? []) {
     // A reset applies until its tombstone expires, so at time 0 every reset applies. An element
     // that none affects even then need not be checked again.
-    if (cancelledAmong(replica.findSiblings(name), 0).length === 0) candidates!.delete(name)
+    if (cancelledAmong(replica.findCondensedSiblings(name), 0).length === 0)
+      candidates!.delete(name)
   }
   return candidates ?? []
 }
 
 function cancelledItems(view: MapView, key: string, wallMs: number): Item[] {
   return [...elementsWithCancelledItems(view.committed, key)].flatMap((name) =>
-    cancelledAmong(view.siblings(name), wallMs),
+    cancelledAmong(view.condensedSiblings(name), wallMs),
   )
 }
 
@@ -356,7 +357,7 @@ function scanForVisibleElement(
   }
   const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const isElementVisible = (name: string): boolean =>
-    hasVisibleValue(view.siblings(name).filter(isUnexpired), wallMs)
+    hasVisibleValue(view.condensedSiblings(name).filter(isUnexpired), wallMs)
   const cacheIfFound = (name: string | undefined): boolean => {
     if (name !== undefined) subkeyCounts.cacheVisibleElement(key, name)
     return name !== undefined
@@ -416,7 +417,7 @@ function createElementIterator(listSubkeys: typeof findSubkeys) {
       view.committed.isAlone(found) &&
       !changed.some((names) => names.has(name))
         ? [found]
-        : view.siblings(name).filter(isUnexpired)
+        : view.condensedSiblings(name).filter(isUnexpired)
     for (const name of listSubkeys(view, { key, tag, after: last }, mayShow)) {
       const value = mergeSiblings(itemsOf(name), wallMs)
       if (value !== undefined) yield { field: name.slice(start), value }

@@ -69,7 +69,7 @@ export class SnapshotView implements MapView {
       this.#savedDeadlines.set(key, keyIncarnationDeadlines(this.committed, key))
       this.#unsortedKeys.push(key)
     }
-    const items = [...this.committed.findSiblings(name)]
+    const items = this.committed.findCondensedSiblings(name)
     this.#savedSiblings.set(name, items)
     this.#changedSubkeys.add(name)
     this.bytes += items.reduce(
@@ -83,8 +83,13 @@ export class SnapshotView implements MapView {
     return this.#savedDeadlines.has(key)
   }
 
+  /** A snapshot is only read, so it saves a large counter in condensed form. */
   siblings(internalKey: string): readonly Item[] {
-    return this.#savedSiblings.get(internalKey) ?? this.committed.siblings(internalKey)
+    return this.condensedSiblings(internalKey)
+  }
+
+  condensedSiblings(internalKey: string): readonly Item[] {
+    return this.#savedSiblings.get(internalKey) ?? this.committed.condensedSiblings(internalKey)
   }
 
   subkeys(key: string, tag: SubkeyTag, after?: string): Iterable<string> {
@@ -167,7 +172,7 @@ export class SnapshotView implements MapView {
 function keyIncarnationDeadlines(replica: Replica, key: string): Map<string, number> {
   const { incarnations } = replica
   const ofStrings = replica
-    .findSiblings(key)
+    .findCondensedSiblings(key)
     .map((item) => incarnations.get(key, keyIncarnationIdOf(item)))
   const deadlines = new Map<string, number>()
   for (const one of [...ofStrings, ...incarnations.listWithElements(key)]) {

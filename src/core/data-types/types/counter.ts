@@ -12,15 +12,9 @@ import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem } from '../counter/item-state.ts'
 import { computeIncrementedState } from '../counter/increments.ts'
-import type { Increment } from '../counter/increments.ts'
+import type { Increment } from '../counter/shards.ts'
 import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
-import {
-  counterFloatPart,
-  fitsInt64,
-  SHARDS_PER_DAEMON_MAX,
-  mergeCounterStates,
-  counterValue,
-} from '../counter/shards.ts'
+import { counterFloatPart, fitsInt64, counterValue } from '../counter/shards.ts'
 import {
   mergedValueBytes,
   parseDecimalBytes,
@@ -66,6 +60,7 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
  * other case, and if the increment must be rejected, it writes nothing and returns undefined.
  */
 function tryFastIncrement(txn: WriteTransaction, key: string, by: bigint): bigint | undefined {
+  if (txn.committed.counters.get(key) !== undefined) return undefined
   const items = txn.siblings(key)
   const [item] = items
   if (items.length !== 1 || item?.incarnation === undefined || item.expiry !== 0) return undefined
@@ -82,7 +77,7 @@ function tryFastIncrement(txn: WriteTransaction, key: string, by: bigint): bigin
   if (counterFloatPart(before) !== undefined || !fitsInt64(value) || !fitsInt64(by))
     return undefined
   const counts = computeIncrementedState(txn, key, before, { sum: by })
-  if (counts.plus.size > SHARDS_PER_DAEMON_MAX) return undefined
+  if (counts.plus.size > 1 && counts.plus.size > txn.shardsPerItemMax) return undefined
   const lifetime = { incarnation: keyIncarnationIdOf(item), deadline }
   txn.replaceItems(key, items, { kind: KIND_COUNTER, counts, isIncrement: true, lifetime })
   return value
@@ -120,27 +115,8 @@ export function incrementFloat(
   return toBinaryString(mergedValueBytes(readMergedValue(txn, key, name, txn.wall)!))
 }
 
-/**
- * Adds `by` to this daemon's running total in a counter, by replacing the item that holds the
- * total.
- */
+/** Adds `by` to this daemon's running total in a counter. */
 export function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: Increment): void {
-  const { key, name } = target
-  if (name === key) requireChangeableTtl(txn, key)
-  const { items, gone, ttl } = txn.rules.resolveCounterItemsAndTtl(txn, target)
-  const counts = computeIncrementedState(
-    txn,
-    name,
-    mergeCounterStates(items.map(counterStateOfItem)),
-    by,
-  )
-  // Throwing here leaves no visible partial write. The code above makes a visible change only to
-  // recreate an expired key, and that key's new counter cannot exceed the shard limit.
-  if (counts.plus.size > SHARDS_PER_DAEMON_MAX) throw counterStateTooLargeError()
-  txn.replaceItems(name, gone, { kind: KIND_COUNTER, counts, isIncrement: true, ...ttl })
-}
-
-function counterStateTooLargeError(): RefusedWrite {
-  const message = `this daemon has started ${SHARDS_PER_DAEMON_MAX} times and counted here each time. It adds these counts up two weeks after its clock was compared: until then, use another key`
-  return new RefusedWrite('VALUE_TOO_LARGE', message)
+  if (target.name === target.key) requireChangeableTtl(txn, target.key)
+  txn.rules.writeIncrement(txn, target, by)
 }

@@ -21,6 +21,7 @@
  */
 import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Item } from '../../map/item.ts'
+import { ItemSet } from '../../map/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { unexpiredSiblings } from '../incarnations/item-expiry.ts'
@@ -37,8 +38,15 @@ import {
   contributingPeers,
   compactShards,
   mergeCounterStates,
+  isLateRollupDue,
+  lacksTimestamp,
+  NO_SHARDS,
+  resetsAffecting,
+  shardsByPeer,
+  shardTimesOf,
+  timestampShards,
 } from '../counter/shards.ts'
-import type { CounterState, CounterShards } from '../counter/shards.ts'
+import type { CounterShards, CounterState } from '../counter/shards.ts'
 import { newTombstoneExpiry, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from './item-rewrite.ts'
 
@@ -47,47 +55,74 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
   const key = userKeyOf(internalKey)
   if (txn.clockInDoubt) return
   if (!txn.rules.mayCompact(txn, key)) return
-  const items = unexpiredSiblings(txn, key, internalKey, txn.wall).filter((item) =>
-    isVisible(item, txn.wall),
+  const { localPeerHash: self, wall } = txn
+  const siblings = txn.condensedSiblings(internalKey, self)
+  const items = unexpiredSiblings(txn, key, internalKey, wall, siblings).filter((item) =>
+    isVisible(item, wall),
   )
-  const { minus } = mergeCounterStates(items.map(counterStateOfItem))
+  const merged = mergeCounterStates(items.map(counterStateOfItem))
+  const resetsByPeer = shardsByPeer(merged.minus)
+  const ownShards = shardsOfPeer(merged.plus, self)
+  const own = items.filter((item) => hasOnlyCounterShardsOf(item, self) && !isTombstone(item))
+  const isSplit = own.length > 1 && ownShards.size > txn.shardsPerItemMax
+  const times = shardTimesOf(ownShards)
+  const rollUp = (shards: CounterShards): CounterState =>
+    compactShards({ plus: shards, minus: shardsOfPeer(merged.minus, self) }, self, wall)
+  const isMergeDue = isSplit && isLateRollupDue(times, wall)
+  const replaced = new ItemSet(isMergeDue ? mergeShare(txn, own, rollUp(ownShards)) : [])
+  const now = Math.max(wall, times.rollupAt)
   const keyTtl = keyTtlOf(txn, key)
   for (const item of items) {
-    if (isTombstone(item)) continue
+    if (isTombstone(item) || replaced.has(item)) continue
     const counts = counterStateOfItem(item)
-    const peers = contributingPeers({ plus: counts.plus, minus: new Map() })
-    const missesResets = isMissingCounterResets(counts.minus, minus, peers)
+    const peers = contributingPeers({ plus: counts.plus, minus: NO_SHARDS })
+    const peerResets = mergeShards(Array.from(peers, (peer) => resetsByPeer.get(peer) ?? NO_SHARDS))
+    const resets = resetsAffecting(counts.plus, peerResets)
+    const missesResets = [...resets].some(
+      ([id, { at }]) => !includesIncrement(counts.minus, id, at),
+    )
     const expiresBeforeKey =
       keyTtl !== undefined &&
       item.expiry !== 0 &&
       (keyTtl.until === 0 || item.expiry < keyTtl.until)
     const isOwn =
-      peers.size > 0
-        ? hasOnlyCounterShardsOf(item, txn.localPeerHash)
-        : peerHashOfActor(item.actor) === txn.localPeerHash
-    const needsShardCompaction = isOwn && !areShardsCompacted(counts.plus, txn.wall)
+      peers.size > 0 ? hasOnlyCounterShardsOf(item, self) : peerHashOfActor(item.actor) === self
+    const needsShardCompaction =
+      isOwn &&
+      (isSplit
+        ? [...counts.plus.values()].some(lacksTimestamp)
+        : !areShardsCompacted(counts.plus, wall))
     const shouldRewrite = isOwn
       ? missesResets || expiresBeforeKey || needsShardCompaction
-      : missesResets && isTombstonePastHalfRetention(item, items, txn.wall)
+      : missesResets && isTombstonePastHalfRetention(item, items, wall)
     if (!shouldRewrite) continue
     const expiry = expiresBeforeKey ? keyTtl.item.expiry : item.expiry
     if (peers.size === 0) {
       rewriteWithNewDot(txn, internalKey, item, { expiry })
       continue
     }
-    const { plus } = mergeCounterStates(
-      selectCounterItemsToMerge(txn, items, txn.rules.incarnationOf(item)).map(counterStateOfItem),
-    )
-    const ownState = {
-      plus: shardsOfPeer(plus, txn.localPeerHash),
-      minus: shardsOfPeer(minus, txn.localPeerHash),
+    let state = { plus: counts.plus, minus: mergeShards([counts.minus, resets]) }
+    if (needsShardCompaction && isSplit) state = timestampShards(state, now)
+    else if (needsShardCompaction) {
+      const related = selectCounterItemsToMerge(txn, items, txn.rules.incarnationOf(item))
+      state = rollUp(shardsOfPeer(mergeCounterStates(related.map(counterStateOfItem)).plus, self))
     }
-    const peerResets = Array.from(peers, (peer) => shardsOfPeer(minus, peer))
-    const newState = needsShardCompaction
-      ? compactShards(ownState, txn.localPeerHash, txn.wall)
-      : { plus: counts.plus, minus: mergeShards(counts.minus, ...peerResets) }
-    rewriteCounterItem(txn, internalKey, item, newState, expiry)
+    rewriteCounterItem(txn, internalKey, item, state, expiry)
   }
+}
+
+/**
+ * Replaces the items of a split share that are in the incarnation of its latest by one
+ * (K23 bounded-increment). An increment does the same, but only under a trusted clock. Returns
+ * the replaced items.
+ */
+function mergeShare(txn: WriteTransaction, own: readonly Item[], counts: CounterState): Item[] {
+  const incarnation = txn.rules.incarnationOf(own[0]!)
+  const replaced = own.filter((item) => txn.rules.incarnationOf(item) === incarnation)
+  // The copy keeps the latest deadline that a writer knew (E3 latest-deadline).
+  const kept = replaced.reduce((a, b) => (b.deadline() > a.deadline() ? b : a))
+  rewriteCounterItem(txn, kept.key, kept, counts, kept.expiry, replaced)
+  return replaced
 }
 
 function rewriteCounterItem(
@@ -96,28 +131,18 @@ function rewriteCounterItem(
   item: Item,
   counts: CounterState,
   expiry: number,
+  replaced?: readonly Item[],
 ): void {
   // If all its increments were reset, the item only serves as a tombstone. Keep it no longer than
   // the usual tombstone retention, so that it does not take up memory for ever.
   const isFullyReset = !hasLiveIncrements(mergeCounterStates([counts]))
   const expiryMax = newTombstoneExpiry(txn, [item])
   const isTooLate = isFullyReset && (expiry === 0 || expiry > expiryMax)
-  rewriteWithNewDot(txn, internalKey, item, { expiry: isTooLate ? expiryMax : expiry, counts })
-}
-
-/**
- * Whether `knownResets` has a reset that `itemResets` lacks. Only the counter shards of `peers` are
- * compared.
- */
-function isMissingCounterResets(
-  itemResets: CounterShards,
-  knownResets: CounterShards,
-  peers: ReadonlySet<string>,
-): boolean {
-  for (const [id, { actor, at }] of knownResets) {
-    if (peers.has(peerHashOfActor(actor)) && !includesIncrement(itemResets, id, at)) return true
-  }
-  return false
+  rewriteWithNewDot(txn, internalKey, item, {
+    expiry: isTooLate ? expiryMax : expiry,
+    counts,
+    replaced,
+  })
 }
 
 /**

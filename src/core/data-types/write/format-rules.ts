@@ -9,6 +9,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Collection } from '../../../api/data-types.ts'
+import type { Increment } from '../counter/shards.ts'
 import type { Dot, Item, KeyLifetime } from '../../map/item.ts'
 
 /** The target of a write: the user's `key`, the internal key `name`, and whether `key` exists. */
@@ -26,19 +27,6 @@ export interface ReplacementMember {
   name: string
   value: Uint8Array | undefined
   lifetime: KeyLifetime
-}
-
-/**
- * What an increment needs to write the counter's new item:
- *
- * - `items`: the counter's current items, from which the new total is computed.
- * - `gone`: the subset of `items` that the new item supersedes.
- * - `ttl`: the TTL of the new item.
- */
-export interface IncrementBase {
-  items: Item[]
-  gone: Item[]
-  ttl: { expiry: number } | { lifetime: KeyLifetime }
 }
 
 /** `Txn` is `WriteTransaction`. It is a type parameter to avoid an import cycle. */
@@ -86,7 +74,8 @@ export interface FormatRules<Txn> {
   removeElement(txn: Txn, key: string, subkey: string): boolean
   removeAllElements(txn: Txn, key: string): void
 
-  resolveCounterItemsAndTtl(txn: Txn, target: WriteTarget): IncrementBase
+  /** Adds `by` to this daemon's running total in a counter, a hash field or a score. */
+  writeIncrement(txn: Txn, target: WriteTarget, by: Increment): void
 
   /** DEL. Returns whether the key was visible. */
   removeKey(txn: Txn, key: string): boolean

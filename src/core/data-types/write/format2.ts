@@ -22,10 +22,10 @@ import { KIND_EXPIRY_RECORD, NEVER, newKeyLifetime, OWN_INCARNATION } from '../.
 import type { Dot, Item, KeyLifetime } from '../../map/item.ts'
 import { subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeys } from '../keys/map-view.ts'
-import { unexpiredSiblingsForWrite, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { replaceWithTombstones } from '../counter/resets.ts'
-import { selectCounterItemsToMerge } from '../counter/increments.ts'
+import { writeIncrementedShare } from '../counter/increments.ts'
+import type { Increment } from '../counter/shards.ts'
 import { hasFormat1Ttl } from '../keys/ttl-subkey.ts'
 import {
   makeTtlUpgradeCommand,
@@ -45,7 +45,7 @@ import type { Command, NewItem, WriteTransaction } from './transaction.ts'
 import { checkValueSize } from './refusals.ts'
 import { Yield } from './commit-work-limit.ts'
 import { estimateElementCount } from '../keys/user-keys.ts'
-import type { FormatRules, IncrementBase, ReplacementMember, WriteTarget } from './format-rules.ts'
+import type { FormatRules, ReplacementMember, WriteTarget } from './format-rules.ts'
 import { copyDot } from '../../dots/dot.ts'
 
 export const FORMAT_2: FormatRules<WriteTransaction> = {
@@ -58,7 +58,7 @@ export const FORMAT_2: FormatRules<WriteTransaction> = {
   addElement,
   removeElement,
   removeAllElements: removeAllElements,
-  resolveCounterItemsAndTtl,
+  writeIncrement,
   removeKey,
   makeExpireCommand,
   prepareReplacement: () => () => undefined,
@@ -208,22 +208,8 @@ function putReplacementMember(
   return { ...lifetime, incarnation: keyIncarnationIdOf(item) }
 }
 
-function resolveCounterItemsAndTtl(
-  txn: WriteTransaction,
-  { key, name, exists }: WriteTarget,
-): IncrementBase {
-  const lifetime = chooseKeyLifetime(txn, key, exists)
-  const items = selectCounterItemsToMerge(
-    txn,
-    unexpiredSiblingsForWrite(txn, key, name),
-    lifetime.incarnation,
-  )
-  // Do not supersede the tombstones of counter resets. The new item expires with the key, and a
-  // reset recorded only there would be forgotten too early (E5 standalone-tombstone).
-  const gone = items.filter(
-    (item) => hasOnlyCounterShardsOf(item, txn.localPeerHash) && !isTombstone(item),
-  )
-  return { items, gone, ttl: { lifetime } }
+function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: Increment): void {
+  writeIncrementedShare(txn, target, chooseKeyLifetime(txn, target.key, target.exists), by)
 }
 
 function removeElement(txn: WriteTransaction, key: string, subkey: string): boolean {

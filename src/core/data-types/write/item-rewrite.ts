@@ -17,14 +17,22 @@ import type { NewItem, Command, WriteTransaction } from './transaction.ts'
 import { isInKeyIncarnations, keyTtlState } from '../keys/ttl-subkey.ts'
 import { INCARNATION_ZERO, keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import type { CounterState } from '../counter/shards.ts'
+import { encodeCounterState } from '../counter/shard-codec.ts'
 import { counterStateOfItem } from '../counter/item-state.ts'
 
-const NO_BYTES = new Uint8Array(0)
 export const KNOWN_KINDS: ReadonlySet<number> = new Set([
   KIND_REGISTER,
   KIND_COUNTER,
   KIND_EXPIRY_RECORD,
 ])
+
+interface RewriteOptions {
+  expiry?: number
+  counts?: CounterState
+  lifetime?: KeyLifetime
+  /** All items that the copy supersedes, the latest first; by default the item and its duplicates. */
+  replaced?: readonly Item[] | undefined
+}
 
 /**
  * Rewrites an item under a new dot. The copy keeps the item's old timestamp, because a new
@@ -43,12 +51,14 @@ export function rewriteWithNewDot(
     expiry = item.expiry,
     counts = counterStateOfItem(item),
     lifetime = keyLifetimeForRewrite(txn, item),
-  }: { expiry?: number; counts?: CounterState; lifetime?: KeyLifetime },
+    replaced,
+  }: RewriteOptions,
 ): void {
-  const siblings = txn.siblings(internalKey)
+  const siblings = txn.relatedSiblings(item)
   // The item may be gone already: one rewrite supersedes all identical siblings at once.
   if (!includesItem(siblings, item)) return
-  const copies = siblings.length === 1 ? siblings : findDuplicateSiblings(txn, item, siblings)
+  const copies =
+    replaced ?? (siblings.length === 1 ? siblings : findDuplicateSiblings(txn, item, siblings))
   // Siblings are sorted latest first.
   const [latest = item] = copies
   const contents: NewItem = {
@@ -89,7 +99,7 @@ function findDuplicateSiblings(
   siblings: readonly Item[],
 ): Item[] {
   const { expiredIncarnationIds: hidden } = keyTtlState(txn, userKeyOf(item.key), txn.wall)
-  const { value, tallies = NO_BYTES } = item.content()
+  const [value, shards] = [item.value(), encodeWithActors(item)]
   return siblings.filter((one) => {
     if (isSameItem(one, item)) return true
     if (one.kind !== item.kind || one.ms !== item.ms) return false
@@ -99,9 +109,13 @@ function findDuplicateSiblings(
       isInKeyIncarnations(one, hidden) !== isInKeyIncarnations(item, hidden)
     )
       return false
-    const content = one.content()
-    return sameBytes(content.value, value) && sameBytes(content.tallies ?? NO_BYTES, tallies)
+    return sameBytes(one.value(), value) && sameBytes(encodeWithActors(one), shards)
   })
+}
+
+/** An item's own encoding omits its actor, so there the shards of two daemons can look alike. */
+function encodeWithActors(item: Item): Uint8Array {
+  return encodeCounterState(counterStateOfItem(item), '')
 }
 
 /**
@@ -120,8 +134,7 @@ export function makeRewriteWithNewDotsCommand(items: readonly Item[]): Command<v
       txn.step.yieldIfFull()
       const item = winnersLast[at]!
       const isKnown = KNOWN_KINDS.has(item.kind) && item.field === ''
-      if (isKnown && includesItem(txn.siblings(item.key), item))
-        rewriteWithNewDot(txn, item.key, item, {})
+      if (isKnown && txn.isStored(item)) rewriteWithNewDot(txn, item.key, item, {})
     }
   }
 }

@@ -15,10 +15,10 @@ import type { MergedValue } from '../read/reading.ts'
 interface ChangeView {
   readonly subkeys: { readonly hasNonStringItems: boolean }
   readonly wall: number
-  readonly replica: Pick<ChangeView, 'siblings'>
+  readonly replica: Pick<ChangeView, 'condensedSiblings'>
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
-  siblings(key: string): readonly Item[]
+  condensedSiblings(key: string): readonly Item[]
 }
 
 export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<string> {
@@ -29,7 +29,7 @@ export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<
     if (isNonStringItem(item) && !isExpiryRecordSubkey(item.key)) replaced.add(item.key)
   for (const { key } of change.added) {
     if (!replaced.delete(key)) continue
-    const [before, after] = [change.replica.siblings(key), change.siblings(key)]
+    const [before, after] = [change.replica.condensedSiblings(key), change.condensedSiblings(key)]
     if (hasVisibleValue(before, change.wall) !== hasVisibleValue(after, change.wall)) continue
     const isSameValue = areMergedValuesEqual(
       mergeSiblings(before, change.wall),

@@ -4,8 +4,8 @@
  */
 import type { KindMutation } from '../../../api/data-types.ts'
 import { copyDot } from '../../dots/dot.ts'
-import { KEY_BYTES_MAX } from '../../map/item.ts'
-import type { Dot } from '../../map/item.ts'
+import { KEY_BYTES_MAX, KIND_COUNTER } from '../../map/item.ts'
+import type { Dot, Item } from '../../map/item.ts'
 import { lengthWithoutDbPrefix, isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
 import { checkValueLimit } from '../../map/write-rejection.ts'
 import type { WriteRejection, WriteLimits } from '../../map/write-rejection.ts'
@@ -19,6 +19,9 @@ import type { Command, MutationDots, WriteRequest, WriteTransaction } from './tr
 import { RefusedWrite } from './refusals.ts'
 import type { Mutation } from './transaction-view.ts'
 
+/** The most mutations or tombstones that `held` names, which keeps a version token short. */
+const NAMED_DOTS_MAX = 64
+
 export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
 
 export interface LocalResult extends MutationDots {
@@ -31,7 +34,7 @@ export interface LocalResult extends MutationDots {
   superseded: number
   /**
    * The dots that the response's version token names in addition to `dot`. After a put or a delete:
-   * those of the key's current values. After a data type operation: those of its other mutations.
+   * those of the key's current values. After a data type operation: those of its latest other mutations.
    */
   held: Dot[]
   /** The response of a data type operation. */
@@ -123,7 +126,7 @@ export class OperationBatch {
       const { dots, removed } = mutated
       const dot = foundNothing ? undefined : (written ?? dots.at(-1))
       const superseded = foundNothing ? 0 : removed.length
-      held ??= foundNothing ? [] : dots.slice(0, -1)
+      held ??= foundNothing ? [] : dots.slice(-NAMED_DOTS_MAX, -1)
       return { dot, superseded, held, dots, removed, outcome }
     })
   }
@@ -152,8 +155,16 @@ function makeOperationCommand(operation: LocalOperation): Command<FinishedOperat
     // already limits how many puts and deletes a batch can contain.
     txn.step.allowExtraMutation()
     const { foundNothing } = putOrDelete(txn)
-    return { written, foundNothing, held: txn.siblings(operation.key).map(copyDot) }
+    return { written, foundNothing, held: dotsToName(txn.condensedSiblings(operation.key)) }
   }
+}
+
+/** All values, and the latest of the tombstones, of which a reset leaves one for each daemon. */
+function dotsToName(siblings: readonly Item[]): Dot[] {
+  let counterItems = 0
+  return siblings
+    .filter(({ kind }) => kind !== KIND_COUNTER || ++counterItems <= NAMED_DOTS_MAX)
+    .map(copyDot)
 }
 
 function collectDots(mutations: readonly Mutation[]): MutationDots {

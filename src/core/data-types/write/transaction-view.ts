@@ -10,7 +10,12 @@ import type { Change } from '../../map/change.ts'
 import type { OrderGuarantee } from '../../map/watermarks/watermarks.ts'
 import { compareWinnerFirst } from '../../map/item.ts'
 import type { Dot, Format, Item } from '../../map/item.ts'
-import { includesItem, isSameItem } from '../../map/item-identity.ts'
+import { excludeItems, includesItem } from '../../map/item-identity.ts'
+import { SiblingEdits } from '../../map/sibling-edits.ts'
+import { invariant } from '../../base/invariant.ts'
+import { SumItem } from '../counter/sum-item.ts'
+import { sharesOf } from '../counter/summary.ts'
+import type { CounterSummary } from '../counter/summary.ts'
 import type { Replica } from '../../map/replica.ts'
 import { ChangedSubkeys, subkeyPrefix, isSubkey, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import type { SubkeyTag } from '../keys/subkeys.ts'
@@ -36,8 +41,11 @@ export class TransactionView implements MapView {
   readonly empty: EmptyCollectionCache = {}
   readonly #change: Change
   readonly #mutations: Mutation[] = []
-  /** The current siblings under each internal key that this transaction has changed. */
-  readonly #changedSiblings = new Map<string, readonly Item[]>()
+  /**
+   * The current siblings under each internal key that this transaction has changed. A counter with a
+   * summary has its edits instead, including those of the pending commit.
+   */
+  readonly #changedSiblings = new Map<string, readonly Item[] | SiblingEdits>()
   readonly #changedSubkeys = new ChangedSubkeys()
   readonly #countChanges = new ElementCountChanges()
   /**
@@ -76,6 +84,7 @@ export class TransactionView implements MapView {
 
   siblings(name: string): readonly Item[] {
     const changed = this.#changedSiblings.get(name)
+    if (changed instanceof SiblingEdits) return changed.applyTo(this.committed.siblings(name))
     if (changed !== undefined) return changed
     // Fast path: every write checks its key for a TTL or collection elements, and a map with only
     // plain strings has no such internal keys.
@@ -84,6 +93,41 @@ export class TransactionView implements MapView {
       this.#lastLookup = { name, items: this.#change.siblings(name) }
     }
     return this.#lastLookup.items
+  }
+
+  /** @param peer a daemon whose items are returned as they are, so that a write may remove them */
+  condensedSiblings(name: string, peer?: string): readonly Item[] {
+    return (
+      this.committed.counters.get(name)?.condense(this.#editsOf(name), peer) ?? this.siblings(name)
+    )
+  }
+
+  /** The siblings that name a daemon's shards, the winner first. */
+  counterShare(name: string, peer: string): readonly Item[] {
+    return (
+      this.committed.counters.get(name)?.itemsOf(peer, this.#editsOf(name)) ??
+      this.siblings(name).filter((item) => sharesOf(item).includes(peer))
+    )
+  }
+
+  /** See `CounterSummary.headOf`. */
+  headOfCounterShare(name: string, peer: string): ReturnType<CounterSummary['headOf']> {
+    return this.committed.counters.get(name)?.headOf(peer, this.#editsOf(name))
+  }
+
+  /** Some siblings of an item, among them all that name the same shards. */
+  relatedSiblings(item: Item): readonly Item[] {
+    const summary = this.committed.counters.get(item.key)
+    return summary?.itemsOf(sharesOf(item)[0]!, this.#editsOf(item.key)) ?? this.siblings(item.key)
+  }
+
+  isStored(item: Item): boolean {
+    return includesItem(this.relatedSiblings(item), item)
+  }
+
+  #editsOf(name: string): SiblingEdits | undefined {
+    const changed = this.#changedSiblings.get(name)
+    return changed instanceof SiblingEdits ? changed : this.#change.counterEditsOf(name)
   }
 
   /** The item of a dot, as it was before this transaction. */
@@ -150,21 +194,29 @@ export class TransactionView implements MapView {
     yield* this.#changedSiblings.keys()
   }
 
-  /** Appends a mutation. Call `setSiblings` after the last mutation of an internal key. */
   protected append(mutation: Mutation): void {
     this.#mutations.push(mutation)
-    const { item, gone } = mutation
+    const { name, item, gone } = mutation
+    invariant(!gone.some((one) => one instanceof SumItem), 'K22 exact-summary', 'a sum is removed')
+    this.#replaceSiblings(name, gone, item === undefined ? NONE : [item])
     for (const one of gone) this.#countChanges.recordItemChange(one, -1)
     if (item === undefined) return
     this.#countChanges.recordItemChange(item, 1)
     if (item.hasCounts) this.#hasNonStringTypes = true
   }
 
-  protected setSiblings(internalKey: string, items: readonly Item[]): void {
-    this.#changedSiblings.set(
-      internalKey,
-      items.length > 1 ? items.toSorted(compareWinnerFirst) : items,
-    )
+  #replaceSiblings(internalKey: string, gone: readonly Item[], added: readonly Item[]): void {
+    if (this.committed.counters.get(internalKey) === undefined) {
+      const items = excludeItems(this.siblings(internalKey), gone)
+      for (const item of added) items.push(item)
+      this.#changedSiblings.set(internalKey, items.sort(compareWinnerFirst))
+    } else {
+      const own = this.#changedSiblings.get(internalKey)
+      const edits = own instanceof SiblingEdits ? own : new SiblingEdits(this.#editsOf(internalKey))
+      for (const item of gone) edits.remove(item)
+      for (const item of added) edits.add(item)
+      this.#changedSiblings.set(internalKey, edits)
+    }
     if (!isSubkey(internalKey)) return
     this.#hasNonStringTypes = true
     this.#changedSubkeys.add(internalKey)
@@ -180,10 +232,7 @@ export class TransactionView implements MapView {
     for (const { name, item, gone } of this.#mutations.splice(keptCount).reverse()) {
       if (item !== undefined) this.#countChanges.recordItemChange(item, -1)
       for (const one of gone) this.#countChanges.recordItemChange(one, 1)
-      const others = this.siblings(name).filter(
-        (one) => !isSameItem(one, item) && !includesItem(gone, one),
-      )
-      this.setSiblings(name, others.concat(gone))
+      this.#replaceSiblings(name, item === undefined ? NONE : [item], gone)
     }
   }
 

@@ -17,7 +17,6 @@ import { SUPERSEDES_MAX } from '../../map/delta.ts'
 import type { Delta } from '../../map/delta.ts'
 import { KIND_REGISTER, makeItem, nextStamp } from '../../map/item.ts'
 import type { Dot, Hash, Item, KeyLifetime, Stamp } from '../../map/item.ts'
-import { includesItem } from '../../map/item-identity.ts'
 import { isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
 import { READ_ONLY } from '../../map/write-rejection.ts'
 import type { WriteLimits } from '../../map/write-rejection.ts'
@@ -92,6 +91,8 @@ export interface TransactionHost {
    * Set on a read-only replica, where transactions and scripts may only read (L6 no-reader-dots).
    */
   isReadOnly?: boolean
+  /** The most shards that an increment writes in one item (K23 bounded-increment). Default: no limit. */
+  shardsPerItemMax?: () => number
 }
 
 /** The contents of the item that a mutation adds. */
@@ -183,6 +184,11 @@ export class WriteTransaction extends TransactionView {
     if (this.#host.isReadOnly === true) throw new RefusedWrite(READ_ONLY.code, READ_ONLY.message)
   }
 
+  /** Infinity while a member's release is slow with many siblings. */
+  get shardsPerItemMax(): number {
+    return this.#host.shardsPerItemMax?.() ?? Infinity
+  }
+
   /** The counter of the next dot. */
   get nextCounter(): number {
     return this.#maxCounter + 1
@@ -206,7 +212,6 @@ export class WriteTransaction extends TransactionView {
   ): Item | undefined {
     if (isKeyTooLongForDataFormat1(internalKey) && !isExpiryRecordSubkey(internalKey))
       checkKeyLengthLimit(this, internalKey)
-    const kept = this.siblings(internalKey).filter((one) => !includesItem(superseded, one))
     const item = contents && this.#makeItem(internalKey, superseded, contents)
     if (item !== undefined) {
       const isIncrement = contents?.isIncrement === true
@@ -217,7 +222,6 @@ export class WriteTransaction extends TransactionView {
         gone: superseded.slice(0, SUPERSEDES_MAX),
         isIncrement,
       })
-      kept.push(item)
     }
     // One delta supersedes at most `SUPERSEDES_MAX` items. Extra deletes remove the rest.
     for (
@@ -229,7 +233,6 @@ export class WriteTransaction extends TransactionView {
       const some = superseded.slice(at, at + SUPERSEDES_MAX)
       this.#addMutation({ name: internalKey, dot, item: undefined, gone: some, isIncrement: false })
     }
-    this.setSiblings(internalKey, kept)
     return item
   }
 

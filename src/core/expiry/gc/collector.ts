@@ -251,7 +251,7 @@ export class GarbageCollector {
   #hasTooManyExpiredItems(key: string | undefined, wall: number): boolean {
     if (key === undefined) return false
     const { replica } = this.#engine
-    const strings = replica.isAlone({ key }) ? [] : replica.siblings(key)
+    const strings = replica.isAlone({ key }) ? [] : replica.condensedSiblings(key)
     const expired = strings.filter(
       (item) => (replica.incarnations.of(item)?.deadline ?? Infinity) <= wall,
     )

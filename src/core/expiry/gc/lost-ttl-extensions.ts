@@ -11,7 +11,7 @@
  */
 import type { EngineContext } from '../../context/engine-context.ts'
 import { isTombstone } from '../../data-types/counter/item-state.ts'
-import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
+import { createSupersededTest } from '../../data-types/hooks/item-rules.ts'
 import {
   expiresWithKeyIncarnation,
   expiryRecordSubkey,
@@ -72,7 +72,7 @@ export class LostTtlExtensionDetector {
       const successors = change
         .siblings(item.key)
         .filter((one) => change.added.has(one) || (!isTombstone(one) && !hasExpired(change, one)))
-      if (isSupersededBy(item, successors)) continue
+      if (createSupersededTest(successors)(item)) continue
       if (this.#alreadyLogged.size >= REMEMBERED_MAX) this.#alreadyLogged.clear()
       this.#alreadyLogged.add(name)
       keys.add(key)

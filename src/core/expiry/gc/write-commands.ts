@@ -16,7 +16,6 @@ import {
 import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
-import { includesItem } from '../../map/item-identity.ts'
 
 /**
  * Returns a command that deletes expired key incarnations (lifetimes of keys), and counts the
@@ -74,7 +73,7 @@ export function makeDeleteItemsCommand(items: readonly Item[]): Command<number> 
     for (; at < items.length; at++) {
       txn.step.yieldIfFull()
       const item = items[at]!
-      if (includesItem(txn.siblings(item.key), item)) count += deleteEachItem(txn, item.key, [item])
+      if (txn.isStored(item)) count += deleteEachItem(txn, item.key, [item])
     }
     return count
   }
@@ -151,7 +150,7 @@ export function* findExpiryRecordsRemovedTooEarly(change: Change): Generator<Ite
 function keyIncarnationHasValues(change: Change, key: string, id: string): boolean {
   if (
     change
-      .siblings(key)
+      .condensedSiblings(key)
       .some((item) => expiresWithKeyIncarnation(item) && keyIncarnationIdOf(item) === id)
   )
     return true

@@ -94,6 +94,12 @@ interface Format2Meta extends GcHistory {
    * `hadFleet`, where releases up to 0.6.0 read any positive number as true.
    */
   founderAsOf?: number
+  /**
+   * See `members/counter-layout.ts`. It is stored as a 2 in the field of `isShared`, where releases up
+   * to 0.8.0 read any positive number as true, and write a 1.
+   * @internal
+   */
+  maySplitShares?: true
 }
 
 /** The metadata of a replica. Times are wall-clock milliseconds; 0 for never. */
@@ -167,6 +173,7 @@ export function encodeMeta(
     more?.founderAsOf === undefined
       ? Number(more?.hadFleet)
       : Math.max(2, Math.floor(more.founderAsOf))
+  const shared = more?.isShared === true ? (more.maySplitShares ? 2 : 1) : 0
   const numbers = packNumbers([
     storeFormatOf(meta),
     count,
@@ -176,7 +183,7 @@ export function encodeMeta(
     meta.lossAt,
     // `Math.sign(…)` and 0 fill two obsolete fields of release 0.3.0: quorum number and quorum
     // size. That release sends `forcedAt` to its peers only if the quorum number is nonzero.
-    ...(more ? [+more.isShared, fleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
+    ...(more ? [shared, fleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
   bytes.set(hash(numbers))
@@ -203,6 +210,7 @@ export function decodeMeta(
   const meta: ReplicaMeta = { completeAsOf: at(10), clock: at(11), lossAt: at(12) }
   if (at(0) === 2) meta.format2 = { isShared: at(13) > 0, hadFleet: at(14) > 0, forcedAt: at(17) }
   if (meta.format2 !== undefined && at(14) > 1) meta.format2.founderAsOf = at(14)
+  if (meta.format2 !== undefined && at(13) > 1) meta.format2.maySplitShares = true
   return { sums: { count: at(1), items: sum(2), context: sum(6) }, meta }
 }
 

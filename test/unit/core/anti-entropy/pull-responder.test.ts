@@ -75,7 +75,9 @@ function dotsOf(chunk: Chunk): { told: string[]; carried: Set<string> } {
   }
   const lone = unpackSingleValueKeys(chunk, actors, hash)!
   const states = [...lone, ...chunk.keys.map((state) => decodeKeyState(state, actors, hash)!)]
-  return { told, carried: new Set(states.flatMap(({ items }) => items.map(dotToLookupKey))) }
+  const carried = new Set(states.flatMap(({ items }) => items.map(dotToLookupKey)))
+  // An item proves its own dot, so a sibling that is sent ahead is in no range.
+  return { told: [...told, ...[...carried].filter((text) => !told.includes(text))], carried }
 }
 
 describe('core: pull responses', () => {
@@ -94,7 +96,10 @@ describe('core: pull responses', () => {
       const told = new Set<string>()
       while (!pull.isDone) {
         const chunk = dotsOf(pull.nextChunk())
-        assert.ok(chunk.told.length > 0, `seed ${seed}: a chunk that tells of nothing`)
+        assert.ok(
+          chunk.told.length > 0 || pull.isDone,
+          `seed ${seed}: a chunk that tells of nothing`,
+        )
         for (const text of chunk.told) {
           assert.ok(!told.has(text), `seed ${seed}: ${text} is told twice`)
           told.add(text)

@@ -233,6 +233,12 @@ describe('the convergence check', () => {
   it('fails while a peer distrusts a change whose sequence number is implausibly high', () => {
     const { fleet, check } = started({ nodes: 2 })
     const [a, b] = fleet.nodes
+    // Releases up to 0.8.0 send no proof.
+    tamper(fleet, (message, bytes) => {
+      if (message.type !== 'pullOpen') return bytes
+      const context = message.body.context.map(({ actor, intervals }) => ({ actor, intervals }))
+      return encodeLinkMessage('pullOpen', { ...message.body, context })
+    })
     const actor = 'x'.repeat(16)
     const far = { actor, counter: 5_000_000 }
     const delta = { dot: { actor, counter: 1 }, supersedes: [far], announcedBytes: 0 }

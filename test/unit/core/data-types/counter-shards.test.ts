@@ -15,6 +15,8 @@ import {
 import type { CounterShard, CounterShards } from '../../../../src/core/data-types/counter/shards.ts'
 import { Tallies } from '../../../../src/core/wire/messages.ts'
 
+const merge = (...lists: CounterShards[]): CounterShards => mergeShards(lists)
+
 describe('counter shards in an item', () => {
   const actor = 'a'.repeat(16)
   const edges = [
@@ -74,7 +76,7 @@ describe('the join of counter shards', () => {
     .array(fc.oneof({ weight: 5, arbitrary: shard }, past), { maxLength: 8 })
     .map((shardList) => {
       const all = new Map(shardList.map((one) => [shardId(one), one]))
-      return mergeShards(all, all)
+      return merge(all, all)
     })
   const shown = (one: CounterShards): string[] =>
     Array.from(one, ([id, { at, sum }]) => `${id} ${at} ${sum}`).sort()
@@ -82,11 +84,11 @@ describe('the join of counter shards', () => {
   it('is commutative, associative and idempotent', () => {
     fc.assert(
       fc.property(shards, shards, shards, (a, b, c) => {
-        const all = shown(mergeShards(a, b, c))
-        assert.deepEqual(shown(mergeShards(c, b, a)), all)
-        assert.deepEqual(shown(mergeShards(mergeShards(a, b), c)), all)
-        assert.deepEqual(shown(mergeShards(a, mergeShards(b, c))), all)
-        assert.deepEqual(shown(mergeShards(mergeShards(a, b, c), b, a)), all)
+        const all = shown(merge(a, b, c))
+        assert.deepEqual(shown(merge(c, b, a)), all)
+        assert.deepEqual(shown(merge(merge(a, b), c)), all)
+        assert.deepEqual(shown(merge(a, merge(b, c))), all)
+        assert.deepEqual(shown(merge(merge(a, b, c), b, a)), all)
       }),
       { seed: 1, numRuns: 2_000 },
     )
@@ -95,7 +97,7 @@ describe('the join of counter shards', () => {
   it('is an upper bound of both sides, and equals one side if that side dominates the other', () => {
     fc.assert(
       fc.property(shards, shards, (a, b) => {
-        const both = mergeShards(a, b)
+        const both = merge(a, b)
         assert.ok(includesAllIncrements(both, a) && includesAllIncrements(both, b))
         if (includesAllIncrements(a, b)) assert.deepEqual(shown(both), shown(a))
       }),

@@ -108,13 +108,35 @@ describe('what an unfinished pull has shown', () => {
     )
   })
 
-  it('is kept for 64 pulls, and longest for the one that has shown the most', () => {
+  it('is merged into 64 records, which still know the key of every pull', () => {
     pull(1, item(5, 'a'))
     remove(item(5, 'a'))
-    for (let counter = 10; counter < 200; counter++) pull(counter, item(counter))
+    const counters = Array.from({ length: 190 }, (_, at) => 10 + at)
+    for (const counter of counters) pull(counter, item(counter, `key ${counter}`))
     restart()
     assert.equal(replica.unfinishedPulls.size, 64)
     assert.equal(isStored(item(1, 'a')), false)
+    assert.deepEqual(
+      counters.filter((one) => isStored(item(1_000 + one, `key ${one}`))),
+      [],
+    )
+    assert.ok(isStored(item(2, 'another key')))
+  })
+
+  it('takes after a merge what only one of the responders had seen, and makes no witness of it', () => {
+    const evidence = new UnfinishedPull()
+    commit((change) => {
+      evidence.addDots('seen', actor, [1, 2 * SEEN])
+      const delivered = new Map([[actor, [SEEN + 1, SEEN + 9]]])
+      replica.unfinishedPulls.addChunk(change, evidence, delivered)
+    })
+    for (let counter = 10; counter < 74; counter++) {
+      const other = new UnfinishedPull()
+      other.addDots('seen', actor, [1, counter % 2 === 0 ? SEEN : 10])
+      other.addDots('seen', actor.replace(/^./s, '?'), [1, counter % 2 === 0 ? 1 : 10 * SEEN])
+      commit((change) => replica.unfinishedPulls.addChunk(change, other, new Map()))
+    }
+    assert.deepEqual([item(SEEN + 5, 'b'), item(7, 'b')].map(isStored), [true, true])
   })
 
   it('does not pile up while no pull leads to a commit', () => {

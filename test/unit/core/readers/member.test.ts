@@ -18,6 +18,7 @@ const PULL = {
   buckets: NONE,
   context: [],
   skipped: [],
+  subBuckets: [],
 }
 
 /** A member with links that the test speaks on. The rest of the fleet stands still. */

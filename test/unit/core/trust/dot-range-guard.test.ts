@@ -73,7 +73,9 @@ describe('a healthy replica', () => {
     fleet.startAll()
     putKeys(fleet, a, 3)
     assert.ok(agree(fleet))
-    c.live.replica.context.add(a.live.actor!, [1, 2 ** 40])
+    // A bit flips in the counter, so the checksum of the context does not follow. The write makes peers pull.
+    ;(c.live.replica.context.get(a.live.actor!) as number[])[1]! += 2 ** 40
+    c.live.replica.context.add('x'.repeat(16), [1, 1])
     fleet.pass(10 * fleet.settings.repair.interval)
     assert.equal(b.live.doubts().actors, 1)
     putKeys(fleet, a, 5)

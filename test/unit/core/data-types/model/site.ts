@@ -22,6 +22,9 @@ import { compareDots, decodeItem, dotToLookupKey } from '../../../../../src/core
 import type { Format, Item } from '../../../../../src/core/map/item.ts'
 import { Replica } from '../../../../../src/core/map/replica.ts'
 import type { WriterState } from '../../../../../src/core/dots/writer.ts'
+import { isSummaryExact } from '../../../../../src/core/data-types/hooks/item-rules.ts'
+import type { MapView } from '../../../../../src/core/data-types/keys/map-view.ts'
+import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
 import { quickHash } from '../../../../harness/quick-hash.ts'
 import { nameOf, SCORE } from './places.ts'
 import type { Place } from './places.ts'
@@ -35,6 +38,8 @@ const LIMITS = { valueBytes: 100, siblings: 64 }
 export interface Surroundings {
   readonly now: number
   readonly format: Format
+  /** Small values make counters have summaries, and shares of several items. */
+  readonly counterSizes: { summaryBytes: number; shardsPerItem: () => number }
   /** A number that no run of a daemon had. */
   nextRun(): number
   /** What a daemon is about to remove without a replacement, including the rest of an expired key. */
@@ -63,10 +68,34 @@ export class Site {
 
   constructor(slot: number, world: Surroundings) {
     this.#world = world
-    this.replica.format = world.format
+    this.#configureReplica()
     this.peer = `peer ${slot}..`
     this.writer = this.#begin()
     this.synced = this.image()
+  }
+
+  #configureReplica(): void {
+    this.replica.format = this.#world.format
+    this.replica.counters.summaryBytes = this.#world.counterSizes.summaryBytes
+  }
+
+  /** Checks the summaries of the keys of `items`, with the changes of `view` (K22). */
+  #checkSummaries(
+    view: Pick<MapView, 'siblings' | 'condensedSiblings'>,
+    items: readonly Item[],
+  ): void {
+    for (const name of new Set(items.map(({ key }) => key))) {
+      if (this.replica.counters.get(name) === undefined) continue
+      if (!isSummaryExact(view.condensedSiblings(name), view.siblings(name)))
+        throw new CheckFailure('summary', 'a counter differs from the merge of its items')
+    }
+  }
+
+  #apply(change: Change): void {
+    const changed = [...change.added, ...change.removed]
+    this.#checkSummaries(change, changed)
+    change.apply()
+    this.#checkSummaries(this.replica, changed)
   }
 
   /** A new run: a new actor (R7). */
@@ -95,7 +124,7 @@ export class Site {
   /** Continues from an image with a new actor. */
   load({ items, context }: Image): void {
     this.replica = new Replica(quickHash)
-    this.replica.format = this.#world.format
+    this.#configureReplica()
     for (const [actor, seen] of context) this.replica.context.add(actor, seen)
     this.replica.load(items.map(copyOf).toSorted(compareDots))
     this.save()
@@ -108,6 +137,7 @@ export class Site {
     isWhole = true,
     change = new Change(this.replica, this.wall),
   ): T {
+    const shardsPerItem = this.#world.counterSizes.shardsPerItem()
     const txn = beginTransaction({
       change,
       writer: this.writer,
@@ -117,9 +147,14 @@ export class Site {
       hash: quickHash,
       limits: LIMITS,
       isWhole,
+      shardsPerItemMax: () => shardsPerItem,
     })
     if (this.skew === 0) this.#committedAt = this.wall
     const result = run(txn)
+    this.#checkSummaries(
+      txn,
+      txn.mutations.flatMap(({ item, gone }) => item ?? gone),
+    )
     const { deltas } = txn.apply()
     const bare = new Set(
       deltas.flatMap(({ item, supersedes }) => (item ? [] : supersedes.map(dotToLookupKey))),
@@ -128,7 +163,7 @@ export class Site {
       this,
       [...change.removed].filter((item) => bare.has(dotToLookupKey(item))),
     )
-    change.apply()
+    this.#apply(change)
     if (deltas.length > 0) {
       this.save()
       this.#world.committed(this, deltas)
@@ -140,7 +175,7 @@ export class Site {
     const change = new Change(this.replica, this.wall)
     run(change)
     const kept = makeRestoreTombstonesCommand(change)
-    if (kept === undefined) change.apply()
+    if (kept === undefined) this.#apply(change)
     else this.write(kept, true, change)
   }
 

@@ -26,9 +26,20 @@ import type { Surroundings } from './site.ts'
 
 const BEGIN = 1_700_000_000_000
 
+/** In some worlds an older member comes and goes, so that shares are merged into one item again. */
+function drawCounterSizes(random: Seeded): Surroundings['counterSizes'] {
+  const shards = random.pick([1, 1, 2, 8, Infinity])
+  const mergeChance = random.pick([0, 0, 0.1])
+  return {
+    summaryBytes: random.pick([1, 1, 200, 2048]),
+    shardsPerItem: () => (random.chance(mergeChance) ? Infinity : shards),
+  }
+}
+
 export class ModelCluster implements Surroundings {
   now = BEGIN
   readonly format: Format
+  readonly counterSizes: Surroundings['counterSizes']
   readonly log: string[] = []
   readonly #random: Seeded
   readonly #account = new Account()
@@ -59,6 +70,7 @@ export class ModelCluster implements Surroundings {
     this.#hasBadClocks = random.chance(0.3)
     // An older disk can undo a reset whose tombstone was deleted early (K18).
     this.#isShort = format === 2 && !this.#hasCopies && seed % 2 === 0
+    this.counterSizes = drawCounterSizes(new Seeded(seed, 'counter sizes'))
     const say = this.#say.bind(this)
     this.#clients = new Clients({ random, account: this.#account, resetRate, say })
     this.#sites = Array.from({ length: count }, (_, slot) => new Site(slot, this))
