@@ -385,6 +385,20 @@ export const Status = z.strictObject({
       'What deleted or overwritten counters leave for seven days, and its memory. Absent up to 0.3.0.',
     )
     .exactOptional(),
+  largeCounters: z
+    .array(
+      z.strictObject({
+        database: count,
+        key: text.describe('In base64.'),
+        part: z
+          .strictObject({ kind: z.enum(['field', 'score']), name: text.describe('In base64.') })
+          .describe('The field of a hash, or the member of a sorted set, that is the counter.')
+          .exactOptional(),
+        items: count,
+      }),
+    )
+    .describe('The five largest counters of at least 1,000 items. Absent if there is none.')
+    .exactOptional(),
   format: z
     .strictObject({ active: format, offered: format, heldBy: z.array(NamedPeer) })
     .describe(

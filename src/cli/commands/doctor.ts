@@ -37,8 +37,8 @@ notes, and one line for all that is ok. A pipe or a file gets every check.
 
 The checks cover the store and its disk, completeness, peers that do not answer,
 replication lag, stuck repairs, lasting differences, clocks, lost changes,
-gossip, stalls, memory, bootstrap addresses, siblings, copied data directories,
-and what was dropped. --json prints
+gossip, stalls, memory, bootstrap addresses, siblings, large counters, copied
+data directories, and what was dropped. --json prints
 {"well", "findings": [{"check", "level", "text"}]}.`,
     )
   return withExamples(command, [

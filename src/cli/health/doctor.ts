@@ -9,6 +9,7 @@ import { detectInStatus } from '../../api/map-health.ts'
 import { VERSION } from '../../version.ts'
 import type { Finding } from '../../api/web-ui.ts'
 import { runChecks } from './checks.ts'
+import { diagnoseLargeCounters } from './counter-check.ts'
 import { diagnoseLockConflicts, diagnoseRefusedCommands } from './redis-findings.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import { missingMembers } from '../output/names.ts'
@@ -28,6 +29,7 @@ export function diagnose(status: Status, probes: Probes, now: number): Finding[]
     ...runChecks(status, now),
     ...(status.leaf === undefined ? [diagnoseBootstrapAddresses(status, probes)] : []),
     diagnoseSiblingLimit(status, probes),
+    diagnoseLargeCounters(status),
     diagnoseCopiedDataDir(status, now),
     diagnoseDroppedTraffic(status, now),
     ...diagnoseRedisUsage(status),

@@ -2,6 +2,7 @@
  * Status snapshots for the engine's caller. They are copies, so no caller can see the engine's live
  * state.
  */
+import type { LargeCounter } from '../data-types/counter/large-counters.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
 import type { GarbageState } from '../expiry/gc/collector.ts'
@@ -25,6 +26,7 @@ export interface CoreStatus {
   itemsExpired: number
   garbage: GarbageState
   tombstones: { items: number; bytes: number }
+  largeCounters: LargeCounter[]
   format: FormatState
   digest: Digest
   context: {

@@ -8,6 +8,7 @@ import type { Now } from '../base/now.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { ReaderState, SessionPosition } from '../contract/query-results.ts'
 import { decodePosition, encodePosition, openPosition } from '../convergence/session-position.ts'
+import { findLargeCounters } from '../data-types/counter/large-counters.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { ExpiredOnArrivalCount } from '../expiry/expired-on-arrival-stats.ts'
 import type { GarbageState } from '../expiry/gc/collector.ts'
@@ -46,6 +47,7 @@ export class EngineView {
       keys: replica.keys,
       itemsExpired: this.itemsExpired(now.wall),
       tombstones: { ...this.#engine.replica.tombstones },
+      largeCounters: findLargeCounters(replica.counters),
       garbage: this.garbage(now.wall),
       format: this.#components.format.state(),
       digest: makeDigest(replica, self, now.wall, now.wall),

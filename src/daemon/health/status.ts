@@ -34,6 +34,11 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
   const disk = await health.diskSizes(data)
   const core = driver.status()
   const { digest } = core
+  const largeCounters = core.largeCounters.map(({ key, part, ...rest }) => ({
+    ...rest,
+    key: btoa(key),
+    ...(part && { part: { ...part, name: btoa(part.name) } }),
+  }))
   const roomBytes = driver.diskRoomBytes
   const observed = health.runtimeStats()
   return {
@@ -54,6 +59,7 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
     itemsExpired: core.itemsExpired,
     garbage: core.garbage,
     tombstones: core.tombstones,
+    ...(largeCounters.length > 0 && { largeCounters }),
     format: core.format,
     digest: {
       context: toHex(digest.contextHash),

@@ -164,6 +164,7 @@ describe('the status of an unhealthy daemon', () => {
     keys: 1,
     itemsExpired: 2,
     tombstones: { items: 3, bytes: 900 },
+    largeCounters: [],
     garbage: { items: 1, bytes: 600, waitsFor: [{ peer: 'p', name: 'away' }] },
     format: { active: 2, offered: 2, heldBy: [] },
     digest: {

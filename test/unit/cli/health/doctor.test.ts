@@ -298,6 +298,18 @@ describe('hearsay doctor', () => {
     )
   })
 
+  it('names large counters, and quotes the command that shrinks the largest', () => {
+    const part = { kind: 'field', name: btoa("anna's") } as const
+    const largeCounters = [
+      { database: 3, key: btoa('page views'), part, items: 2_000 },
+      { database: 0, key: btoa('visits'), items: 1_000 },
+    ]
+    const { check, text } = only('note', examine({ largeCounters }))
+    assert.equal(check, 'counters')
+    assert.match(text, /visits \(1,?000 items\)/)
+    assert.match(text, / -n 3 EVAL "redis.call\('HSET'.*" 1 'page views' 'anna'\\''s'$/)
+  })
+
   it('reports conflicting change ids (dots) as a sign of a copied data directory', () => {
     assert.match(
       problem('copies', { counters: { dotConflicts: 2 } }),
