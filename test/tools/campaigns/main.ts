@@ -6,6 +6,7 @@ import { program } from '../../harness/program.ts'
 
 const IN_THIS_FOLDER = [
   'admin-key',
+  'age',
   'costs',
   'damage',
   'disk',
