@@ -76,6 +76,9 @@ redis:
   loadingUntilReady: false
   # true: FLUSHDB may delete all keys of a database, on all machines.
   allowFlush: false
+  # The keyspace events of every map, in the letters of Redis's notify-keyspace-events, such as KEA. CONFIG SET changes them
+  # until the next restart. Default: none.
+  notifyKeyspaceEvents:
 
 # For Prometheus and for probes.
 metrics:

@@ -81,6 +81,8 @@ export interface DaemonConfig extends CoreSettings {
     loadingUntilReady?: boolean
     /** Whether FLUSHDB may delete all keys of a database. */
     allowFlush?: boolean
+    /** The letters of Redis's `notify-keyspace-events`, with which each map starts. */
+    notifyKeyspaceEvents?: string
   }
   metrics?: {
     /** Multiaddr of the TCP port with /metrics and the probes. If absent, there is none. */
@@ -182,6 +184,12 @@ const HOUR_MS = 60 * MINUTE_MS
 
 // Defaults of the settings that a program may leave out.
 export const DRAIN_TIMEOUT_MS = 20 * SECOND_MS
+
+/** The values of `redis.notifyKeyspaceEvents`. */
+export const KEYSPACE_EVENTS = {
+  pattern: /^[Ag$lshzxeKEtmdn]*$/,
+  expected: 'letters of Ag$lshzxeKEtmdn, such as KEA',
+}
 export const FORGET_AFTER_MS = 14 * 24 * HOUR_MS
 export const LEAVES_MAX = 2_000
 export const PING_AFTER_MS = 15 * SECOND_MS

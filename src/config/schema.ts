@@ -11,7 +11,7 @@ import * as z from 'zod'
 
 import { suggestedAddress, parseToMultiaddr, ZONE } from '../net/address/address-text.ts'
 import { isPeerId } from '../net/address/addresses.ts'
-import { LOG_LEVELS } from './config.ts'
+import { KEYSPACE_EVENTS, LOG_LEVELS } from './config.ts'
 import { describePathProblem } from './environment.ts'
 import { formatDuration, formatSize, parseDuration, parseSize } from './units.ts'
 import { NAME } from '../api/maps.ts'
@@ -333,6 +333,9 @@ export function settingsSchema(base: PathBase) {
       tlsKeyFile: pathSetting(base),
       loadingUntilReady: booleanSetting(),
       allowFlush: booleanSetting(),
+      notifyKeyspaceEvents: defineSetting(KEYSPACE_EVENTS.expected, (found) =>
+        typeof found === 'string' && KEYSPACE_EVENTS.pattern.test(found) ? found : undefined,
+      ),
     }),
     metrics: configSectionSchema({ listen: hostAndPortSchema('0.0.0.0:9464') }),
     listen: addressListSetting('0.0.0.0:4001 or /ip4/0.0.0.0/tcp/4001'),

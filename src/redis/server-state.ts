@@ -32,6 +32,7 @@ export interface ServerStateOptions {
   driver: MapPort
   password: Password | undefined
   allowFlush: boolean
+  notifyKeyspaceEvents?: string | undefined
   /** Whether commands that need the map are answered with LOADING now. */
   isLoading?: (() => boolean) | undefined
   isSyncing?: (() => boolean) | undefined
@@ -88,6 +89,7 @@ export class ServerState implements Shared {
     this.fleet = options.fleet
     this.password = options.password
     this.allowFlush = options.allowFlush
+    this.events.enabledEventFlags = this.accessEvents.letters = options.notifyKeyspaceEvents ?? ''
     this.isLoading = options.isLoading ?? (() => false)
     this.wasRemoved = options.wasRemoved ?? (() => false)
     this.driver = options.driver

@@ -5,7 +5,7 @@
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
-import { redisSocketOf } from '../config/config.ts'
+import { KEYSPACE_EVENTS, redisSocketOf } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import { CLOSE_GRACE_MS } from '../api/limits.ts'
 import { DEFAULT_MAP } from '../api/maps.ts'
@@ -72,6 +72,12 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const { config, log, stallMs, authMs = AUTH_MS, clientsMax = CLIENTS_MAX } = options
   const { map: mainMap = DEFAULT_MAP } = config.socket
   const { redis = {}, limits } = config
+  // The text settings of an embedded daemon have not been checked.
+  if (!KEYSPACE_EVENTS.pattern.test(redis.notifyKeyspaceEvents ?? ''))
+    throw new HearsayError(
+      'BAD_CONFIG',
+      `redis.notifyKeyspaceEvents: expected ${KEYSPACE_EVENTS.expected}`,
+    )
   const tcp = parseListenAddress(redis)
   const tls = loadCertificate('redis', redis, log)
   const password =
@@ -81,6 +87,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     about: options.about,
     password,
     allowFlush: redis.allowFlush === true,
+    notifyKeyspaceEvents: redis.notifyKeyspaceEvents,
     loadsUntilReady: redis.loadingUntilReady === true,
     valueBytesMax: limits.valueBytes,
     memoryBytes: options.memoryBytes,

@@ -1,5 +1,5 @@
 /**
- * Keyspace events. As in Redis there are none until a client asks for them with CONFIG SET notify-keyspace-events.
+ * Keyspace events. As in Redis there are none until `redis.notifyKeyspaceEvents` or CONFIG SET asks for them.
  *
  * What Redis clients of this daemon write is published with Redis's event names, once it is on the disk. Of all other changes,
  * made on other machines or over HTTP, only the result is known: the event says what changed.

@@ -9,7 +9,7 @@ import { settingPaths } from '../../../src/config/schema.ts'
 import type { Status } from '../../../src/api/daemon.ts'
 import { bytes, ProcessCluster, freePort, PROJECT_ROOT, until } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
-import { WireClient } from '../../harness/redis.ts'
+import { eventsUntilNow, WireClient } from '../../harness/redis.ts'
 import { deadAddress } from '../../harness/free-port.ts'
 import { SETTINGS } from '../../harness/fleet-options.ts'
 
@@ -100,6 +100,7 @@ describe('daemon settings:', () => {
           listen: `/ip4/127.0.0.1/tcp/${redisPort}`,
           passwordFile,
           allowFlush: true,
+          notifyKeyspaceEvents: 'En$',
         },
         announce: [announced],
         bootstrap: [bootstrap],
@@ -150,6 +151,14 @@ describe('daemon settings:', () => {
       const client = new WireClient(redisSocket)
       assert.equal(await client.say('FLUSHDB'), '+OK')
       client.end()
+    },
+    'redis.notifyKeyspaceEvents': async () => {
+      const [listener, client] = [new WireClient(redisSocket), new WireClient(redisSocket)]
+      await listener.say('PSUBSCRIBE __keyevent*')
+      await client.say('SET notified v')
+      const heard = (await eventsUntilNow(listener)).join()
+      assert.match(heard, /new.*notified.*set.*notified/)
+      for (const one of [listener, client]) one.end()
     },
     'expiry.fixedPrefixes': async () => {
       const client = new WireClient(redisSocket)

@@ -86,6 +86,7 @@ describe('config:', () => {
       'redis.passwordFile',
       'redis.tlsCertFile',
       'redis.tlsKeyFile',
+      'redis.notifyKeyspaceEvents',
       'metrics.listen',
       'websocket.tlsCertFile',
       'websocket.tlsKeyFile',
@@ -198,6 +199,7 @@ describe('config:', () => {
         'redis.tlsKeyFile': ['/f.key', '/e.key', '/e.key'],
         'redis.loadingUntilReady': ['false', 'true', true],
         'redis.allowFlush': ['false', 'true', true],
+        'redis.notifyKeyspaceEvents': ['KEA', 'Ex$', 'Ex$'],
         'metrics.listen': ['127.0.0.1:1', '127.0.0.1:2', '/ip4/127.0.0.1/tcp/2'],
         listen: [
           '[/ip4/127.0.0.1/tcp/1]',
