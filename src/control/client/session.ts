@@ -13,7 +13,12 @@ import {
   splitSessionToken,
   supersedes,
 } from '../../api/session-token.ts'
-import { ALLOW_BEHIND_HEADER, BEHIND_HEADER, SESSION_HEADER } from '../format/headers.ts'
+import {
+  ALLOW_BEHIND_HEADER,
+  ALLOW_WRITE_BEHIND_HEADER,
+  BEHIND_HEADER,
+  SESSION_HEADER,
+} from '../format/headers.ts'
 import { isSessionPath } from '../format/map-path.ts'
 import { markSessionIgnored, onTokenInBody } from './http.ts'
 import type { Endpoint } from './http.ts'
@@ -33,6 +38,7 @@ export interface SessionOptions {
 /** What differs between the requests of one session. */
 export interface SessionAttempt {
   sessionTimeoutMs?: number | undefined
+  /** The request, a read or a write, may be served behind. */
   allowsBehind?: boolean | undefined
 }
 
@@ -78,7 +84,10 @@ export class SessionTracker {
   wrap(endpoint: Endpoint, attempt: SessionAttempt = {}): Endpoint {
     const timeoutMs = attempt.sessionTimeoutMs ?? this.timeoutMs
     const timeout = timeoutMs === undefined ? '' : `; timeout=${timeoutMs}`
-    const behind = attempt.allowsBehind === true && { [ALLOW_BEHIND_HEADER]: 'true' }
+    const behind = attempt.allowsBehind === true && {
+      [ALLOW_BEHIND_HEADER]: 'true',
+      [ALLOW_WRITE_BEHIND_HEADER]: 'true',
+    }
     return {
       name: endpoint.name,
       isRemote: endpoint.isRemote,

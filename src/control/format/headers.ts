@@ -17,7 +17,9 @@ export const AWAITED_HEADER = 'hearsay-awaited'
 export const SESSION_HEADER = 'hearsay-session'
 /** On a read of a session: if the daemon cannot catch up, it answers with what it has. A header of its own, which 0.7.0 ignores. */
 export const ALLOW_BEHIND_HEADER = 'hearsay-allow-behind'
-/** On such an answer: it may be older than what the session has written or seen. */
+/** The same for a write, which may then leave a sibling beside an earlier write of the session. */
+export const ALLOW_WRITE_BEHIND_HEADER = 'hearsay-allow-write-behind'
+/** On the answer to either: the daemon may have lacked what the session has written or seen. */
 export const BEHIND_HEADER = 'hearsay-behind'
 /** On a request of a session: a stream whose header has an open position ends with the exact token, since proxies drop trailers. */
 export const TOKEN_IN_BODY_HEADER = 'hearsay-token-in-body'

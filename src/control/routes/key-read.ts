@@ -48,7 +48,6 @@ import {
 import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE } from '../format/routes.ts'
 import { parseRequestKey } from '../server/key-path.ts'
-import { restOfTimeout } from '../server/peer-waits.ts'
 import { sendNdjson } from './streams.ts'
 
 const WINNER_HEADERS = {
@@ -140,15 +139,12 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       const name = parseRequestKey(request)
       const scores = parseScoreRange(request.query)
       const cursor = parseScoreCursor(request.originalUrl)
-      let restMs = timeoutMs
       if (after !== undefined) {
-        const began = performance.now()
         const arrival = waits.arrival(name, after, { timeoutMs })
         void reply.header(header.AWAITED_HEADER, await context.peerWaits.repeatable(reply, arrival))
-        restMs = restOfTimeout(timeoutMs, began)
       }
       if (staleMs !== undefined)
-        await context.peerWaits.repeatable(reply, waits.freshen({ staleMs, timeoutMs: restMs }))
+        await context.peerWaits.repeatable(reply, waits.freshen({ staleMs, timeoutMs }))
       const map = context.resolveMapToRead(reply, view)
       const entry = map.get(name)
       if (entry === undefined) throw notFoundError(map.completeness())

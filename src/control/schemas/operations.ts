@@ -27,6 +27,8 @@ const SESSION_PARAMETER = {
 const SESSION_FLAGS = Object.entries({
   'Hearsay-Allow-Behind':
     '`true`: if the daemon cannot catch up with the session in 250 ms, a read gets what it has, with Hearsay-Behind',
+  'Hearsay-Allow-Write-Behind':
+    '`true`: the same for a write, which may then leave a sibling beside an earlier write of the session',
   'Hearsay-Token-In-Body':
     '`true`: a long response of a session ends with its exact token, as the line {"session":TOKEN} or the field of a page',
 }).map(([name, description]) => ({ ...SESSION_PARAMETER, name, description }))

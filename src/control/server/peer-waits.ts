@@ -60,8 +60,3 @@ export class PeerWaits {
     for (const giveUp of this.#confirmations) giveUp()
   }
 }
-
-/** The waits of one request share its timeout. `began` is a time of `performance.now()`. */
-export function restOfTimeout(timeoutMs: number, began: number): number {
-  return Math.max(0, timeoutMs - Math.floor(performance.now() - began))
-}

@@ -11,6 +11,7 @@ import { joinSessionToken } from '../../api/session-token.ts'
 import { HearsayError } from '../../errors.ts'
 import {
   ALLOW_BEHIND_HEADER,
+  ALLOW_WRITE_BEHIND_HEADER,
   BEHIND_HEADER,
   NDJSON,
   SESSION_HEADER,
@@ -20,7 +21,6 @@ import { badRequest } from '../format/json.ts'
 import { CHUNK_BYTES } from '../format/limits.ts'
 import { KEY_ROUTE } from '../format/routes.ts'
 import type { ControlContext } from './context.ts'
-import { restOfTimeout } from './peer-waits.ts'
 import { rowOf } from './route-rows.ts'
 
 interface Admission {
@@ -136,13 +136,10 @@ async function awaitSession(reply: FastifyReply, context: ControlContext): Promi
   if (context.mapPatternOf(request) !== undefined)
     throw badRequest('a session is of one map, and this request has a pattern of maps')
   const { waits } = context.mapOf(request)
-  const began = performance.now()
   const wait = allowsBehind
     ? waits.missingOfSession(token, { timeoutMs })
     : waits.session(token, { timeoutMs }).then((): string[] => [])
   const missing = await context.peerWaits.repeatable(reply, wait)
-  const query = request.query as { timeout?: unknown }
-  if (typeof query.timeout === 'number') query.timeout = restOfTimeout(query.timeout, began)
   if (missing.length > 0) reply.raw.setHeader(BEHIND_HEADER, 'true')
   admitted.set(request, {
     // S6 behind-keeps-positions.
@@ -151,10 +148,14 @@ async function awaitSession(reply: FastifyReply, context: ControlContext): Promi
   })
 }
 
-/** A write never goes ahead: it would leave siblings with the session's earlier writes. Throws BAD_REQUEST. */
+/** A write has a header of its own, because it may leave siblings with the session's earlier writes. Throws BAD_REQUEST. */
 function parseAllowBehind(request: FastifyRequest): boolean {
-  const text = request.headers[ALLOW_BEHIND_HEADER] ?? 'false'
-  if (text !== 'true' && text !== 'false')
-    throw badRequest('Hearsay-Allow-Behind must be true or false')
-  return text === 'true' && rowOf(request)?.access === 'read'
+  const [read, write] = [ALLOW_BEHIND_HEADER, ALLOW_WRITE_BEHIND_HEADER].map((name) => {
+    const text = request.headers[name] ?? 'false'
+    if (text === 'true' || text === 'false') return text === 'true'
+    throw badRequest(
+      `${name.replaceAll(/\b\w/g, (first) => first.toUpperCase())} must be true or false`,
+    )
+  })
+  return (rowOf(request)?.access === 'read' ? read : write)!
 }
