@@ -141,7 +141,10 @@ export class RequestSender {
   }
 
   async #sendRequest(call: Call): Promise<Answer> {
-    const kept = call.stream === true || call.isIncremental === true ? undefined : this.#kept
+    // Deno's `node:http` repeats a request by itself if a reused connection breaks, which would apply a write twice.
+    const mayBeResent = process.versions['deno'] !== undefined && isWriteCall(call)
+    const isAlone = call.stream === true || call.isIncremental === true || mayBeResent
+    const kept = isAlone ? undefined : this.#kept
     const refusesSyncing = this.#refusesSyncing && isKeyRead(call)
     let { path } = call
     if (this.#view !== undefined && isKeyRead(call))
@@ -152,8 +155,7 @@ export class RequestSender {
       { timeoutMs: this.timeoutMs, refusesSyncing, signal, onApplied, ...call, path },
       kept,
     )
-    const isWrite = call.method !== 'GET' && call.method !== 'HEAD' && !isKeyRead(call)
-    if (isWrite && answer.header(header.WARNING_HEADER) === 'REMOVED_FROM_FLEET')
+    if (isWriteCall(call) && answer.header(header.WARNING_HEADER) === 'REMOVED_FROM_FLEET')
       this.#onRemoved?.()
     return answer
   }
@@ -197,6 +199,10 @@ export class RequestSender {
       },
     }
   }
+}
+
+function isWriteCall(call: Call): boolean {
+  return call.method !== 'GET' && call.method !== 'HEAD' && !isKeyRead(call)
 }
 
 function isKeyRead({ method, path }: Call): boolean {
