@@ -55,7 +55,7 @@ class QueuedProducerClient implements ProducerClient {
 
   /** Deletes a receipt. Behind a queue of other appends, receipts would pile up, and displace those that a retry needs. */
   delete(key: Uint8Array): Promise<Written> {
-    return this.#calls.control.forAttempt({ sessionTimeoutMs: 0 }).delete(key)
+    return this.#calls.controlOfWrite(this.#options, 0).delete(key)
   }
 
   async append(
@@ -63,7 +63,8 @@ class QueuedProducerClient implements ProducerClient {
     batch: readonly Uint8Array[],
     request?: AppendRequest,
   ): Promise<Appended> {
-    const confirm = this.unconfirmed === undefined ? this.#options : {}
+    const { wait: _wait, ...unconfirmed } = this.#options
+    const confirm: AppendOptions = this.unconfirmed === undefined ? this.#options : unconfirmed
     const bytes = batch.reduce((sum, { length }) => sum + length, 0)
     try {
       return await this.#calls.attempt(this.#call, confirm, bytes, (control, timeoutMs) =>

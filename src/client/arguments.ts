@@ -56,7 +56,8 @@ function orUnbounded(read: Reader, infinite = Infinity): Reader {
 /** A score, or a time that the client keeps itself. Either may be infinite, and a time may have passed. */
 const anyNumber = createRangeChecker('a number', (value) => !Number.isNaN(value))
 const index = createRangeChecker('an integer', Number.isSafeInteger)
-const timeoutMs = integer(0)
+/** `validateOptions` checks its range, which depends on the other options. */
+const timeoutMs: Reader = (value, name) => parseNumberOption(value, name)
 const waitMs = integer(0, WAIT_MS_MAX)
 const ttlMs = createRangeChecker(
   `an integer of milliseconds above 0 and at most ${EXPIRY_MS_MAX}`,
@@ -104,7 +105,12 @@ const unchecked: Reader = (value) => value
 
 const AS = { as: parseTextOrBytesOption }
 const CALL = { deadlineMs: anyNumber, signal }
-const CONFIRM = { wait: integer(1, PEERS_WAITED_FOR_MAX), timeoutMs, ...CALL }
+const CONFIRM = {
+  wait: integer(1, PEERS_WAITED_FOR_MAX),
+  timeoutMs,
+  allowWriteBehind: parseBooleanOption,
+  ...CALL,
+}
 const TTL = { ttlMs, fixed: parseBooleanOption }
 const ANY_READ = { allowBehind: parseBooleanOption, ...CALL }
 const AWAITED = { after: text, staleMs: orUnbounded(integer(0)), timeoutMs }
@@ -175,6 +181,7 @@ export const SESSION: Signature = {
     timeoutMs: parseNumberOption,
     deadlineMs: parseNumberOption,
     allowBehind: parseBooleanOption,
+    allowWriteBehind: parseBooleanOption,
   },
   isStrict: true,
 }
@@ -384,11 +391,14 @@ function validateOptions(
     if (value !== undefined && value !== null) options[name] = read(value, name)
     else if (value === null && (name === 'timeoutMs' || name in CALL)) delete options[name]
   }
-  if (known.timeoutMs === timeoutMs && Number(options.timeoutMs) > WAIT_MS_MAX) {
-    // Programs give one large timeout to all calls. Only a call that waits for other daemons has always refused it.
-    if ((options.wait ?? options.after ?? options.staleMs) !== undefined)
-      waitMs(options.timeoutMs, 'timeoutMs')
-    options.timeoutMs = WAIT_MS_MAX
+  if (known.timeoutMs === timeoutMs && options.timeoutMs !== undefined) {
+    // Programs give one timeout to all calls. Only a call that waits for other daemons has always refused one out of range.
+    const waits = ['wait', 'after', 'staleMs'].some(
+      (name) => name in known && options[name] !== undefined,
+    )
+    const ms = options.timeoutMs as number
+    if (waits && options.wait !== 0) waitMs(ms, 'timeoutMs')
+    else options.timeoutMs = Math.min(Math.max(Math.ceil(ms) || 0, 0), WAIT_MS_MAX)
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(known, name)) continue

@@ -4,8 +4,9 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Written } from '../api/daemon.ts'
+import { BEHIND_WAIT_MS } from '../api/limits.ts'
 import type { ControlClient } from '../control/client/client.ts'
-import { isIdempotent } from '../control/client/retries.ts'
+import { hasCode, isIdempotent } from '../control/client/retries.ts'
 import { SessionTracker } from '../control/client/session.ts'
 import type { SentOperation } from '../control/format/mutation-json.ts'
 import { HearsayError } from '../errors.ts'
@@ -94,8 +95,11 @@ export class Calls {
   }
 }
 
-interface SessionState extends SessionWait, Omit<SessionOptions, 'timeoutMs'> {
+interface SessionState extends SessionOptions {
   tracker: SessionTracker
+  cause: () => string
+  /** When the daemon has last failed to catch up for one of its writes. */
+  refusedAt?: number
   /** The writes that wait until the daemon has caught up with the session. */
   catchingUp: KeyOrder<Call>
 }
@@ -135,7 +139,7 @@ export class MapCalls {
     const { timeoutMs } = options
     const tracker = new SessionTracker(token, { timeoutMs, onRun: (run) => (calls.run = run) })
     const cause = (): string => tracker.runsOtherThan(calls.run).sort().join()
-    const session = { ...options, timeoutMs, tracker, cause, catchingUp: new KeyOrder<Call>() }
+    const session = { ...options, tracker, cause, catchingUp: new KeyOrder<Call>() }
     return [new MapCalls(calls, this.control.inSession(tracker), this.#keyPrefix, session), tracker]
   }
 
@@ -184,6 +188,19 @@ export class MapCalls {
     return this.#write([operation], options, ask)
   }
 
+  /** One write that takes its turn now, and is sent when `prepare` has made it. */
+  writeWhenReady(
+    key: Uint8Array,
+    options: ConfirmOptions,
+    prepare: () => Promise<[SentOperation, Ask<Written>]>,
+  ): Promise<Written> {
+    return this.run(options, async (call) => {
+      const turn = this.#takeTurn(call, [{ key }], options)
+      const [[operation, ask]] = await Promise.all([prepare(), turn])
+      return this.#sendWrites(call, [operation], options, ask)
+    })
+  }
+
   /** Atomic writes. */
   async batch(operations: readonly SentOperation[], options: ConfirmOptions): Promise<Written[]> {
     if (operations.length === 0) return []
@@ -200,15 +217,17 @@ export class MapCalls {
     read: (control: ControlClient, options: ReadOptions) => Promise<Found>,
     merge: (found: Found) => Promise<[SentOperation, Ask<Written>]>,
   ): Promise<Written> {
-    const { wait: _wait, ...reading } = { ...options, allowBehind: false }
+    const { wait: _wait, ...reading } = options
     const { after: _after, staleMs: _staleMs, ...writing } = options
-    const plain = withTimeout({ allowBehind: false }, options.timeoutMs)
+    const session = this.#waitOfWrite(options)
     return this.run(options, async (call) => {
       // A wait for other daemons comes before the turn, where it holds up no other write.
       if ((options.after ?? options.staleMs) !== undefined)
-        await this.#read(call, reading, (control, ms) => read(control, withTimeout(reading, ms)))
+        await this.#send(call, 'read', reading, session, (control, ms) =>
+          read(control, withTimeout(reading, ms)),
+        )
       await this.#takeTurn(call, [{ key }], options)
-      const found = await this.#read(call, plain, (control) => read(control, {}))
+      const found = await this.#send(call, 'read', {}, session, (control) => read(control, {}))
       const [operation, ask] = await this.#calls.merge(call, () => merge(found))
       return this.#sendWrites(call, [operation], writing, ask)
     })
@@ -217,11 +236,35 @@ export class MapCalls {
   /** One request of a write that takes no turn, and is retried by its own rules. */
   attempt<T>(call: Call, options: ConfirmOptions, bytes: number, ask: Ask<T>): Promise<T> {
     call.waitsFrom = performance.now()
-    return this.#send(call, 'once', options, ask, bytes)
+    return this.#send(call, 'once', options, this.#waitOfWrite(options), ask, bytes)
+  }
+
+  /** The client for the writes that bypass the queue. `timeoutMs` replaces that of the session. */
+  controlOfWrite(options: ConfirmOptions, timeoutMs?: number): ControlClient {
+    const wait = this.#waitOfWrite(options)
+    if (wait === undefined || (!wait.allowsBehind && timeoutMs === undefined)) return this.control
+    const sessionTimeoutMs = timeoutMs ?? wait.timeoutMs
+    return this.control.forAttempt({ sessionTimeoutMs, allowsBehind: wait.allowsBehind })
+  }
+
+  #waitOfWrite({ allowWriteBehind }: ConfirmOptions): SessionWait | undefined {
+    return this.#waitOfSession(allowWriteBehind ?? this.#session?.allowWriteBehind)
+  }
+
+  /** `behindMs` replaces the time after which a request is served behind. */
+  #waitOfSession(allowsBehind = false, behindMs?: number): SessionWait | undefined {
+    if (this.#session === undefined) return undefined
+    const { cause, timeoutMs } = this.#session
+    if (!allowsBehind) return { cause, timeoutMs, allowsBehind }
+    return {
+      cause,
+      timeoutMs: behindMs ?? Math.min(timeoutMs ?? Infinity, BEHIND_WAIT_MS),
+      allowsBehind,
+    }
   }
 
   #checkSession(): void {
-    if (this.#session !== undefined) checkSessionRanges(this.#session as SessionOptions)
+    if (this.#session !== undefined) checkSessionRanges(this.#session)
   }
 
   #begin({ deadlineMs, signal }: CallOptions, defaultMs?: number): Call {
@@ -232,9 +275,14 @@ export class MapCalls {
   }
 
   #read<T>(call: Call, options: ReadOptions, ask: Ask<T>): Promise<T> {
-    const allowBehind =
-      this.#session !== undefined && (options.allowBehind ?? this.#session.allowBehind)
-    return this.#send(call, 'read', { ...options, allowBehind: allowBehind === true }, ask)
+    const allowsBehind = options.allowBehind ?? this.#session?.allowBehind
+    return this.#send(
+      call,
+      'read',
+      options,
+      this.#waitOfSession(allowsBehind, options.timeoutMs),
+      ask,
+    )
   }
 
   #write<T>(
@@ -264,7 +312,7 @@ export class MapCalls {
       call.turn = order.take(keys, call)
       return undefined
     }
-    return this.#catchUp(call, session, options.timeoutMs).then(() => {
+    return this.#catchUp(call, session, this.#waitOfWrite(options)!).then(() => {
       call.throwIfFailed()
       const ofSession = call.turn
       call.turn = order.take(keys, call)
@@ -276,14 +324,22 @@ export class MapCalls {
    * Waits until the daemon has all of the session. That may be hopeless, so it happens before the
    * write takes its turn. The writes of the session pass here one by one, which keeps their order.
    */
-  async #catchUp(call: Call, session: SessionState, timeoutMs: number | undefined): Promise<void> {
+  async #catchUp(call: Call, session: SessionState, wait: SessionWait): Promise<void> {
     const turn = (call.turn = session.catchingUp.take([''], call))
     if (!turn.isFirst) {
       await new Promise<void>((resolve) => (turn.onFirst = resolve))
       call.hasWaited = true
     }
     if (session.cause() === '') return
-    await this.#send(call, 'read', withTimeout({}, timeoutMs), (control) => control.catchUp())
+    // The daemon has tried to catch up for as long as this write stood behind one that it then refused.
+    const usedMs = Math.max(0, (session.refusedAt ?? 0) - call.startedAt)
+    const timeoutMs = wait.timeoutMs && Math.max(0, wait.timeoutMs - usedMs)
+    try {
+      await this.#send(call, 'read', {}, { ...wait, timeoutMs }, (control) => control.catchUp())
+    } catch (error) {
+      if (hasCode(error, 'NOT_HERE_YET')) session.refusedAt = performance.now()
+      throw error
+    }
   }
 
   #sendWrites<T>(
@@ -296,19 +352,28 @@ export class MapCalls {
     // The answers of a request keep their order, so a write that waits for the values of its token would delay the others.
     const shared = second === undefined && !('token' in only && only.token) ? only : undefined
     const kind = operations.every(isIdempotent) ? 'idempotent' : 'write'
-    return this.#send(call, kind, options, ask, sizeOf(operations), shared)
+    return this.#send(
+      call,
+      kind,
+      options,
+      this.#waitOfWrite(options),
+      ask,
+      sizeOf(operations),
+      shared,
+    )
   }
 
   #send<T>(
     call: Call,
     kind: Request<T>['kind'],
     options: Request<T>['options'],
+    session: SessionWait | undefined,
     ask: Ask<T>,
     bytes = 0,
     shared?: SentOperation,
   ): Promise<T> {
     const { control } = this
-    const request = { control, session: this.#session, kind, options, ask, bytes, shared }
+    const request = { control, session, kind, options, ask, bytes, shared }
     return this.#calls.dispatcher.send(call, request)
   }
 }

@@ -1,5 +1,5 @@
 /** The map, as a program beside its daemon uses it. Leases, appends and watches are loaded on use: most programs have none. */
-import type { EntryView, Operation, Written } from '../api/daemon.ts'
+import type { EntryView, Operation } from '../api/daemon.ts'
 import { joinSessionToken, splitSessionToken } from '../api/session-token.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import type {
@@ -55,9 +55,10 @@ import {
   tokenOfAbsentKey,
   withToken,
 } from './results.ts'
-import type { Change, ChangeBatch, Entry, Siblings } from './results.ts'
+import type { Change, ChangeBatch, Entry, Siblings, Written } from './results.ts'
 import { decodeKey, encodeKey, encodeValue } from './text.ts'
 import type { Value } from './text.ts'
+import type { WatchMode } from './watch.ts'
 
 type Merge<V> = (values: V[]) => Value | Promise<Value>
 type SentPut = Extract<Operation, { op: 'put' }>
@@ -76,7 +77,7 @@ export class Client extends DataTypesClient {
   readonly socket: string
   readonly #calls: MapCalls
 
-  /** Use `connect` instead. */
+  /** @internal Use `connect` instead. */
   constructor(calls: MapCalls, socket: string) {
     super(calls)
     this.#calls = calls
@@ -117,7 +118,11 @@ export class Client extends DataTypesClient {
   /** The same map with values that are JSON, typed and checked by a Standard Schema validator. */
   json<T, Input = T>(schema: Schema<T, Input>): JsonClient<T, Input> {
     if (arguments.length > 1) throw new TypeError('json has too many arguments')
-    return new JsonClient(this, schema)
+    return new JsonClient(this, schema, (key, text, options) =>
+      this.#calls.writeWhenReady(encodeKey(key), options, async () =>
+        preparePut(key, await text(), options),
+      ),
+    )
   }
 
   /**
@@ -176,12 +181,13 @@ export class Client extends DataTypesClient {
     { as, ...options }: AnyReadOptions & As = {},
   ): Promise<(Value | undefined)[]> {
     if (!Array.isArray(keys)) throw wrongTypeError('the keys', 'an array', keys)
-    const names = [...new Set<string>(keys)].map((key) => encodeKey(key))
+    const asked: string[] = [...keys]
+    const names = [...new Set(asked)].map((key) => encodeKey(key))
     const listed = await this.#calls.read(pickAnyReadOptions(options), (control) =>
       control.getMany(names),
     )
     const found = new Map(listed.map((one) => [decodeKey(one.key), one]))
-    return keys.map((key: string) => {
+    return asked.map((key) => {
       const { kind, value } = found.get(key) ?? {}
       throwIfCollection(key, kind)
       return value && decodeValue(value, as)
@@ -296,7 +302,7 @@ export class Client extends DataTypesClient {
   /**
    * First the keys with `prefix`, as `list` returns them, then every change, until the loop is left. It
    * continues after a restart of the daemon, and misses nothing. If a key changes several times while the reader is busy,
-   * it comes once, with its latest value. It may also come again unchanged.
+   * it comes once, with its latest value. Without `changesOnly` it may also come again unchanged.
    */
   watch(prefix: string, options: WatchOptions & AsBytes): AsyncGenerator<Change<Uint8Array>, void>
   watch(prefix?: string, options?: WatchOptions & AsText): AsyncGenerator<Change, void>
@@ -304,8 +310,8 @@ export class Client extends DataTypesClient {
     prefix = '',
     { as, changesOnly = false, signal }: WatchOptions = {},
   ): AsyncGenerator<Change<Value>, void> {
-    for await (const event of await this.#watchKeys(prefix, signal, false)) {
-      if ('order' in event || (event.isFirst && changesOnly)) continue
+    for await (const event of await this.#watchKeys(prefix, signal, { changesOnly })) {
+      if ('order' in event) continue
       const change = decodeChange(event, as)
       if (change !== undefined) yield change
     }
@@ -325,7 +331,7 @@ export class Client extends DataTypesClient {
     { as, signal }: BatchOptions = {},
   ): AsyncGenerator<ChangeBatch<Value>, void> {
     const changes = new Map<string, Change<Value>>()
-    for await (const event of await this.#watchKeys(prefix, signal, true)) {
+    for await (const event of await this.#watchKeys(prefix, signal, { checkpoints: true })) {
       if ('order' in event) {
         yield { changes: [...changes.values()], order: event.order }
         changes.clear()
@@ -338,7 +344,7 @@ export class Client extends DataTypesClient {
     }
   }
 
-  async #watchKeys(prefix: string, ofWatch: AbortSignal | undefined, checkpoints: boolean) {
+  async #watchKeys(prefix: string, ofWatch: AbortSignal | undefined, mode: WatchMode) {
     const begin = encodeKey(prefix, 'the prefix')
     const { retryTimeoutMs, signal: ofClient } = this.#calls.settings
     const signal =
@@ -347,7 +353,7 @@ export class Client extends DataTypesClient {
     return watchKeyChanges(this.#calls.controlOfWatch(), begin, {
       retryTimeoutMs,
       signal,
-      checkpoints,
+      ...mode,
     })
   }
 }
@@ -356,7 +362,7 @@ export class Client extends DataTypesClient {
 export interface Session extends Client {
   /** Stands for all that the session has written or read so far. Keep it after the last call, for example in a cookie. */
   readonly token: string
-  /** Whether a read with `allowBehind` has been answered before the daemon had all that the session has written or read. */
+  /** Whether a call with `allowBehind` or `allowWriteBehind` has been served before the daemon had all that the session has written or read. */
   readonly behind: boolean
 }
 

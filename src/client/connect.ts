@@ -1,5 +1,5 @@
 import { DEFAULT_MAP } from '../api/maps.ts'
-import { processEnvironment } from '../config/config.ts'
+import { DRAIN_TIMEOUT_MS, processEnvironment } from '../config/config.ts'
 import { findDaemon } from '../config/find-daemon.ts'
 import type { MapOptions, UrlOptions } from '../config/find-daemon.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
@@ -12,15 +12,15 @@ import { validateArguments, CONNECT, rejectMapPattern } from './arguments.ts'
 import { Calls, MapCalls } from './calls.ts'
 import { Client } from './client.ts'
 
-/** A restart of the daemon takes far less. */
-const RETRY_TIMEOUT_MS = 10_000
+/** Covers an orderly restart: the daemon closes its sockets, drains for this long if its peers are silent, and starts again. */
+const RETRY_TIMEOUT_MS = DRAIN_TIMEOUT_MS + 15_000
 
 export interface ConnectOptions extends UrlOptions, MapOptions {
   /** Path of the daemon's socket. If absent, it is found as the command `hearsay` finds it, also by `HEARSAY_URL` or `HEARSAY_SOCKET`. */
   socket?: string
   /**
    * How long each call waits for a daemon that does not run, `connect` itself included. If absent, `connect` fails at once, and later
-   * calls wait for 10,000, because a daemon that is restarted is soon back.
+   * calls wait for 35,000, which covers an orderly restart.
    */
   retryTimeoutMs?: number
   /** The older name of `retryTimeoutMs`, which wins if both are given. */

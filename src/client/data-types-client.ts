@@ -1,5 +1,5 @@
 /** The calls of the client for batches, TTLs, counters and collections. Each write among them is a batch of operations. */
-import type { RangeOptions as PartRange, Written } from '../api/daemon.ts'
+import type { RangeOptions as PartRange } from '../api/daemon.ts'
 import { COLLECTIONS, parseScoreText } from '../api/data-types.ts'
 import type { Collection, Part } from '../api/data-types.ts'
 import type { CollectionsClient } from '../control/client/collections-client.ts'
@@ -21,7 +21,7 @@ import type {
   ScoreRangeOptions,
 } from './options.ts'
 import { decodeHashFields, decodePoppedValue, decodeValue } from './results.ts'
-import type { Scored } from './results.ts'
+import type { Scored, Written } from './results.ts'
 import { encodeKey, encodeValue } from './text.ts'
 import type { Value } from './text.ts'
 
@@ -29,6 +29,7 @@ import type { Value } from './text.ts'
 export class DataTypesClient {
   readonly #calls: MapCalls
 
+  /** @internal */
   constructor(calls: MapCalls) {
     this.#calls = calls
   }

@@ -4,10 +4,11 @@
  * 1. A write is sent only when it has the first turn of its keys, or behind those turns in one request.
  *    It keeps its turn while it is retried, and is not repeated once a later write may be applied.
  * 2. A request in a prompt lane never waits for other daemons: its timeouts are 0.
- * 3. The time for such waits runs also in the queue. When it is over, the request moves to a prompt lane.
+ * 3. A `timeoutMs` of the caller counts from when the request is sent. A request whose time for such waits
+ *    ends in the queue, as before its deadline, moves to a prompt lane.
  */
 import assert from 'node:assert/strict'
-import { BEHIND_WAIT_MS, WAIT_TIMEOUT_MS } from '../api/limits.ts'
+import { WAIT_MS_MAX, WAIT_TIMEOUT_MS } from '../api/limits.ts'
 import type { ControlClient } from '../control/client/client.ts'
 import { isGatewayError } from '../control/client/proxy-error.ts'
 import { hasCode, isTtlUnknown, mayRepeat, nextRetryDelayMs } from '../control/client/retries.ts'
@@ -19,14 +20,18 @@ import type { ConfirmOptions, ReadOptions } from './options.ts'
 import { RequestQueue } from './request-queue.ts'
 import type { Load, Ticket } from './request-queue.ts'
 
-/** More causes than a partition has. */
+/** Bounds the cache of wait targets that recently timed out. */
 const HOPELESS_CAUSES_MAX = 1_024
 
 export interface SessionWait {
   /** The runs of other daemons that the session may have to wait for. Empty if there is none. */
-  cause(): string
+  cause: () => string
   timeoutMs: number | undefined
+  /** After `timeoutMs` the daemon serves the request anyway. */
+  allowsBehind: boolean
 }
+
+type Wait = Partial<Omit<SessionWait, 'cause'>>
 
 export interface Request<T> {
   control: ControlClient
@@ -120,7 +125,7 @@ export class Dispatcher {
     job.ticket = { job }
     this.#queue.add(job.ticket, request.kind === 'read' ? 'reads' : 'writes', job.cause)
     if (job.state !== 'queued' || job.cause === undefined) return
-    job.timer = setTimeout(() => this.#onLongQueued(job), this.#longestWaitMs(job)).unref()
+    job.timer = setTimeout(() => this.#onLongQueued(job), this.#longestQueuedMs(job)).unref()
   }
 
   /** Takes a job out of wherever it waits. */
@@ -133,10 +138,11 @@ export class Dispatcher {
   }
 
   #chooseLane(job: Job): void {
-    const { control, options, shared } = job.request
+    const { control, session, options, shared } = job.request
     job.cause = job.isOutOfTime ? undefined : causeOf(job)
     const mayShare = shared && job.cause === undefined && options.wait === undefined && !job.isAlone
-    job.sharesWith = mayShare ? control : undefined
+    const isBehind = job.isOutOfTime && session?.allowsBehind === true
+    job.sharesWith = mayShare && !isBehind ? control : undefined
   }
 
   *#followers({ call }: Job): Generator<Job> {
@@ -151,27 +157,29 @@ export class Dispatcher {
   // The time to wait for other daemons.
 
   /**
-   * What is left of `timeoutMs`. An outage of the daemon does not use it up. The default is used up
-   * only behind waits that were in vain, so that a long burst succeeds.
+   * How long the daemon may wait for others. The time in the queue counts only before an answer that
+   * may be behind, and for the default behind waits that were in vain. An outage of the daemon never counts.
    */
-  #restMs({ call, cause }: Job, timeoutMs: number | undefined): number {
+  #restMs({ call, cause }: Job, { timeoutMs, allowsBehind }: Wait): number {
     if (cause === undefined) return 0
     const now = performance.now()
     const from = Math.max(call.waitsFrom, this.#lastOutageAt)
-    const counts = timeoutMs !== undefined || (this.#hopeless.get(cause) ?? -Infinity) >= from
-    const usedMs = call.hasWaited && counts ? now - from : 0
+    const isHopeless = timeoutMs === undefined && (this.#hopeless.get(cause) ?? -Infinity) >= from
+    const usedMs = call.hasWaited && (allowsBehind === true || isHopeless) ? now - from : 0
     const restMs = Math.min((timeoutMs ?? WAIT_TIMEOUT_MS) - usedMs, call.waitsEndAt - now)
     return Math.max(0, Math.floor(restMs))
   }
 
-  #longestWaitMs(job: Job): number {
+  /** How long the job stays in its lane before its time is checked again. 0 if it has none left. */
+  #longestQueuedMs(job: Job): number {
     const { session, options } = job.request
-    const ofSession = session === undefined ? 0 : this.#restMs(job, sessionTimeoutMs(job.request))
-    return Math.max(ofSession, waitsItself(options) ? this.#restMs(job, options.timeoutMs) : 0)
+    const queuedMs = (wait: Wait): number =>
+      this.#restMs(job, wait.timeoutMs && !wait.allowsBehind ? { timeoutMs: WAIT_MS_MAX } : wait)
+    return Math.max(session ? queuedMs(session) : 0, waitsItself(options) ? queuedMs(options) : 0)
   }
 
   #onLongQueued(job: Job): void {
-    const restMs = this.#longestWaitMs(job)
+    const restMs = this.#longestQueuedMs(job)
     if (restMs > 0) {
       job.timer = setTimeout(() => this.#onLongQueued(job), restMs).unref()
       return
@@ -206,14 +214,14 @@ export class Dispatcher {
   #askAlone(job: Job): Promise<unknown> {
     const { call, request, cause } = job
     const { control, session, options, kind } = request
-    const timeoutMs = waitsItself(options) ? this.#restMs(job, options.timeoutMs) : undefined
+    const timeoutMs = waitsItself(options) ? this.#restMs(job, options) : undefined
     if (kind !== 'read' && session === undefined && options.wait === undefined)
       return request.ask(control, timeoutMs)
     const attempt = control.forAttempt({
       // The connection of a write stays, because its answer ends the turn.
       signal: kind === 'read' ? call.signal : undefined,
-      sessionTimeoutMs: this.#restMs(job, sessionTimeoutMs(request)),
-      allowsBehind: options.allowBehind === true && (cause !== undefined || job.isOutOfTime),
+      sessionTimeoutMs: session && this.#restMs(job, session),
+      allowsBehind: session?.allowsBehind === true && (cause !== undefined || job.isOutOfTime),
       onApplied:
         options.wait === undefined || call.turn === undefined
           ? undefined
@@ -327,12 +335,6 @@ function isOutage(error: unknown): boolean {
 
 function waitsItself({ wait, after, staleMs }: ReadOptions & ConfirmOptions): boolean {
   return (wait ?? after ?? staleMs) !== undefined
-}
-
-function sessionTimeoutMs({ session, options }: Request<unknown>): number | undefined {
-  const [ofCall, ofSession] = [options.timeoutMs, session?.timeoutMs]
-  if (options.allowBehind === true) return ofCall ?? Math.min(ofSession ?? Infinity, BEHIND_WAIT_MS)
-  return ofCall === undefined ? ofSession : Math.min(ofCall, ofSession ?? Infinity)
 }
 
 /** Requests with the same cause wait for the same daemons. Undefined if it waits for none. */

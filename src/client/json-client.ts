@@ -1,8 +1,7 @@
 /** The values of a map as JSON of one type. Any program may have written them, so each one that is read is validated. */
-import type { Written } from '../api/daemon.ts'
-import { isDeepStrictEqual } from 'node:util'
 import { HearsayError, wrongTypeError } from '../errors.ts'
 import { installArgumentChecks, JSON_METHODS } from './arguments.ts'
+import { formatJson, textOfPut, textOfUpdate } from './json-write.ts'
 import type {
   AnyReadOptions,
   ListOptions,
@@ -12,7 +11,7 @@ import type {
   WatchOptions,
 } from './options.ts'
 import { withToken } from './results.ts'
-import type { Change, ChangeBatch, Entry, Siblings } from './results.ts'
+import type { Change, ChangeBatch, Entry, Siblings, Written } from './results.ts'
 
 interface Issue {
   readonly message: string
@@ -40,7 +39,6 @@ interface TextClient {
   get(key: string, options: ReadOptions): Promise<string | undefined>
   getAll(key: string, options: ReadOptions): Promise<Siblings>
   getMany(keys: readonly string[], options: AnyReadOptions): Promise<(string | undefined)[]>
-  put(key: string, value: string, options: PutOptions): Promise<Written>
   update(
     key: string,
     merge: (values: string[]) => Promise<string>,
@@ -51,6 +49,13 @@ interface TextClient {
   watchBatches(prefix: string, options: Pick<WatchOptions, 'signal'>): AsyncIterable<ChangeBatch>
 }
 
+/** A put that takes its place in the order of its key at once, and is sent when its text is ready. */
+type PutWhenReady = (
+  key: string,
+  text: () => Promise<string>,
+  options: PutOptions,
+) => Promise<Written>
+
 /** Its calls are those of `Client`. They throw INVALID_VALUE for a value that is not JSON, or that the schema refuses. */
 export class JsonClient<T, Input = T> {
   static {
@@ -59,13 +64,15 @@ export class JsonClient<T, Input = T> {
 
   readonly #map: TextClient
   readonly #schema: Schema<T, Input>
+  readonly #put: PutWhenReady
 
-  /** Use `json` of a client instead. */
-  constructor(map: TextClient, schema: Schema<T, Input>) {
+  /** @internal Use `json` of a client instead. */
+  constructor(map: TextClient, schema: Schema<T, Input>, put: PutWhenReady) {
     if (typeof (schema as Partial<typeof schema> | null)?.['~standard']?.validate !== 'function')
       throw wrongTypeError('the schema', 'a Standard Schema, such as one of zod', schema)
     this.#map = map
     this.#schema = schema
+    this.#put = put
   }
 
   async get(key: string, options: ReadOptions = {}): Promise<T | undefined> {
@@ -78,23 +85,32 @@ export class JsonClient<T, Input = T> {
   }
 
   async getMany(keys: readonly string[], options: AnyReadOptions = {}): Promise<(T | undefined)[]> {
-    const texts = await this.#map.getMany(keys, options)
-    return Promise.all(texts.map((text, at) => this.#parseIfPresent(keys[at]!, text)))
+    const names: readonly string[] = Array.isArray(keys) ? [...keys] : keys
+    const texts = await this.#map.getMany(names, options)
+    return Promise.all(texts.map((text, at) => this.#parseIfPresent(names[at]!, text)))
   }
 
-  /** Writes nothing that a read would refuse. */
-  async put(key: string, value: Input, options: PutOptions = {}): Promise<Written> {
-    return this.#map.put(key, await this.#format(key, value), options)
+  /** Stores the value with the defaults of the schema. Writes nothing that a read would refuse. */
+  put(key: string, value: Input, options: PutOptions = {}): Promise<Written> {
+    const text = formatJson(value)
+    return this.#put(key, () => textOfPut(key, text, (json) => this.#validate(key, json)), options)
   }
 
-  /** What `merge` returns as it got it stays as it is stored. What it changes is input of the schema. */
+  /**
+   * What it stores reads back as what `merge` returns, or it throws INVALID_VALUE. An object keeps the
+   * stored fields that the schema strips; in an array, only if it is the same object and no copy.
+   */
   update(
     key: string,
-    merge: (values: T[]) => Input | Promise<Input>,
+    merge: (values: T[]) => T | Input | Promise<T | Input>,
     options: UpdateOptions = {},
   ): Promise<Written> {
-    const mergeTexts = async (texts: string[]): Promise<string> =>
-      this.#patch(key, texts, await merge(await this.#parseAll(key, texts)))
+    const mergeTexts = async (texts: string[]): Promise<string> => {
+      const { JsonPatch } = await import('./json-patch.ts')
+      const values = await this.#parseAll(key, texts)
+      const patch = new JsonPatch(texts, values)
+      return textOfUpdate(key, patch, await merge(values), (json) => this.#validate(key, json))
+    }
     return this.#map.update(key, mergeTexts, options)
   }
 
@@ -127,55 +143,6 @@ export class JsonClient<T, Input = T> {
     }
   }
 
-  async #format(key: string, value: Input): Promise<string> {
-    const text = JSON.stringify(value) as string | undefined
-    if (text === undefined) throw wrongTypeError('the value', 'something that JSON has', value)
-    await this.#parse(key, text)
-    return text
-  }
-
-  async #patch(key: string, texts: readonly string[], result: Input): Promise<string> {
-    if (texts.length === 0) return this.#format(key, result)
-    // The values are parsed again, because `merge` may have mutated the first ones.
-    const seen = await this.#parseAll(key, texts)
-    const { JsonPatch } = await import('./json-patch.ts')
-    const patch = new JsonPatch(
-      texts.map((text, at) => ({ text, seen: seen[at] })),
-      result,
-    )
-    if (patch.text === undefined)
-      throw wrongTypeError('the value', 'something that JSON has', result)
-    const refuse = (path: readonly unknown[], why: string): never => {
-      throw new HearsayError(
-        'INVALID_VALUE',
-        `the update of ${key} was not written: ${path.join('.') || 'the value'} ${why}`,
-      )
-    }
-    if (patch.roundedAt)
-      refuse(
-        patch.roundedAt,
-        'is a long number, or has one, that JavaScript has rounded, and its stored digits cannot be traced',
-      )
-    const output = await this.#parse(key, patch.text)
-    const ignored = patch.findIgnored(output)
-    if (ignored) refuse(ignored, 'is computed by the schema, so its change would be lost')
-    const altered = patch.findAltered(output)
-    if (altered === undefined) return patch.text
-    // The schema moves parts, as by sorting. The plain result is right if its output is also valid input.
-    if (patch.hasRoundedNumbers || !(await this.#readsAsItself(key, seen)))
-      refuse(altered, 'was not changed, but the schema would read it differently')
-    return this.#format(key, result)
-  }
-
-  async #readsAsItself(key: string, values: readonly T[]): Promise<boolean> {
-    try {
-      const texts = values.map((value) => JSON.stringify(value))
-      return isDeepStrictEqual(await this.#parseAll(key, texts), values)
-    } catch {
-      return false
-    }
-  }
-
   async #parse(key: string, text: string): Promise<T> {
     let json: unknown
     try {
@@ -183,6 +150,10 @@ export class JsonClient<T, Input = T> {
     } catch (cause) {
       throw new HearsayError('INVALID_VALUE', `the value of ${key} is not JSON`, { cause })
     }
+    return this.#validate(key, json)
+  }
+
+  async #validate(key: string, json: unknown): Promise<T> {
     const verdict = await this.#schema['~standard'].validate(json)
     if (verdict.issues === undefined) return verdict.value
     const message = `the value of ${key} does not match the schema: ${describeIssues(verdict.issues)}`
@@ -198,11 +169,11 @@ export class JsonClient<T, Input = T> {
   }
 
   async #parseChange(
-    { key, value }: Change,
+    { key, value, uncertain }: Change,
     onInvalid: Tolerance['onInvalid'],
   ): Promise<Change<T>> {
     try {
-      return { key, value: await this.#parseIfPresent(key, value) }
+      return { key, value: await this.#parseIfPresent(key, value), ...(uncertain && { uncertain }) }
     } catch (error) {
       if (onInvalid === undefined || !(error instanceof HearsayError)) throw error
       onInvalid(error, key)

@@ -6,7 +6,6 @@
  */
 import { setTimeout } from 'node:timers/promises'
 
-import type { Written } from '../api/daemon.ts'
 import type { ControlClient } from '../control/client/client.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
 import { HearsayError } from '../errors.ts'
@@ -18,6 +17,7 @@ import type { MapCalls } from './calls.ts'
 import { createUrlHealthCheck } from './health-check.ts'
 import type { HealthCheck } from './health-check.ts'
 import type { ConfirmOptions } from './options.ts'
+import type { Written } from './results.ts'
 
 const DAY_MS = 86_400_000
 export const LEASE_TTL_MS = { usual: 15_000, least: 100, most: 30 * DAY_MS }
@@ -62,6 +62,7 @@ export interface Lease {
 
 type Put = (ttlMs: number) => Promise<Written>
 
+/** @internal */
 export class LeaseKeeper implements Lease {
   readonly #control: ControlClient
   readonly #key: Uint8Array
@@ -258,7 +259,7 @@ function errorMessageOf(error: unknown): string {
   return error.message || ((error as NodeJS.ErrnoException).code ?? error.name)
 }
 
-/** `lease` of the client. Its deadline and signal cover the first attempt; the end of the client releases the lease. */
+/** @internal `lease` of the client. Its deadline and signal cover the first attempt; the end of the client releases the lease. */
 export async function acquireLease(
   calls: MapCalls,
   call: Call,
@@ -267,7 +268,7 @@ export async function acquireLease(
   options: LeaseOptions,
 ): Promise<Lease> {
   call.throwIfFailed()
-  const lease = new LeaseKeeper(calls.control, key, value, options)
+  const lease = new LeaseKeeper(calls.controlOfWrite(options), key, value, options)
   lease.releaseOn(call.signal)
   if (calls.settings.signal !== undefined) lease.releaseOn(calls.settings.signal)
   const confirmedPut: Put = (ttlMs) =>

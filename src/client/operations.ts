@@ -59,6 +59,8 @@ const FIELDS = new Set([
 /**
  * Converts a write to the form of the daemon. Throws BAD_REQUEST for a misspelt or misplaced field: a value that should
  * expire would be kept forever.
+ *
+ * @internal
  */
 export function toOperation(write: Write): SentOperation {
   refuseUnknownFields(write, FIELDS)

@@ -1,5 +1,4 @@
 /** The options of the client's calls. `arguments.ts` checks them. */
-import type { WhenFull } from '../control/client/producer.ts'
 import type { HearsayError } from '../errors.ts'
 import type { Scored } from './results.ts'
 import type { Value } from './text.ts'
@@ -37,7 +36,7 @@ export interface ReadOptions extends AnyReadOptions {
   after?: string
   /** Answer only if the data is at most this old. Throws TOO_STALE. */
   staleMs?: number
-  /** How long to wait for other daemons, with the time in the queue and the wait of a session. 10,000 if absent. */
+  /** How long the daemon waits for others, from when it has the request. 10,000 if absent. */
   timeoutMs?: number
 }
 
@@ -46,8 +45,10 @@ export interface GetOptions extends ReadOptions, As {}
 export interface ConfirmOptions extends CallOptions {
   /** Resolve when this many other daemons have the change on disk, too. Throws TOO_FEW_PEERS; the change is made anyway. */
   wait?: number
-  /** How long to wait for other daemons, with the time in the queue and the wait of a session. 10,000 if absent. */
+  /** How long the daemon waits for others, from when it has the request. 10,000 if absent. */
   timeoutMs?: number
+  /** In a session: if the daemon cannot catch up within 250 ms, write anyway, and set `session.behind`. It may leave a sibling. */
+  allowWriteBehind?: boolean
 }
 
 export interface DeleteOptions extends ConfirmOptions {
@@ -67,7 +68,7 @@ export interface UpdateOptions
 
 export interface AppendOptions extends Omit<PutOptions, 'token'> {
   /** `wait` if absent. `fail` throws MEMORY_FULL. */
-  whenFull?: WhenFull
+  whenFull?: 'wait' | 'drop-oldest' | 'fail'
   /** Called before each wait for room or for the daemon. Without it, a full map causes a process warning. */
   onWait?: (cause: HearsayError) => void
 }
@@ -122,8 +123,10 @@ export interface SessionOptions {
   timeoutMs?: number
   /** The default for its calls. */
   deadlineMs?: number
-  /** The default for its reads and watches. A write always waits. */
+  /** The default for its reads and watches. */
   allowBehind?: boolean
+  /** The default for its writes and updates. */
+  allowWriteBehind?: boolean
 }
 
 export interface ReadyOptions extends CallOptions {
@@ -132,7 +135,7 @@ export interface ReadyOptions extends CallOptions {
 
 export interface WatchOptions {
   as?: 'text' | 'bytes'
-  /** Leave out the values that are there when the loop begins. */
+  /** Leave out the values that are there when the loop begins. Throws WATCH_OVERFLOW if the daemon stops while it lists them. */
   changesOnly?: boolean
   /** Ends the loop without an error. */
   signal?: AbortSignal

@@ -1,13 +1,26 @@
 /** What the calls of the client return, and how that is made of the daemon's answers. */
 import { hash } from 'node:crypto'
-import type { SiblingView, Written } from '../api/daemon.ts'
+import type { SiblingView } from '../api/daemon.ts'
 import { COLLECTIONS, isCollection } from '../api/data-types.ts'
-import type { Collection } from '../api/data-types.ts'
-import type { OrderState } from '../api/status.ts'
+import type { Collection, KindWritten } from '../api/data-types.ts'
 import { HearsayError } from '../errors.ts'
 import { decodeKey, decodeUtf8 } from './text.ts'
 import type { Value } from './text.ts'
 import type { KeyChange } from './watch.ts'
+
+/** The result of a write. It repeats the daemon's type, which is inferred from a schema and so needs zod. */
+export interface Written extends KindWritten {
+  /** Absent if nothing was written, as by a delete that found nothing. */
+  dot?: { actor: string; counter: number }
+  /** The token of the key right after this write. */
+  token: string
+  /** How many values this write replaced. */
+  superseded: number
+  /** With `wait`: the peers that have it on their disks. */
+  durableOn?: string[]
+  /** After a put with a TTL: why the clock of the daemon may be wrong. */
+  clockDoubt?: string
+}
 
 /** `counter`: the value has its digits. The value of a collection is empty: `hgetall`, `smembers` and so on read it. */
 export type Kind = 'counter' | Collection
@@ -29,6 +42,8 @@ export interface Change<V = string> {
   value: V | undefined
   /** Absent for a string. */
   kind?: Kind
+  /** With `changesOnly`, for a collection after a restart of the daemon: it may have changed or not. */
+  uncertain?: true
 }
 
 export interface Scored<V = string> {
@@ -40,7 +55,7 @@ export interface ChangeBatch<V = string> {
   /** Each key once. */
   changes: Change<V>[]
   /** If it is `kept`, the copy now has whole writes, in their order. */
-  order: OrderState
+  order: 'kept' | 'catching-up' | 'off'
 }
 
 /**
@@ -80,24 +95,29 @@ export function decodePoppedValue({ value, valueBase64 }: Written, as: Form): Va
   return valueBase64 === undefined ? undefined : decodeValue(Buffer.from(valueBase64, 'base64'), as)
 }
 
-/** Throws WRONG_KIND for a collection, which has no value of its own. */
+/** @internal Throws WRONG_KIND for a collection, which has no value of its own. */
 export function throwIfCollection(key: string, kind: SiblingView['kind'] | undefined): void {
   if (!isCollection(kind)) return
   const { label, reader } = COLLECTIONS[kind]
   throw new HearsayError('WRONG_KIND', `${key} is a ${label}: read it with ${reader}`)
 }
 
+/** @internal */
 export function kindOf(kind: SiblingView['kind'] | undefined): { kind?: Kind } {
   return kind === 'counter' || isCollection(kind) ? { kind } : {}
 }
 
-/** Undefined if the key is not UTF-8. */
-export function decodeChange({ key, value, kind }: KeyChange, as: Form): Change<Value> | undefined {
+/** @internal Undefined if the key is not UTF-8. */
+export function decodeChange(
+  { key, value, kind, uncertain }: KeyChange,
+  as: Form,
+): Change<Value> | undefined {
   const name = decodeKey(key)
   if (name === undefined) return undefined
   return {
     key: name,
     value: value === undefined ? undefined : decodeValue(value, as),
     ...kindOf(kind),
+    ...(uncertain && { uncertain }),
   }
 }

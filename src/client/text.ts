@@ -7,10 +7,10 @@ export type Value = string | Uint8Array
 
 /**
  * Throws a TypeError for anything else than text or bytes, so that no program writes "undefined" or "[object Object]" by
- * mistake.
+ * mistake. Bytes are copied, because the caller may reuse them before the request is sent.
  */
 export function encodeValue(value: Value, what = 'the value'): Uint8Array {
-  if (value instanceof Uint8Array) return value
+  if (value instanceof Uint8Array) return Buffer.from(value)
   if (typeof value === 'string') return encodeUtf8(value, what)
   throw wrongTypeError(what, 'a string or a Uint8Array', value)
 }

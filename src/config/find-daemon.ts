@@ -37,7 +37,7 @@ export type DaemonAddress = (UnixSocketAddress | HttpAddress) & MapOptions
 type AddressOptions = UrlOptions &
   MapOptions & { socket?: string | undefined; data?: string | undefined }
 
-/** Throws BAD_ARGUMENT, BAD_CONFIG. */
+/** @internal Throws BAD_ARGUMENT, BAD_CONFIG. */
 export function findDaemon(host: HostEnvironment, options: AddressOptions): DaemonAddress {
   const map = resolveMapName(host, options)
   return { ...resolveSocketOrUrl(host, options), ...(map === undefined ? {} : { map }) }

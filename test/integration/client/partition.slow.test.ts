@@ -5,6 +5,7 @@ import { Agent, createServer, request } from 'node:http'
 import type { IncomingMessage, Server } from 'node:http'
 import { connect as dial } from 'node:net'
 import { text } from 'node:stream/consumers'
+import * as z from 'zod'
 import { cookiesOf, sessionOf } from '../../../docs/examples/profile.ts'
 import { isOpenPosition, splitSessionToken } from '../../../src/api/session-token.ts'
 import { connect } from '../../../src/client/index.ts'
@@ -143,6 +144,45 @@ describe('Node client: sessions on a bad day', () => {
     assert.equal(splitSessionToken(healed.token).length, 1)
   })
 
+  it('lets a write be behind if it asks for that, and forgets nothing', async () => {
+    const { far, lost, heal } = await cutOff()
+    const session = hub.session(lost, { allowWriteBehind: true, timeoutMs: 100 })
+    await session.put('lost', 'here')
+    assert.equal(session.behind, true)
+    await Promise.all([
+      ...times(300, () => session.incr('visits')),
+      session.update('cart', () => 'tea'),
+      session.json(z.number()).put('typed', 1),
+      session.append('log/', 'v'),
+      session.batch([
+        { op: 'put', key: 'a', value: 'v' },
+        { op: 'delete', key: 'b' },
+      ]),
+    ])
+    const lease = await session.lease('alive', 'v')
+    assert.deepEqual([lease.held, await hub.get('visits')], [true, '300'])
+    await lease.release()
+    const late = { code: 'NOT_HERE_YET' }
+    await assert.rejects(session.get('cart'), late)
+    await assert.rejects(session.put('k', 'v', { allowWriteBehind: false }), late)
+    const back = far.session(session.token, { timeoutMs: 100 })
+    await assert.rejects(back.get('cart'), late)
+    await back.sadd('set', 'far', { allowWriteBehind: true })
+
+    const headers = {
+      'hearsay-session': `${lost}; timeout=0`,
+      'hearsay-allow-write-behind': 'true',
+    }
+    const { statusCode, headers: answer } = (await ask('/v1/keys/a', headers, 'DELETE')).resume()
+    assert.deepEqual([statusCode, answer['hearsay-behind']], [200, 'true'])
+    assert.match(await text(await ask('/v1/keys/a', headers)), /NOT_HERE_YET/)
+
+    await heal()
+    const healed = hub.session(back.token, { timeoutMs: 60_000 })
+    assert.deepEqual((await healed.getAll('lost')).toSorted(), ['here', 'v'])
+    assert.deepEqual([await healed.smembers('set'), healed.behind], [['far'], false])
+  })
+
   it('does not let a slow response set the cookies of the recipe back', async () => {
     const { far } = await cutOff()
     // A cookie of the application itself is no token, and stays.
@@ -164,7 +204,7 @@ describe('Node client: sessions on a bad day', () => {
     fast()
     slow()
     await assert.rejects(
-      browse(hub, (one) => one.get('cart', { timeoutMs: 100 })),
+      browse(hub, (one) => one.get('cart', { deadlineMs: 2_000 })),
       { code: 'NOT_HERE_YET' },
     )
     const last = await browse(far, async (one) =>
@@ -223,9 +263,9 @@ describe('Node client: sessions on a bad day', () => {
     const next = watch.next().catch(({ code }: HearsayError) => ({ value: code }))
     await fleet.restart('hub', { networkKey: fleet.path('fleet.key'), listen })
     await hub.put('k', 'second')
-    await assert.rejects(session.get('k', { timeoutMs: 0 }), { code: 'NOT_HERE_YET' })
+    await assert.rejects(session.get('k'), { code: 'NOT_HERE_YET' })
     // Long enough for the watch to be refused too.
-    await assert.rejects(hub.session(session.token).get('k', { timeoutMs: 1_000 }))
+    await assert.rejects(hub.session(session.token, { timeoutMs: 1_000 }).get('k'))
     await fleet.restart('away', { listen: [] })
     await until('the session to catch up', () =>
       hub

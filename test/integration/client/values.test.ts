@@ -1,5 +1,6 @@
 /** Version tokens, merges, typed values and reads of many keys. */
 import assert from 'node:assert/strict'
+import { setImmediate } from 'node:timers/promises'
 import * as z from 'zod'
 import { connect, type Client } from '../../../src/client/index.ts'
 import { blind, collect, utf8 } from '../../harness/control.ts'
@@ -130,7 +131,7 @@ describeEachMap('Node client: values', (world) => {
   it('types and checks JSON in reads, writes and updates', async () => {
     const profiles = map.json(Profile)
     await profiles.put('j/anna', { name: 'Anna' })
-    assert.equal(await map.get('j/anna'), '{"name":"Anna"}')
+    assert.equal(await map.get('j/anna'), '{"name":"Anna","tags":[]}')
     const tags: string[] | undefined = (await profiles.get('j/anna'))?.tags
     assert.deepEqual(tags, [])
     await addSibling('j/anna', '{"name":"Anna","tags":["sea"]}')
@@ -149,6 +150,45 @@ describeEachMap('Node client: values', (world) => {
     assert.equal(await map.get('j/ben'), undefined)
     await assert.rejects(profiles.get('j/anna', { as: 'bytes' } as object), /unknown field "as"/)
     assert.throws(() => map.json({} as never), TypeError)
+  })
+
+  it('applies a typed put in the order of its call, with the value that it had then', async () => {
+    const slow = z.object({ n: z.number() }).refine(() => setImmediate(true))
+    const typed = map.json(slow)
+    await Promise.all([typed.put('o/deleted', { n: 1 }), map.delete('o/deleted')])
+    assert.equal(await map.get('o/deleted'), undefined)
+    const [, expires] = await Promise.all([
+      typed.put('o/ttl', { n: 1 }),
+      map.expire('o/ttl', 600_000),
+    ])
+    assert.equal(expires, true)
+    const value = { n: 100 }
+    const calls = [
+      typed.put('o/sum', value),
+      assert.rejects(typed.put('o/sum', {} as never), { code: 'INVALID_VALUE' }),
+      typed.update('o/sum', ([one]) => ({ n: one!.n + 1 })),
+    ]
+    value.n = 0
+    await Promise.all(calls)
+    assert.deepEqual(await typed.getAll('o/sum'), [{ n: 101 }])
+  })
+
+  it('writes the bytes that a reused buffer had at the call', async () => {
+    const buffer = Buffer.alloc(2)
+    const texts = Array.from({ length: 90 }, (_, at) => `${at + 10}`)
+    await Promise.all(
+      texts.flatMap((text) => {
+        buffer.write(text)
+        return [
+          map.put(`b/${text}`, buffer),
+          map.rpush('b/list', buffer),
+          map.append('b/log/', buffer),
+        ]
+      }),
+    )
+    assert.deepEqual(await map.getMany(texts.map((text) => `b/${text}`)), texts)
+    assert.deepEqual(await map.lrange('b/list'), texts)
+    assert.deepEqual((await collect(map.list('b/log/'))).map(({ value }) => value).sort(), texts)
   })
 
   it('takes an asynchronous schema, and null as a value', async () => {

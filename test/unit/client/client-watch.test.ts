@@ -104,9 +104,14 @@ describe('Node client: watch', () => {
   })
 })
 
-/** `a=1` is a value, `-a` a delete, and any other word a notice. */
+/** `a=1` is a value, `h:2:t` a hash with its size and token, `-a` a delete, and any other word a notice. */
 function eventOf(word: string): object {
   if (word.startsWith('-')) return { key: utf8(word.slice(1)) }
+  const [name = '', size, token] = word.split(':')
+  if (token !== undefined) {
+    const hash = view.sibling('', { kind: 'hash', size: Number(size) })
+    return { key: utf8(name), entry: { ...view.entry(name, hash), token } }
+  }
   const [key = '', value] = word.split('=')
   if (value === undefined) return { key: utf8(''), notice: word }
   return { key: utf8(key), entry: view.entry(key, view.sibling(value)) }
@@ -126,9 +131,9 @@ function watching(options: Pick<WatchOptions, 'changesOnly' | 'signal'> = {}) {
   )
   const seen: string[] = []
   const read = async (): Promise<void> => {
-    for await (const { key, value } of map.watch('', options)) {
+    for await (const { key, value, uncertain } of map.watch('', options)) {
       if (value === 'leave') break
-      seen.push(value === undefined ? `-${key}` : `${key}=${value}`)
+      seen.push(value === undefined ? `-${key}` : `${key}=${value}${uncertain ? '?' : ''}`)
     }
   }
   read().then(
@@ -176,6 +181,27 @@ describe('Node client: iterating a watch', () => {
   it('with changesOnly omits the initial snapshot, but not a later resync', async () => {
     const { send } = watching({ changesOnly: true })
     assert.equal(await send('anew a=1 b=1 caught-up anew a=2 caught-up'), 'a=2 -b')
+  })
+
+  it('with changesOnly omits the untouched keys of a resync, also if they arrive after it', async () => {
+    const { send } = watching({ changesOnly: true })
+    assert.equal(await send('anew a=1 b=1 c=1 caught-up b=2'), 'b=2')
+    assert.equal(await send('waiting anew a=1 b=2 c=2 d=1 caught-up'), 'c=2 d=1')
+    const { daemon, send: sendToEmpty } = watching({ changesOnly: true })
+    daemon.get = async () => ({ found: false, completeness: { state: 'syncing' } })
+    assert.equal(await sendToEmpty('anew a=1 b=1 caught-up anew caught-up a=1 b=2'), 'b=2')
+  })
+
+  it('with changesOnly marks a collection of which a resync cannot tell whether it has changed', async () => {
+    const { send } = watching({ changesOnly: true })
+    await send('anew same:2:t less:2:t other:2:t caught-up')
+    assert.equal(await send('anew same:2:t less:1:t other:2:u caught-up'), 'less= other=?')
+    assert.equal(await send('same:2:u other:2:v'), 'same= other=')
+  })
+
+  it('with changesOnly throws if the first listing is interrupted', async () => {
+    const { send } = watching({ changesOnly: true })
+    assert.match(await send('anew a=1 waiting anew a=1 b=1 caught-up'), /^the watch .* cannot tell/)
   })
 
   it('reports a key as deleted only if it is missing from a fully synced replica', async () => {

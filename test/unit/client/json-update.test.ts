@@ -2,23 +2,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import * as z from 'zod'
-import { JsonClient } from '../../../src/client/json-client.ts'
-import type { Schema } from '../../../src/client/json-client.ts'
-
-/** The text that replaces these siblings. */
-async function update<T>(
-  schema: Schema<T, unknown>,
-  texts: string[],
-  merge: (values: T[]) => unknown,
-): Promise<string> {
-  let stored = ''
-  const map = {
-    update: async (_key: string, mergeTexts: (texts: string[]) => Promise<string>) =>
-      (stored = await mergeTexts(texts)),
-  }
-  await new JsonClient(map as never, schema).update('k', merge)
-  return stored
-}
+import { put, update } from './json-writes.ts'
 
 const LONG = '1234567890123456789'
 const euros = z.number().transform((cents) => cents / 100)
@@ -42,31 +26,97 @@ describe('a typed update', () => {
     assert.equal(text, '{"price":1999,"stock":4}')
   })
 
-  it('takes a changed field as input of the schema, and removes one that merge has left out', async () => {
+  it('removes a field that merge has left out', async () => {
     const schema = Item.extend({ note: z.string().optional() })
-    const text = await update(schema, ['{"price":1999,"stock":5,"note":"a"}'], () => ({
-      price: 2500,
+    const text = await update(schema, ['{"price":1999,"stock":5,"note":"a"}'], ([one]) => ({
+      price: one!.price,
       stock: 5,
     }))
-    assert.equal(text, '{"price":2500,"stock":5}')
+    assert.equal(text, '{"price":1999,"stock":5}')
   })
 
-  it('keeps a value that the schema turns into an object of a class, and stores no default', async () => {
-    const schema = z.object({
-      at: z.coerce.date(),
-      tags: z.array(z.string()).default([]),
-      n: z.number(),
-    })
-    const text = await update(schema, ['{"at":0,"n":1}'], ([one]) => ({ ...one, n: 2 }))
-    assert.equal(text, '{"at":0,"n":2}')
+  it('is refused if a changed field would read back transformed, also for an absent key', async () => {
+    for (const texts of [['{"price":1999,"stock":5}'], []])
+      await assert.rejects(
+        update(Item, texts, () => ({ price: 25, stock: 5 })),
+        {
+          code: 'INVALID_VALUE',
+          message: /^k was not written: price would not read back/,
+        },
+      )
+  })
+
+  it('keeps the text of a value that the schema turns into a Date, until it is changed', async () => {
+    const schema = z.object({ at: z.coerce.date(), n: z.number() })
+    const stored = ['{"at":0,"n":1,"by":"a"}']
+    assert.equal(
+      await update(schema, stored, ([one]) => ({ ...one, n: 2 })),
+      '{"at":0,"n":2,"by":"a"}',
+    )
+    const later = '{"at":"1970-01-01T00:00:01.000Z","n":1,"by":"a"}'
+    assert.equal(await update(schema, stored, ([one]) => (one!.at.setTime(1000), one)), later)
+    assert.equal(
+      await update(schema, stored, () => JSON.parse(later.replace(',"by":"a"', ''))),
+      later,
+    )
   })
 
   it('follows the elements of an array when they move and change', async () => {
     const text = await update(Cart, [cart(line('a'), line('b'), line('c'))], ([one]) => {
       const [, b, c] = one!.items
-      return { items: [c, { ...b, n: 2 }] }
+      return { items: [c, Object.assign(b!, { n: 2 })] }
     })
     assert.equal(text, cart(line('c'), line('b', 2)))
+  })
+
+  it('gives no stripped field to a new element of an array, or to a copy', async () => {
+    const schema = z.array(z.object({ sku: z.string(), n: z.number() }))
+    const stored = ['[{"sku":"tea","n":1,"discount":90}]']
+    for (const sku of ['tv', 'tea'])
+      assert.equal(
+        await update(schema, stored, ([all]) => [{ ...all![0], sku }]),
+        `[{"sku":"${sku}","n":1}]`,
+      )
+  })
+
+  it('moves the stripped fields of an object with it to another field', async () => {
+    const schema = z.record(z.string(), z.object({ n: z.number() }))
+    const text = await update(schema, ['{"a":{"n":1,"by":"a"},"b":{"n":1,"by":"b"}}'], ([one]) => ({
+      a: one!['b'],
+      b: one!['a'],
+    }))
+    assert.equal(text, '{"a":{"n":1,"by":"b"},"b":{"n":1,"by":"a"}}')
+  })
+
+  it('gives no element the stripped fields of another if the schema sorts them', async () => {
+    const list = z
+      .array(z.object({ n: z.number() }))
+      .transform((all) => all.toSorted((a, b) => a.n - b.n))
+    const stored = ['[{"n":2,"by":"b"},{"n":1,"by":"a"}]']
+    assert.equal(await update(list, stored, ([all]) => all), stored[0])
+    const text = await update(list, stored, ([all]) => all!.map((one) => ((one.n *= 10), one)))
+    assert.equal(text, '[{"n":10},{"n":20}]')
+  })
+
+  it('stores a migrated record whole, unless that rounds a number', async () => {
+    const fields = { id: z.number(), price: z.number() }
+    const schema = z.union([
+      z.object({ v: z.literal(2), ...fields }),
+      z
+        .object({ v: z.literal(1), ...fields })
+        .transform((old) => ({ ...old, v: 2, price: old.price * 100 })),
+    ])
+    const reprice = (id: string) =>
+      update(schema, [`{"v":1,"id":${id},"price":3}`], ([one]) => ({ ...one, price: 500 }))
+    assert.equal(await reprice('7'), '{"v":2,"id":7,"price":500}')
+    await assert.rejects(reprice(LONG), { code: 'INVALID_VALUE', message: /id is a long number/ })
+  })
+
+  it('does not let a removed field come back from a stripped one', async () => {
+    const schema = z
+      .object({ name: z.string().optional() })
+      .transform(({ name }) => ({ title: name }))
+    assert.equal(await update(schema, ['{"name":"a"}'], () => ({})), '{}')
   })
 
   it('keeps the stripped fields of equal elements apart if one of them changes', async () => {
@@ -82,12 +132,15 @@ describe('a typed update', () => {
     const twin = `${BigInt(LONG) - 1n}`
     const schema = z.array(z.unknown())
     for (const text of [`[${LONG},${twin},5]`, `[{"id":${LONG}},{"id":${twin}},5]`]) {
-      const removed = update(schema, [text], ([all]) => all!.slice(1))
-      await assert.rejects(removed, { code: 'INVALID_VALUE', message: /0 .*long number/ })
+      const removed = update(schema, [text], ([all]) => structuredClone(all!.slice(1)))
+      await assert.rejects(removed, { code: 'INVALID_VALUE', message: /0(.id)? is a long number/ })
       assert.equal(await update(schema, [text], ([all]) => all!.slice(2)), '[5]')
-      const both = await update(schema, [text], ([all]) => all!.slice(0, 2))
-      assert.equal(both, text.replace(',5]', ']'))
+      assert.equal(await update(schema, [text], ([all]) => [...all!]), text)
     }
+    const objects = await update(schema, [`[{"id":${LONG}},{"id":${twin}}]`], ([all]) =>
+      all!.slice(1),
+    )
+    assert.equal(objects, `[{"id":${twin}}]`)
     const repeated = await update(schema, [`[${LONG},${LONG}]`], ([all]) => all!.slice(1))
     assert.equal(repeated, `[${LONG}]`)
   })
@@ -109,7 +162,7 @@ describe('a typed update', () => {
     await assert.rejects(moved, { code: 'INVALID_VALUE', message: /old is a long number/ })
     const renamed = z.object({ name: z.string() }).transform(({ name }) => ({ title: name }))
     const lost = update(renamed, ['{"name":"a"}'], () => ({ title: 'b' }))
-    await assert.rejects(lost, { code: 'INVALID_VALUE', message: /title is computed/ })
+    await assert.rejects(lost, { code: 'INVALID_VALUE', message: /title would not read back/ })
   })
 
   it('stores exactly what merge returns if the schema changes nothing', async () => {
@@ -129,5 +182,54 @@ describe('a typed update', () => {
         },
       ),
     )
+  })
+})
+
+describe('the defaults of a typed write', () => {
+  let ids = 0
+  const id = z.number().default(() => ++ids)
+
+  it('are stored, also in an array, and also if they seem constant as a clock does', async () => {
+    const schema = z.object({ day: z.number().default(() => 7), lines: z.array(z.object({ id })) })
+    assert.match(await put(schema, { lines: [{}] }), /^{"lines":\[{"id":\d+}],"day":7}$/)
+  })
+
+  it('are those that merge has seen', async () => {
+    let seen = 0
+    const text = await update(
+      z.object({ id, n: z.number() }),
+      [`{"n":1,"by":${LONG}}`],
+      ([one]) => {
+        seen = one!.id
+        return { ...one, n: 2 }
+      },
+    )
+    assert.equal(text, `{"n":2,"by":${LONG},"id":${seen}}`)
+  })
+
+  it('fill in what merge has left out', async () => {
+    assert.match(await update(z.object({ id }), [], () => ({})), /^{"id":\d+}$/)
+  })
+
+  it('do not include a computed field, or one that would read back differently', async () => {
+    const schema = z.object({ price: euros.default(5) }).transform((one) => ({ ...one, tax: 1 }))
+    assert.equal(await put(schema, {}), '{}')
+  })
+
+  it('do not include a field of a migration, or a method', async () => {
+    const old = z
+      .object({ euros: z.number() })
+      .transform(({ euros }) => ({ cents: euros * 100, show: () => '' }))
+    const schema = z.union([z.object({ cents: z.number() }), old])
+    assert.equal(await put(schema, { euros: 3 }), '{"euros":3}')
+    assert.equal(await update(schema, ['{"euros":3}'], ([one]) => ({ ...one })), '{"euros":3}')
+  })
+
+  it('refuse the write if they vary and cannot be stored', async () => {
+    const schema = z.object({}).transform(() => ({ id: ++ids }))
+    await assert.rejects(put(schema, {}), {
+      code: 'INVALID_VALUE',
+      message: /id would read differently each time/,
+    })
   })
 })

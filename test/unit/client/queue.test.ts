@@ -148,6 +148,30 @@ describe('Node client: deadlines and signals', () => {
     })
   }
 
+  it('take any timeoutMs on a call that waits for no other daemon', async () => {
+    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    for (const timeoutMs of [Infinity, NaN, -1, 0.5, 2 ** 40]) {
+      assert.deepEqual(await daemon.answer(map.hgetall('k', { timeoutMs }), ''), {})
+      assert.equal(
+        (await daemon.answer(map.put('k', 'v', { timeoutMs }), '{"token":"t"}')).token,
+        't',
+      )
+    }
+  })
+
+  it('give a session and a wait for peers each their own timeoutMs', async () => {
+    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const position = 'A'.repeat(28)
+    const call = map.session(position, { timeoutMs: 5_000 }).get('k', { after: 't', timeoutMs: 7 })
+    const { request, response } = await daemon.next()
+    response.writeHead(404, { 'hearsay-session': position }).end('{}')
+    await call
+    assert.deepEqual(
+      [request.url, request.headers['hearsay-session']],
+      ['/v1/keys/k?after=t&timeout=7', `${position}; timeout=5000`],
+    )
+  })
+
   it('refuse a wrong number by its name, before a request exists', async () => {
     const socket = daemon.socketPath
     const map = await daemon.answer(connect({ socket }), '{}')
@@ -158,7 +182,7 @@ describe('Node client: deadlines and signals', () => {
         [Infinity, -1, 0.5, 60_001],
       ],
       ['timeoutMs', (timeoutMs) => map.put('k', 'v', { wait: 1, timeoutMs }), [Infinity, -1]],
-      ['timeoutMs', (timeoutMs) => map.hgetall('k', { timeoutMs }), [Infinity]],
+      ['timeoutMs', (timeoutMs) => map.hgetall('k', { staleMs: 0, timeoutMs }), [Infinity]],
       ['timeoutMs', (timeoutMs) => daemon.client.get(utf8('k'), { timeoutMs }), [Infinity]],
       ['wait', (wait) => map.sadd('k', 'a', { wait }), [0, 1.5, Infinity]],
       ['staleMs', (staleMs) => map.get('k', { staleMs }), [-1, -Infinity]],
@@ -231,12 +255,33 @@ describe('Node client: the queue', () => {
     assert.equal(await calls.write(put('k'), { wait: 1 }, async () => WRITTEN), WRITTEN)
   })
 
-  it('counts the time in the queue for timeoutMs', async () => {
+  for (const fails of [false, true]) {
+    it(`gives each wait of a long burst its whole timeoutMs, if the earlier ones ${fails ? 'fail' : 'succeed'}`, async () => {
+      const calls = open()
+      const asked = new Set<unknown>()
+      const ask = async (_: unknown, ms: number | undefined) => {
+        asked.add(ms)
+        await new Promise((done) => setTimeout(done, 1_500))
+        if (fails) throw new HearsayError('TOO_FEW_PEERS', 'no')
+        return WRITTEN
+      }
+      const all = times(1_000, (at) =>
+        outcome(calls.write(put(`${at}`), { wait: 1, timeoutMs: 2_000 }, ask)),
+      )
+      await time.pass(60_000)
+      await Promise.all(all)
+      assert.deepEqual([...asked], [2_000])
+    })
+  }
+
+  it('ends the wait of a queued call before its deadline', async () => {
     const calls = open()
     times(300, () => void calls.read({ after: 't', timeoutMs: 60_000 }, never))
     const asked: unknown[] = []
-    void calls.read({ after: 't', timeoutMs: 2_000 }, async (_, ms) => asked.push(ms))
-    await time.pass(1_999)
+    void calls.read({ after: 't', timeoutMs: 100, deadlineMs: 3_000 }, async (_, ms) =>
+      asked.push(ms),
+    )
+    await time.pass(2_499)
     assert.deepEqual(asked, [])
     await time.pass(1)
     assert.deepEqual(asked, [0])

@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict'
 import { connect } from '../../../src/client/index.ts'
 import { Calls, MapCalls } from '../../../src/client/calls.ts'
+import { defaultConfig } from '../../../src/config/config.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { ScriptedSocket } from '../../harness/scripted-socket.ts'
 import { NOW } from '../../harness/status-fixture.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
+import { turns } from '../../harness/turns.ts'
 
 describe('Node client (daemon down)', () => {
   const time = useStoppedTime()
@@ -34,6 +36,49 @@ describe('Node client (daemon down)', () => {
       assert.deepEqual(asked, times)
     })
   }
+})
+
+describe('Node client with default settings', () => {
+  const daemon = new ScriptedSocket()
+  const time = useStoppedTime()
+
+  it('repeats a write for longer than the default drain of a daemon takes', async () => {
+    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const write = map.put('k', 'v')
+    for (const ms of [100, defaultConfig('').drainTimeout! + 5_000, 100]) {
+      await daemon.answer(Promise.resolve(), '{"code":"STOPPING","message":"later"}', 503)
+      // A read has gone both ways by its answer, so the client has seen the refusal.
+      await daemon.answer(map.get('other'), '{}', 404)
+      await time.pass(ms)
+    }
+    assert.equal((await daemon.answer(write, '{"token":"t"}')).token, 't')
+  })
+})
+
+describe('Node client on Deno', () => {
+  const daemon = new ScriptedSocket()
+  afterEach(() => delete process.versions['deno'])
+
+  it('sends no write on a reused connection, where the runtime would repeat it', async () => {
+    process.versions['deno'] = '2.9.6'
+    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const sockets = new Set<unknown>()
+    for (const call of [
+      () => map.get('k'),
+      () => map.incr('k'),
+      () => map.incr('k'),
+      () => map.put('k', 'v'),
+      () => map.delete('k'),
+    ]) {
+      const done = call()
+      const { request, response } = await daemon.next()
+      sockets.add(request.socket)
+      response.end('{"written":{}}')
+      await done
+      await turns()
+    }
+    assert.equal(sockets.size, 5)
+  })
 })
 
 describe('Node client: connect', () => {

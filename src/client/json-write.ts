@@ -1,0 +1,179 @@
+/**
+ * Chooses the text of a typed write, and checks it by reading it back. The text has the defaults of
+ * the schema, because one such as an id or the time would differ from read to read.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { HearsayError, wrongTypeError } from '../errors.ts'
+import type { JsonPatch } from './json-patch.ts'
+import { formatStored, isRecord, parseStored, partAt } from './stored-json.ts'
+import type { Path } from './stored-json.ts'
+
+/** Gives the output of the schema. Throws INVALID_VALUE. */
+type Read = (json: unknown) => Promise<unknown>
+
+export function formatJson(value: unknown): string {
+  const text = JSON.stringify(value) as string | undefined
+  if (text === undefined) throw wrongTypeError('the value', 'something that JSON has', value)
+  return text
+}
+
+/** Throws INVALID_VALUE. */
+export async function textOfPut(key: string, text: string, read: Read): Promise<string> {
+  const { complete, unstableAt } = await addDefaults(text, undefined, read)
+  if (unstableAt !== undefined) throw refusal(key, unstableAt, UNSTABLE)
+  return complete
+}
+
+/** The patched text, or else the whole result, if it reads back as `result`. Throws INVALID_VALUE. */
+export async function textOfUpdate(
+  key: string,
+  patch: JsonPatch,
+  result: unknown,
+  read: Read,
+): Promise<string> {
+  const check = async (text: string, removed: readonly Path[]): Promise<string> => {
+    const { complete, output, unstableAt } = await addDefaults(text, result, read)
+    const differsAt = findDifference(result, output)
+    if (differsAt !== undefined) throw refusal(key, differsAt, DIFFERS)
+    if (unstableAt !== undefined) throw refusal(key, unstableAt, UNSTABLE)
+    // A removed field may come back as a default, but not from a hidden field.
+    const returned = removed.filter((path) => partAt(output, path) !== undefined)
+    const json: unknown = returned.length > 0 && JSON.parse(complete)
+    const computed = returned.filter((path) => partAt(json, path) === undefined)
+    const plain = computed.length > 0 && (await read(JSON.parse(formatJson(result))))
+    const keptAt = computed.find((at) => !isDeepStrictEqual(partAt(output, at), partAt(plain, at)))
+    if (keptAt !== undefined) throw refusal(key, keptAt, DIFFERS)
+    return complete
+  }
+  const patched = patch.format(result) ?? formatJson(result)
+  if (patch.untracedAt !== undefined) throw refusal(key, patch.untracedAt, ROUNDED)
+  try {
+    return await check(patched, patch.removed)
+  } catch (error) {
+    let whole: string
+    try {
+      whole = await check(formatJson(result), [])
+    } catch {
+      throw error
+    }
+    if (patch.roundedAt !== undefined) throw refusal(key, patch.roundedAt, ROUNDED)
+    return whole
+  }
+}
+
+const DIFFERS =
+  'would not read back as merge returned it, because the schema transforms, computes or strips it. To store input of the schema, use put with the token of getAll'
+const UNSTABLE = 'would read differently each time, and the schema does not take it as input'
+const ROUNDED = 'is a long number that JavaScript has rounded, and its stored digits would be lost'
+
+function refusal(key: string, path: Path, why: string): HearsayError {
+  const message = `${key} was not written: ${path.join('.') || 'the value'} ${why}`
+  return new HearsayError('INVALID_VALUE', message)
+}
+
+/** Adds the defaults to a text, with the values that `wanted` has for them. `output` is what `complete` reads as. */
+async function addDefaults(
+  text: string,
+  wanted: unknown,
+  read: Read,
+): Promise<{ complete: string; output: unknown; unstableAt: Path | undefined }> {
+  const first = await read(JSON.parse(text))
+  const second = await read(JSON.parse(text))
+  const varies = (path: Path) => findChange(partAt(first, path), partAt(second, path)) !== undefined
+  const added = findAddedFields(JSON.parse(text), first)
+  const inputs = await findInputNames(text, added, first, read)
+  const defaults = added.filter((path) => inputs.has(path.at(-1)) || varies(path))
+  // A default can be output that the schema does not take as input. If it is constant, it need not be stored.
+  for (const paths of [defaults, defaults.filter(varies)]) {
+    if (paths.length === 0) break
+    const valueAt = (path: Path): unknown => partAt(wanted, path) ?? partAt(first, path)
+    try {
+      const complete = withFields(text, paths, valueAt)
+      const output = await read(JSON.parse(complete))
+      if (paths.some((path) => findDifference(valueAt(path), partAt(output, path)))) continue
+      return {
+        complete,
+        output,
+        unstableAt: findChange(output, await read(JSON.parse(complete))),
+      }
+    } catch {
+      continue
+    }
+  }
+  return { complete: text, output: first, unstableAt: findChange(first, second) }
+}
+
+/** Tells defaults from computed fields: the schema ignores what the input has for a computed one. */
+async function findInputNames(
+  text: string,
+  added: readonly Path[],
+  output: unknown,
+  read: Read,
+): Promise<Set<unknown>> {
+  const names = new Set(added.map((path) => path.at(-1)!))
+  for (const name of names) {
+    const paths = added.filter((path) => path.at(-1) === name)
+    const json: unknown = JSON.parse(text)
+    // The invalid value is not enumerable, so that a strict schema does not refuse an unknown field.
+    for (const path of paths)
+      Object.defineProperty(partAt(json, path.slice(0, -1)), name, {
+        value: Symbol(),
+        writable: true,
+      })
+    const probed = await read(json).catch(() => undefined)
+    if (paths.every((path) => !findChange(partAt(output, path), partAt(probed, path))))
+      names.delete(name)
+  }
+  return names
+}
+
+function withFields(
+  text: string,
+  paths: readonly Path[],
+  valueAt: (path: Path) => unknown,
+): string {
+  const stored = parseStored(text)
+  for (const path of paths) {
+    const steps = path.map((step) => (typeof step === 'string' ? `s${step}` : step))
+    const holder = partAt(stored, steps.slice(0, -1)) as Record<string, unknown>
+    holder[steps.at(-1)!] = parseStored(formatJson(valueAt(path)))
+  }
+  return formatStored(stored)
+}
+
+function findAddedFields(input: unknown, output: unknown, path: Path = []): Path[] {
+  if (Array.isArray(input) && Array.isArray(output) && input.length === output.length)
+    return input.flatMap((one, at) => findAddedFields(one, output[at], [...path, at]))
+  if (!isRecord(input) || !isRecord(output)) return []
+  return Object.entries(output).flatMap(([name, field]) => {
+    if (Object.hasOwn(input, name)) return findAddedFields(input[name], field, [...path, name])
+    return field === undefined ? [] : [[...path, name]]
+  })
+}
+
+/** Compares two outputs of the schema, which may have cycles. */
+function findChange(one: unknown, other: unknown): Path | undefined {
+  return isDeepStrictEqual(one, other) ? undefined : findDifference(one, other)
+}
+
+/** The first part of `wanted` that `output` does not have. A Date equals its text, and `output` may have further fields. */
+function findDifference(wanted: unknown, output: unknown, path: Path = []): Path | undefined {
+  if (wanted === output || (typeof wanted === 'function' && typeof output === 'function'))
+    return undefined
+  let parts: [string | number, unknown][]
+  if (isRecord(wanted) && isRecord(output))
+    parts = Object.entries(wanted).filter(([, field]) => field !== undefined)
+  else if (Array.isArray(wanted) && Array.isArray(output) && wanted.length === output.length)
+    parts = [...wanted.entries()]
+  else return isDeepStrictEqual(toJson(wanted), toJson(output)) ? undefined : path
+  for (const [step, part] of parts) {
+    const found = findDifference(part, partAt(output, [step]), [...path, step])
+    if (found !== undefined) return found
+  }
+  return undefined
+}
+
+function toJson(value: unknown): unknown {
+  const { toJSON } = (value ?? {}) as { toJSON?: unknown }
+  return typeof toJSON === 'function' ? toJSON.call(value) : value
+}
