@@ -115,7 +115,21 @@ function describeValue(value: unknown): string {
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`
 }
 
+/** Marks the errors of every copy of this module, such as those in `hearsay` and in `hearsay-client`. */
+const BRAND = Symbol.for('hearsay.HearsayError')
+
 export class HearsayError extends Error {
+  static {
+    Object.defineProperty(this.prototype, BRAND, { value: true })
+    Object.defineProperty(this, Symbol.hasInstance, {
+      value(this: unknown, value: unknown): boolean {
+        if (this === HearsayError)
+          return typeof value === 'object' && value !== null && BRAND in value
+        return Function.prototype[Symbol.hasInstance].call(this, value)
+      },
+    })
+  }
+
   readonly code: ErrorCode
 
   constructor(code: ErrorCode, message: string, options?: { cause?: unknown }) {

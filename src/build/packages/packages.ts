@@ -1,4 +1,7 @@
-/** `npm run packages [-- x64|arm64]`: a Debian package and a plain archive for machines without Node. Prints their paths. */
+/**
+ * `npm run packages [-- x64|arm64|client]`: a Debian package and a plain archive for machines without
+ * Node, and the npm package `hearsay-client`. Prints their paths.
+ */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -6,6 +9,7 @@ import path from 'node:path'
 
 import { PACKAGE_ROOT } from '../../package-root.ts'
 import { VERSION } from '../../version.ts'
+import { buildClientPackage } from './client-package.ts'
 import { buildDeb } from './deb.ts'
 import { ARCHITECTURES, writeTree } from './tree.ts'
 import type { Architecture } from './tree.ts'
@@ -40,19 +44,22 @@ function fail(message: string): never {
 }
 
 const asked = process.argv.slice(2)
-const chosen = ARCHITECTURES.filter((one) => asked.length === 0 || asked.includes(one))
+const chosen = (['client', ...ARCHITECTURES] as const).filter(
+  (one) => asked.length === 0 || asked.includes(one),
+)
 if (chosen.length < new Set(asked).size)
-  fail(`the architectures are ${ARCHITECTURES.join(' and ')}`)
+  fail(`the packages are client, ${ARCHITECTURES.join(' and ')}`)
 const hasDpkg = spawnSync('dpkg-deb', ['--version']).status === 0
 
 process.umask(0o022)
 mkdirSync(OUT, { recursive: true })
-for (const architecture of chosen) {
+for (const target of chosen) {
   const scratch = mkdtempSync(path.join(tmpdir(), 'hearsay-packages-'))
   try {
-    build(architecture, scratch, hasDpkg)
+    if (target === 'client') process.stdout.write(`${buildClientPackage(scratch, OUT)}\n`)
+    else build(target, scratch, hasDpkg)
   } finally {
     rmSync(scratch, { recursive: true, force: true })
   }
 }
-if (!hasDpkg) fail('no .deb was built: it needs dpkg-deb')
+if (!hasDpkg && chosen.some((one) => one !== 'client')) fail('no .deb was built: it needs dpkg-deb')
