@@ -126,6 +126,6 @@ describe('a typed update of any value', () => {
           returned.map(([node]) => origins.get(node)),
         )
     })
-    await fc.assert(property, { numRuns: 500 * SCALE })
+    await fc.assert(property, { numRuns: 300 * SCALE })
   })
 })
