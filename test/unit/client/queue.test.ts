@@ -172,6 +172,21 @@ describe('Node client: deadlines and signals', () => {
     )
   })
 
+  it('count the wait of a refused write for the later writes of its session', async () => {
+    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const session = map.session('A'.repeat(28), { timeoutMs: 5 })
+    const writes = ['a', 'b'].map((key) => outcome(session.put(key, 'v')))
+    const timeouts: unknown[] = []
+    for (const write of writes) {
+      const { request, response } = await daemon.next()
+      timeouts.push(String(request.headers['hearsay-session']).split('=')[1])
+      await new Promise((done) => setTimeout(done, 10))
+      response.writeHead(503).end('{"code":"NOT_HERE_YET","message":"no"}')
+      assert.equal(await write, 'NOT_HERE_YET')
+    }
+    assert.deepEqual(timeouts, ['5', '0'])
+  })
+
   it('refuse a wrong number by its name, before a request exists', async () => {
     const socket = daemon.socketPath
     const map = await daemon.answer(connect({ socket }), '{}')

@@ -265,6 +265,12 @@ describe('the Redis server', () => {
     assert.deepEqual(said, [...expected, '+hash', '+OK', '*["a"]', ':1', '"0"'])
   })
 
+  it('starts with the keyspace events of its settings, and refuses a wrong letter', async () => {
+    const client = world.client((await world.start({ notifyKeyspaceEvents: 'KEA' })).socket)
+    assert.equal(await client.say('CONFIG GET notify-*'), '*["notify-keyspace-events" "AKE"]')
+    await assert.rejects(world.start({ notifyKeyspaceEvents: 'Q' }), { code: 'BAD_CONFIG' })
+  })
+
   it('allows FLUSHDB only with redis.allowFlush', async () => {
     const names = Array.from({ length: 2500 }, (_, at) => ['SET', `k${at}`, at])
     for (const allowFlush of [false, true]) {
