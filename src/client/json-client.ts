@@ -1,7 +1,6 @@
 /** The values of a map as JSON of one type. Any program may have written them, so each one that is read is validated. */
 import { HearsayError, wrongTypeError } from '../errors.ts'
 import { installArgumentChecks, JSON_METHODS } from './arguments.ts'
-import { formatJson, textOfPut, textOfUpdate } from './json-write.ts'
 import type {
   AnyReadOptions,
   ListOptions,
@@ -12,6 +11,7 @@ import type {
 } from './options.ts'
 import { withToken } from './results.ts'
 import type { Change, ChangeBatch, Entry, Siblings, Written } from './results.ts'
+import { formatJson } from './text.ts'
 
 interface Issue {
   readonly message: string
@@ -56,6 +56,10 @@ type PutWhenReady = (
   options: PutOptions,
 ) => Promise<Written>
 
+/** Most programs make no typed write, so this module is loaded on use. */
+let writes: Promise<typeof import('./json-write.ts')> | undefined
+const loadWrites = () => (writes ??= import('./json-write.ts'))
+
 /** Its calls are those of `Client`. They throw INVALID_VALUE for a value that is not JSON, or that the schema refuses. */
 export class JsonClient<T, Input = T> {
   static {
@@ -93,7 +97,9 @@ export class JsonClient<T, Input = T> {
   /** Stores the value with the defaults of the schema. Writes nothing that a read would refuse. */
   put(key: string, value: Input, options: PutOptions = {}): Promise<Written> {
     const text = formatJson(value)
-    return this.#put(key, () => textOfPut(key, text, (json) => this.#validate(key, json)), options)
+    const complete = async (): Promise<string> =>
+      (await loadWrites()).textOfPut(key, text, (json) => this.#validate(key, json))
+    return this.#put(key, complete, options)
   }
 
   /**
@@ -107,6 +113,7 @@ export class JsonClient<T, Input = T> {
   ): Promise<Written> {
     const mergeTexts = async (texts: string[]): Promise<string> => {
       const { JsonPatch } = await import('./json-patch.ts')
+      const { textOfUpdate } = await loadWrites()
       const values = await this.#parseAll(key, texts)
       const patch = new JsonPatch(texts, values)
       return textOfUpdate(key, patch, await merge(values), (json) => this.#validate(key, json))

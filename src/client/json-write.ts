@@ -3,19 +3,14 @@
  * the schema, because one such as an id or the time would differ from read to read.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { HearsayError, wrongTypeError } from '../errors.ts'
+import { HearsayError } from '../errors.ts'
 import type { JsonPatch } from './json-patch.ts'
 import { formatStored, isRecord, parseStored, partAt } from './stored-json.ts'
 import type { Path } from './stored-json.ts'
+import { formatJson } from './text.ts'
 
 /** Gives the output of the schema. Throws INVALID_VALUE. */
 type Read = (json: unknown) => Promise<unknown>
-
-export function formatJson(value: unknown): string {
-  const text = JSON.stringify(value) as string | undefined
-  if (text === undefined) throw wrongTypeError('the value', 'something that JSON has', value)
-  return text
-}
 
 /** Throws INVALID_VALUE. */
 export async function textOfPut(key: string, text: string, read: Read): Promise<string> {

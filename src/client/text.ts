@@ -20,6 +20,12 @@ export function encodeKey(key: string, what = 'the key'): Uint8Array {
   throw wrongTypeError(what, 'a string', key)
 }
 
+export function formatJson(value: unknown): string {
+  const text = JSON.stringify(value) as string | undefined
+  if (text === undefined) throw wrongTypeError('the value', 'something that JSON has', value)
+  return text
+}
+
 const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** Text that was truncated in the middle of a character has no UTF-8 form: other bytes would be written, and two keys could become one. */
