@@ -19,6 +19,8 @@ type Rule =
   | 'O6 exact-watermarks'
   | 'S2 ask-the-issuer'
   | 'S5 bounded-token'
+  | 'D1 disk-bound'
+  | 'D2 stall'
   | 'V3 cold-slabs'
   | 'V4 collected-logs'
   | 'L6 no-reader-dots'

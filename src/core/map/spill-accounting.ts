@@ -3,10 +3,10 @@
  *
  * Rules: docs/internals/store.md#values-on-disk
  */
-import { encodingLength } from 'uint8-varint'
 import { headLength } from './item-head.ts'
 import { KIND_REGISTER } from './item.ts'
 import type { Item } from './item.ts'
+import { overwriteGrowth } from './overwrite-growth.ts'
 
 /** A map with values that are on a disk, or could go there. */
 export interface DiskUsage {
@@ -50,20 +50,8 @@ export function memoryBeyondSize(
   const ifSpilled = Math.max(0, removedLarge - addedSmall) - addedLarge
   if (addedLarge < roomBytes) return ifSpilled
   const takesTheirPlace =
-    addedLarge < freeBytes && addedLarge <= removedLarge + stampGrowth(added, removed)
+    addedLarge < freeBytes && addedLarge <= removedLarge + overwriteGrowth(added, removed)
   return takesTheirPlace ? Math.min(ifSpilled, removedOnDisk) : removedOnDisk
-}
-
-/** By how much overwrites with values of the same size grow a map, through longer dots and timestamps. */
-export function stampGrowth(added: readonly Item[], removed: readonly Item[]): number {
-  if (added.length > removed.length) return 0
-  const stampBytes = (items: readonly Item[]): number =>
-    items.reduce(
-      (sum, { counter, tick }) =>
-        sum + encodingLength(counter) + (tick === 0 ? 0 : 1 + encodingLength(tick)),
-      0,
-    )
-  return Math.max(0, stampBytes(added) - stampBytes(removed))
 }
 
 function bytesBesideKey({ envelopeBytes, key }: Item): number {

@@ -65,8 +65,8 @@ export class TombstoneEvictor {
     // During the initial sync, the increments that a tombstone cancels may still arrive, and would
     // count again without it. So evict only if the sync could not finish for lack of memory. A peer
     // that stores those increments then restores the evicted tombstone (K19 keep-needed-tombstone).
-    const mayEvict =
-      this.#engine.completeness.hasFinishedInitialSync || replica.memory.isSkippingItems
+    const lacksMemory = replica.memory.isSkippingItems && !replica.memory.isBoundByDisk
+    const mayEvict = this.#engine.completeness.hasFinishedInitialSync || lacksMemory
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayEvict) return done(0)
     this.#writes.submitMaintenanceWrite(makeEvictTombstonesCommand(bytes, whose), (count = 0) => {
       if (count > 0) this.#countAndLogEviction(count, whose)
