@@ -50,6 +50,7 @@ export const LEAF_PROBLEMS = [
   'cloned',
   'cannot-adopt',
   'clock-skew',
+  'undelivered',
   ...REPORTED_MAP_PROBLEMS,
   'disk-low',
   'old-key',

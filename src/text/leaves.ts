@@ -29,6 +29,10 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
     'its clock is wrong',
     'Values that it writes with a TTL expire at the wrong time. Run NTP on the leaf.',
   ],
+  undelivered: [
+    'its member cannot store what it writes',
+    'The leaf keeps its writes, and moves to another member if one can store them. Run "hearsay doctor" on its member, which "hearsay leaves" names.',
+  ],
   unopened: ['a map cannot be opened', ASK],
   'store-failing': ['its store fails, so it refuses writes', 'Is its disk full, or broken?'],
   'store-damaged': ['its store was damaged', 'Check its disk.'],

@@ -70,7 +70,10 @@ export class MemberFleet implements Fleet {
   async start(host: FleetHost): Promise<void> {
     const { maps } = host
     this.#host = host
-    this.#tracker.start(maps)
+    this.#tracker.start(maps, (leaf) => {
+      const held = this.membership.roster?.grants.mapsOf(leaf) ?? []
+      return host.survey.mapsThatTakeNoWrites(held).filter((map) => this.#mayWrite(leaf, map))
+    })
     this.#default = maps.default
     this.maps.followRoster(maps)
     this.#startMembershipPolling()
@@ -155,7 +158,11 @@ export class MemberFleet implements Fleet {
   /** Why a leaf should prefer another member. */
   leafFailoverReason(leaf: PeerId): MemberImpairment | undefined {
     const maps = this.membership.roster?.grants.mapsOf(leaf) ?? []
-    return this.#host?.survey.leafFailoverReason(maps)
+    return this.#host?.survey.leafFailoverReason(maps, (map) => this.#mayWrite(leaf, map))
+  }
+
+  #mayWrite(leaf: PeerId, map: string): boolean {
+    return this.membership.roster?.grants.accessOf(leaf, map) === 'write'
   }
 
   hasMaps(): boolean {

@@ -11,7 +11,7 @@ import type { PeerId } from '../../net/transport.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import type { LeafStatusRecords } from './leaf-records.ts'
 import { MemberLinks } from './member-links.ts'
-import { truncateText, decode, LeafReport } from './messages.ts'
+import { truncateText, decode, LeafReport, PROBLEMS_MAX } from './messages.ts'
 import type { LeafRecord, MemberMessage } from './messages.ts'
 import { LeafConvergenceCheck } from './leaf-convergence-check.ts'
 import { replicationStatusByLeaf } from './replication.ts'
@@ -53,6 +53,7 @@ export class LeafNodeTracker implements LeafObserver {
   readonly #links = new MemberLinks((from, message) => this.#onMemberMessage(from, message))
   readonly #local = new Map<PeerId, ConnectedLeaf>()
   #maps: HostedMaps | undefined
+  #undeliveredMapsOf: (leaf: PeerId) => string[] = () => []
   #sampleDueAt = 0
 
   constructor(host: LeafNodeTrackerHost) {
@@ -62,8 +63,10 @@ export class LeafNodeTracker implements LeafObserver {
     this.convergence = new LeafConvergenceCheck({ ...host, links: this.#links, mapOf })
   }
 
-  start(maps: HostedMaps): void {
+  /** @param undeliveredMapsOf the maps that a leaf writes, and in which this member does not keep that */
+  start(maps: HostedMaps, undeliveredMapsOf: (leaf: PeerId) => string[]): void {
     this.#maps = maps
+    this.#undeliveredMapsOf = undeliveredMapsOf
   }
 
   /** Call it every second. */
@@ -209,7 +212,7 @@ export class LeafNodeTracker implements LeafObserver {
       isConnected: true,
       address: truncateText(address),
       admin: this.#host.adminOf?.(peer) ?? stored?.admin,
-      ...buildLeafStatusFields(leaf, stored),
+      ...buildLeafStatusFields(leaf, stored, this.#undeliveredMapsOf(peer)),
     }
     if (
       stored?.member === self &&
@@ -243,6 +246,7 @@ export class LeafNodeTracker implements LeafObserver {
 function buildLeafStatusFields(
   { link, report, replication }: ConnectedLeaf,
   previous: LeafRecord | undefined,
+  undeliveredMaps: readonly string[],
 ) {
   const reported = report && { offsetMs: report.clock - report.receivedAt, at: report.receivedAt }
   const measured = replication?.clock
@@ -253,6 +257,12 @@ function buildLeafStatusFields(
     ? [{ kind: 'diverged', detail: truncateText(`map ${replication.diverged.join(', ')}`) }]
     : []
   const release = report?.release ?? replication?.release ?? previous?.release
+  const ofLeaf = report?.problems ?? (replication ? diverged : (previous?.problems ?? []))
+  const undelivered =
+    undeliveredMaps.length > 0
+      ? [{ kind: 'undelivered', detail: truncateText(`map ${undeliveredMaps.join(', ')}`) }]
+      : []
+  const problems = [...undelivered, ...ofLeaf.filter(({ kind }) => kind !== 'undelivered')]
   return {
     run: link.run,
     release: release && truncateText(release),
@@ -261,7 +271,7 @@ function buildLeafStatusFields(
     arrivedExpired: replication
       ? replication.arrivedExpired || undefined
       : previous?.arrivedExpired,
-    problems: report?.problems ?? (replication ? diverged : (previous?.problems ?? [])),
+    problems: problems.slice(0, PROBLEMS_MAX),
   }
 }
 

@@ -5,9 +5,10 @@
 import * as z from 'zod'
 
 const TEXT_MAX = 256
+export const PROBLEMS_MAX = 32
 const text = z.string().max(TEXT_MAX)
 const count = z.int().min(0)
-const problems = z.array(z.object({ kind: text, detail: text.exactOptional() })).max(32)
+const problems = z.array(z.object({ kind: text, detail: text.exactOptional() })).max(PROBLEMS_MAX)
 
 /** From a leaf to its member: on each new link, and when a problem or its clock has changed. */
 export const LeafReport = z.object({ release: text, clock: z.int(), problems })

@@ -9,6 +9,7 @@ import type { Now } from '../../core/base/now.ts'
 import type { HearsayError } from '../../errors.ts'
 import type { MemberImpairment } from '../../net/channels/messages.ts'
 import { FILES_RESERVED, openFilesLimit } from '../../store/open-files.ts'
+import { FAILURE_LINGERS_MS } from './hosted-map.ts'
 import type { HostedMap } from './hosted-map.ts'
 import type { HostedMaps } from './hosted-maps.ts'
 import { readSystemClocks } from '../base/now.ts'
@@ -17,8 +18,6 @@ import { readSystemClocks } from '../base/now.ts'
 const EVERY_MS = 10_000
 /** A check is cached this long per map, so polling takes the same share of the CPU at any size. */
 const REUSE_MS_PER_MAP = 5
-/** A store on a full disk opens again, and fails at the next commit. So a failure counts this long. */
-const FAILURE_LINGERS_MS = 60_000
 /** With this lag a member sends its leaves away. With the check interval that is within a minute. */
 const FAR_BEHIND_MS = 30_000
 const NAMED_MAX = 5
@@ -30,6 +29,8 @@ interface MapFindings {
   /** For each problem: true, or its reason. */
   problems: Map<MapProblemKind, string | true>
   isFarBehind: boolean
+  /** It lacks values of peers, for which it had no room. */
+  isSkipping?: boolean
 }
 
 export class MapHealthChecker {
@@ -84,12 +85,27 @@ export class MapHealthChecker {
    * Why a leaf that holds these maps should prefer another member, by the latest check
    * (L4 single-uplink).
    */
-  leafFailoverReason(mapNames: Iterable<string>): MemberImpairment | undefined {
+  leafFailoverReason(
+    mapNames: Iterable<string>,
+    isWritten: (map: string) => boolean = () => false,
+  ): MemberImpairment | undefined {
     if (this.#findings.size === 0) return undefined
-    const all = [...mapNames].flatMap((name) => this.#findings.get(name) ?? [])
-    if (all.some(({ problems }) => problems.has('store-failing') || problems.has('unopened')))
+    const names = [...mapNames]
+    const all = names.flatMap((name) => this.#findings.get(name) ?? [])
+    if (all.some(hasFailedStore) || this.mapsThatTakeNoWrites(names).some(isWritten))
       return 'store-failing'
-    return all.some(({ isFarBehind }) => isFarBehind) ? 'behind' : undefined
+    return all.some(({ isFarBehind, isSkipping }) => isFarBehind || isSkipping)
+      ? 'behind'
+      : undefined
+  }
+
+  /** Those of these maps in which this daemon does not keep what peers write, by the latest check. */
+  mapsThatTakeNoWrites(mapNames: Iterable<string>): string[] {
+    if (this.#findings.size === 0) return []
+    return [...mapNames].filter((name) => {
+      const found = this.#findings.get(name)
+      return found !== undefined && (found.isSkipping === true || hasFailedStore(found))
+    })
   }
 
   #refresh(): void {
@@ -118,7 +134,9 @@ export class MapHealthChecker {
       const isFarBehind = health.peers.some(
         ({ role, behindMs = 0 }) => !role && behindMs >= FAR_BEHIND_MS,
       )
-      if (problems.size > 0 || isFarBehind) findings.set(map.name, { problems, isFarBehind })
+      const isSkipping = map.isSkippingValues
+      if (problems.size > 0 || isFarBehind || isSkipping)
+        findings.set(map.name, { problems, isFarBehind, isSkipping })
     }
     this.#findings = findings
     this.#latest = { at: now.mono, held: held.length, problems: summariseMapProblems(findings) }
@@ -145,6 +163,10 @@ export class MapHealthChecker {
     if (resyncFile !== undefined && existsSync(resyncFile)) problems.set('resynced', resyncFile)
     return problems
   }
+}
+
+function hasFailedStore({ problems }: MapFindings): boolean {
+  return problems.has('store-failing') || problems.has('unopened')
 }
 
 function summariseMapProblems(findings: ReadonlyMap<string, MapFindings>): MapProblem[] {
