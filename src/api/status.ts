@@ -404,7 +404,12 @@ export const Status = z.strictObject({
   clock: z.strictObject({ doubt: flag, reason: text.exactOptional() }),
   store: z.strictObject({
     sizeBytes: count,
-    freeBytes: count.describe('Of the file system with the data directory.'),
+    freeBytes: count.describe(
+      'What the daemon may still write to the file system with the data directory.',
+    ),
+    freeInodes: count
+      .describe('Of that file system. Present only if they would run out before its bytes do.')
+      .exactOptional(),
     roomBytes: count
       .describe(
         'By how much the stores of all maps may still grow. The rest of the free space is for deletes and compaction.',

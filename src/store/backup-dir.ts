@@ -20,7 +20,7 @@
  * Reading changes nothing in the directory. It may be on a read-only medium, and belong to another user.
  */
 import { createHash } from 'node:crypto'
-import { copyFile, mkdtemp, readdir, readFile, rm, symlink } from 'node:fs/promises'
+import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import * as z from 'zod'
@@ -28,6 +28,7 @@ import type { BackupManifest } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
 import { permissionErrorAdvice, errorCodeOf, isPermissionError } from './durable-files.ts'
 import { openLevelStore } from './level-store.ts'
+import { shallowCopyStore } from './store-copy.ts'
 import type { Store, StoreRecord } from './store.ts'
 
 export const MANIFEST_FILE = 'manifest.json'
@@ -143,7 +144,7 @@ export class Backup {
   static async open({ directory, place, manifest }: BackedUpMap): Promise<Backup> {
     const scratch = await makeTempDirectory()
     try {
-      await shallowCopyStore(pathOfMapStore(directory, place), scratch)
+      await copyStoreOfBackup(pathOfMapStore(directory, place), scratch)
       return new Backup(directory, manifest, await openLevelStore(scratch), scratch)
     } catch (error) {
       await rm(scratch, { recursive: true, force: true })
@@ -189,17 +190,9 @@ export async function readBackupIdentity(directory: string): Promise<Uint8Array 
   }
 }
 
-/**
- * LevelDB writes into the directory of every store that it opens. So it gets a separate directory with links to the tables,
- * which it never changes, and copies of the few small files.
- */
-async function shallowCopyStore(from: string, to: string): Promise<void> {
+async function copyStoreOfBackup(from: string, to: string): Promise<void> {
   try {
-    for (const name of await readdir(from)) {
-      const file = path.resolve(from, name)
-      const isTable = name.endsWith('.ldb')
-      await (isTable ? symlink(file, path.join(to, name)) : copyFile(file, path.join(to, name)))
-    }
+    await shallowCopyStore(from, to)
   } catch (error) {
     const message = `the backup's ${from} cannot be read: ${(error as Error).message}`
     if (isPermissionError(error)) throw accessDeniedError(message, error)

@@ -1,10 +1,9 @@
 /**
- * How a daemon divides the disk of its data directory (D1 disk-bound). `daemon/disk/disk-budget.ts`
+ * How a daemon divides the disk of its data directory (D1 disk-bound). `daemon/disk/disk-policy.ts`
  * applies the plan.
  *
  * Rules: docs/internals/store.md#the-disk
  */
-import { statfs } from 'node:fs/promises'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -30,24 +29,31 @@ export const FREE_IMAGES_MIN = 2
 /** The reserve takes at most this share of a small file system. */
 export const RESERVE_SHARE_MAX = 1 / 16
 
+/** A nearly full volume keeps at most this share of the usable space free for other daemons. */
+const NEIGHBOUR_SHARE_MAX = 1 / 4
+/** Inodes for logs, the small tables of level 0, and state files that are being replaced. */
+const SPARE_INODES = 16
+
+/** A file system, as `volume.ts` measures it. */
 export interface Volume {
   totalBytes: number
-  /** What a process without privileges may still use. */
+  usedBytes: number
+  /** What this process may still write. */
   freeBytes: number
-  /** Not even a small commit fits. Root may use blocks that are kept from others. */
-  isExhausted: boolean
+  freeInodes: number
 }
 
-export async function measureVolume(directory: string): Promise<Volume> {
-  const { blocks, bavail, bfree, bsize } = await statfs(directory)
-  // Some file systems in user space report no sizes.
-  if (blocks === 0) return { totalBytes: Infinity, freeBytes: Infinity, isExhausted: false }
-  const usable = process.getuid?.() === 0 ? bfree : bavail
-  return {
-    totalBytes: blocks * bsize,
-    freeBytes: bavail * bsize,
-    isExhausted: usable * bsize < 64 * KiB,
-  }
+export const UNLIMITED_VOLUME: Volume = {
+  totalBytes: Infinity,
+  usedBytes: 0,
+  freeBytes: Infinity,
+  freeInodes: Infinity,
+}
+
+/** The free space that stores can use. Each table needs an inode, and many tables are not full. */
+export function freeBytesForStores(volume: Volume): number {
+  const tables = Math.max(0, volume.freeInodes - SPARE_INODES)
+  return Math.min(volume.freeBytes, (tables * tableBytesOn(volume)) / 2)
 }
 
 /**
@@ -66,12 +72,21 @@ export interface DiskPlan {
   compactionBytes: number
   /** What stays free for the logs, a flush and one compaction. */
   workingBytes: number
+  /** What stays free for a compaction of another daemon on the volume. */
+  neighbourBytes: number
   /** What overwrites and deletes may leave behind in a full store, before they wait for a compaction. */
   garbageBytes: number
 }
 
-/** @param usableBytes the free space, and what the stores take */
-export function planDisk(volume: Pick<Volume, 'totalBytes'>, usableBytes: number): DiskPlan {
+/**
+ * @param usableBytes the free space, and what the stores take
+ * @param foreignBytes what others have on the volume. Any of it may be the store of another daemon.
+ */
+export function planDisk(
+  volume: Pick<Volume, 'totalBytes'>,
+  usableBytes: number,
+  foreignBytes = 0,
+): DiskPlan {
   const memtableBytes = Math.min(Math.max(usableBytes / 64, 64 * KiB), MEMTABLE_BYTES_MAX)
   const compactionBytes = TABLES_PER_COMPACTION * tableBytesOn(volume)
   const ofLevel0 = (LEVEL_0_TABLES_MAX + 1) * memtableBytes + LEVEL_1_BYTES_MAX
@@ -81,6 +96,7 @@ export function planDisk(volume: Pick<Volume, 'totalBytes'>, usableBytes: number
     memtableBytes,
     compactionBytes,
     workingBytes: largest + 2 * memtableBytes,
+    neighbourBytes: Math.min(foreignBytes, largest, NEIGHBOUR_SHARE_MAX * usableBytes),
     garbageBytes: Math.min(usableBytes / 10, 1024 * MiB),
   }
 }

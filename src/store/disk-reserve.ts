@@ -8,11 +8,12 @@
  * A released reserve is a sparse file, which keeps its size for the time when there is room again.
  */
 import { randomBytes } from 'node:crypto'
-import { constants, open, stat, statfs, truncate } from 'node:fs/promises'
+import { constants, open, stat, truncate } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { RESERVE_SHARE_MAX } from './disk-plan.ts'
 import { syncDirectory } from './durable-files.ts'
+import { measureVolume } from './volume.ts'
 
 const RESERVE_FILE = 'reserve'
 /** Room for a manifest and the state files. The reserve also grows in steps of this size. */
@@ -27,8 +28,8 @@ const BLOCK_BYTES = 512
 export async function releaseReserveIfDiskFull(data: string): Promise<void> {
   const file = path.join(data, RESERVE_FILE)
   try {
-    const [{ size }, { bavail, bsize }] = [await stat(file), await statfs(data)]
-    if (bavail * bsize >= size) return
+    const [{ size }, { freeBytes }] = [await stat(file), await measureVolume(data)]
+    if (freeBytes >= size) return
     await truncate(file, 0)
     await truncate(file, size)
   } catch {}
@@ -63,6 +64,12 @@ export class DiskReserve {
     return this.waitForPendingWrite()
   }
 
+  /** What the file has on the disk. It is 0 while the reserve is released. */
+  async allocatedBytes(): Promise<number> {
+    const found = await stat(path.join(this.#data, RESERVE_FILE)).catch(() => undefined)
+    return (found?.blocks ?? 0) * BLOCK_BYTES
+  }
+
   /** Runs a task that opens stores one after another. On a full disk it gets the space of the reserve. */
   async lend(task: () => Promise<void>): Promise<void> {
     this.#isLent = true
@@ -82,13 +89,13 @@ export class DiskReserve {
   }
 
   async #grow(bytes: number): Promise<void> {
-    const { blocks, bsize } = await statfs(this.#data)
+    const { totalBytes } = await measureVolume(this.#data)
     const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW
     const file = await open(path.join(this.#data, RESERVE_FILE), flags, 0o600)
     try {
       const takenBytes = await allocate(
         file,
-        Math.min(bytes, Math.max(RESERVE_SHARE_MAX * blocks * bsize, STEP_BYTES)),
+        Math.min(bytes, Math.max(RESERVE_SHARE_MAX * totalBytes, STEP_BYTES)),
       )
       this.takenBytes += takenBytes
       await file.sync()

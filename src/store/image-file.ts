@@ -4,11 +4,12 @@
  *
  * It is a cache (`core/map/records/snapshot-file.ts`), so it is never synced. Its reader must notice blocks that are missing at the end.
  */
-import { open, rename, rm, statfs } from 'node:fs/promises'
+import { open, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { FREE_IMAGES_MIN } from './disk-plan.ts'
 import { errorCodeOf } from './durable-files.ts'
+import { measureVolume } from './volume.ts'
 
 const IMAGE_FILE = 'image'
 /** Older releases remove a file of such a name, too (`sweepTemporaryFiles`). */
@@ -40,8 +41,8 @@ export async function writeSnapshotFile(
       for (const block of blocks) {
         if (performance.now() >= deadline) throw new Error('the time for the stop is over')
         // Asked each time, because other maps write their images meanwhile.
-        const { bavail, bsize } = await statfs(directory)
-        if (bavail * bsize < needed) throw new Error('the disk has too little room')
+        const { freeBytes } = await measureVolume(directory)
+        if (freeBytes < needed) throw new Error('the disk has too little room')
         needed -= block.length
         header.writeUInt32BE(block.length, 0)
         header.writeUInt32BE(crc32(block), 4)

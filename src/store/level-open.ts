@@ -1,6 +1,7 @@
 /** LevelDB with the options of the durable store (`level-store.ts`). */
 import { ClassicLevel } from 'classic-level'
-import { measureVolume, MEMTABLE_BYTES_MAX, tableBytesOn } from './disk-plan.ts'
+import { MEMTABLE_BYTES_MAX, tableBytesOn } from './disk-plan.ts'
+import { measureVolume } from './volume.ts'
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>
 

@@ -67,9 +67,22 @@ export async function waitForCompactions(level: Level, check: () => Promise<void
   }
 }
 
-async function readTables(directory: string): Promise<Map<number, Table>> {
-  const name = (await readFile(path.join(directory, 'CURRENT'), 'utf8')).trimEnd()
-  return parseManifest(await readFile(path.join(directory, name)))
+async function manifestPath(directory: string): Promise<string> {
+  return path.join(directory, (await readFile(path.join(directory, 'CURRENT'), 'utf8')).trimEnd())
+}
+
+export async function readTables(directory: string): Promise<Map<number, Table>> {
+  return parseManifest(await readFile(await manifestPath(directory)))
+}
+
+export async function metadataBytes(directory: string): Promise<number> {
+  const log = await stat(path.join(directory, 'LOG')).catch(() => undefined)
+  return (log?.size ?? 0) + (await stat(await manifestPath(directory))).size
+}
+
+/** An opening renames LevelDB's diagnostic log, which nothing reads. */
+export async function removePreviousLog(directory: string): Promise<void> {
+  await unlink(path.join(directory, 'LOG.old')).catch(() => undefined)
 }
 
 export interface SweepStep {

@@ -46,7 +46,6 @@ import { readdir, stat } from 'node:fs/promises'
 import path from 'node:path'
 import type { ChainedBatch } from 'classic-level'
 import { HearsayError } from '../errors.ts'
-import { measureVolume } from './disk-plan.ts'
 import { errorCodeOf, makeDirectory, syncDirectory } from './durable-files.ts'
 import {
   storeClosedError,
@@ -81,7 +80,9 @@ import {
   BEHIND_RECORDS,
   isCompactionDue,
   listedTableSizes,
+  metadataBytes,
   removeOrphanTables,
+  removePreviousLog,
   sweepSteps,
   tableBytes,
   topLevelBytes,
@@ -91,6 +92,7 @@ import { scanFilesForDamage } from './plain-read.ts'
 import { UNSHARED } from './store-budget.ts'
 import type { StoreResourceShare } from './store-budget.ts'
 import type { KeyRange, LoadOptions, Store, StoreBatch, StoreRecord, StoreSpace } from './store.ts'
+import { measureVolume } from './volume.ts'
 
 interface Prepared {
   batch: ChainedBatch<Level, Uint8Array, Uint8Array>
@@ -155,6 +157,7 @@ async function open(directory: string, share: StoreResourceShare): Promise<Store
       share.io(() => openAndDetectLostCommits(directory, share.writeBufferBytes)),
     )
     opened.damage.push(...damage)
+    if (opened.damage.length === 0) await removePreviousLog(directory)
     const store = new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
     await store.awaitCompactionThatMayNotFit()
     return store
@@ -208,6 +211,9 @@ class LevelStore implements Store, StoreSpace {
   /** The iterators of the loads in progress. */
   readonly #readers = new Set<{ close(): Promise<void> }>()
   #interruptions = 0
+  #inspections = 0
+  /** Set while `reopen` has LevelDB closed. It never rejects. */
+  #reopening: Promise<void> | undefined
   #failure: HearsayError | undefined
   /** When the directory had last changed before its names were synced. Undefined if there may be a later change. */
   #syncedDirectoryMtime: number | undefined
@@ -232,6 +238,7 @@ class LevelStore implements Store, StoreSpace {
     onDamage: (what: string) => void,
     { isExclusive = false, ...range }: LoadOptions = {},
   ): AsyncIterable<StoreRecord[]> {
+    while (this.#reopening !== undefined) await this.#reopening
     this.#assertOpen()
     for (const what of this.#damage) onDamage(what)
     // Opening a damaged store again may begin a compaction that aborts the process.
@@ -329,7 +336,8 @@ class LevelStore implements Store, StoreSpace {
   /** Compacts a range without records: LevelDB begins every compaction by flushing its memtable. */
   readonly #flush = (): Promise<void> => this.#compact(BEHIND_RECORDS, BEHIND_RECORDS)
 
-  #compact(from: Uint8Array, to: Uint8Array): Promise<void> {
+  async #compact(from: Uint8Array, to: Uint8Array): Promise<void> {
+    while (this.#reopening !== undefined) await this.#reopening
     this.unflushedBytes = 0
     return this.#level.compactRange(from, to)
   }
@@ -343,6 +351,21 @@ class LevelStore implements Store, StoreSpace {
     const bytes = await tableBytes(this.#level)
     // The memtables have what the logs have.
     return bytes + Number(this.#level.getProperty('leveldb.approximate-memory-usage'))
+  }
+
+  metadataBytes(): Promise<number> {
+    return metadataBytes(this.#directory)
+  }
+
+  async reopen(): Promise<void> {
+    // With an empty log, the opening writes only a manifest.
+    await this.flush()
+    await this.#inTurn(async () => {
+      if (this.isBeingRead || this.#inspections > 0) return
+      const reopening = this.#closeAndOpen((open) => open())
+      this.#reopening = reopening.catch(() => undefined).then(() => (this.#reopening = undefined))
+      await reopening
+    })
   }
 
   topLevelBytes(): number {
@@ -421,29 +444,39 @@ class LevelStore implements Store, StoreSpace {
 
   async *inspect(reportDamage: (what: string) => void): AsyncIterable<number> {
     this.#assertOpen()
-    await this.#share.io(this.#flush)
     const report = (what: string): void => {
       this.isDamaged = true
       reportDamage(what)
     }
-    yield* scanFilesForDamage(this.#directory, {
-      unreadable: report,
-      damaged: (name, fault) => report(`${name}: ${fault}`),
-    })
+    this.#inspections++
+    try {
+      await this.#share.io(this.#flush)
+      yield* scanFilesForDamage(this.#directory, {
+        unreadable: report,
+        damaged: (name, fault) => report(`${name}: ${fault}`),
+      })
+    } finally {
+      this.#inspections--
+    }
   }
 
   /**
    * LevelDB keeps tables mapped after reading them, until it is closed. With a large map that is a third of the memory, for
-   * data that is never read again. So the store is closed and opened again. Its lock is free for a moment, so changes by
-   * another process must be noticed.
+   * data that is never read again. So the store is closed and opened again.
    */
   async releaseMemory(): Promise<void> {
     this.#assertOpen()
     // A compaction that has failed for lack of space would begin again.
     if (isDiskFullError(this.#failure) || (await this.sizeBytes()) < RELEASE_BYTES_MIN) return
+    await this.#closeAndOpen((open) => this.#share.io(open))
+    await this.awaitCompactionThatMayNotFit()
+  }
+
+  /** The lock is free for a moment, so changes by another process must be noticed. */
+  async #closeAndOpen(queue: (open: () => Promise<void>) => Promise<void>): Promise<void> {
     try {
       await this.#level.close()
-      await this.#share.io(() => this.#level.open())
+      await queue(() => this.#level.open())
     } catch (error) {
       throw openFailedError(this.#directory, error)
     }
@@ -454,7 +487,7 @@ class LevelStore implements Store, StoreSpace {
         'another process, which has changed it in the meantime',
       )
     }
-    await this.awaitCompactionThatMayNotFit()
+    await removePreviousLog(this.#directory)
   }
 
   /** Always synced: see the beginning of this file. */

@@ -12,7 +12,12 @@ import { errorCodeOf, makeDirectory, sweepTemporaryFiles } from './durable-files
 import { queueIo } from './io-threads.ts'
 import { StateFile } from './state-file.ts'
 import type { StoreResourceShare } from './store-budget.ts'
-import { NEW_STORE_DIRECTORY, OpenStoreDirectory, openStoreIn } from './store-directory.ts'
+import {
+  NEW_STORE_DIRECTORY,
+  OpenStoreDirectory,
+  openStoreIfReadOnly,
+  openStoreIn,
+} from './store-directory.ts'
 import type { StoreDirectory } from './store-directory.ts'
 import { readEpoch } from './epoch.ts'
 
@@ -45,9 +50,13 @@ export async function openMapDirectory(
 ): Promise<StoreDirectory> {
   const isNew = await makeDirectory(at, DIRECTORY_MODE)
   const open = () => openStoreIn(at, takeShare)
-  if (!isNew) await sweepTemporaryFiles(at)
+  const readOnly = await openStoreIfReadOnly(at)
+  if (!isNew && readOnly === undefined) await sweepTemporaryFiles(at)
   const epoch = await readEpoch(at, queueIo)
-  const directory = new OpenStoreDirectory({ path: at, epoch, store: await open() }, open)
+  const directory = new OpenStoreDirectory(
+    { path: at, epoch, store: readOnly ?? (await open()) },
+    open,
+  )
   // After the opening, which finishes a replacement that was complete.
   await rm(path.join(at, NEW_STORE_DIRECTORY), { recursive: true, force: true }).catch(() => {})
   return directory

@@ -2,12 +2,14 @@
 import { existsSync } from 'node:fs'
 import { readdir, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
-import { measureVolume, MEMTABLE_BYTES_MAX, planDisk } from './disk-plan.ts'
+import { MEMTABLE_BYTES_MAX, planDisk } from './disk-plan.ts'
 import { syncDirectory, writeFileAtomic } from './durable-files.ts'
 import type { Epoch } from './epoch.ts'
 import { openLevelStore } from './level-store.ts'
 import type { StoreResourceShare } from './store-budget.ts'
+import { isOnReadOnlyDisk, openReadOnlyStore } from './store-copy.ts'
 import type { Store, StoreBatch } from './store.ts'
+import { measureVolume } from './volume.ts'
 
 export const STORE_DIRECTORY = 'store'
 export const NEW_STORE_DIRECTORY = 'store.new'
@@ -58,6 +60,12 @@ export async function openStoreIn(
 ): Promise<Store> {
   await finishStoreReplacement(at)
   return openLevelStore(path.join(at, STORE_DIRECTORY), takeShare?.())
+}
+
+/** For a start: if the directory has a store that cannot be written, opens it for reading. */
+export async function openStoreIfReadOnly(at: string): Promise<Store | undefined> {
+  const directory = path.join(at, STORE_DIRECTORY)
+  return (await isOnReadOnlyDisk(directory)) ? openReadOnlyStore(directory) : undefined
 }
 
 /**
@@ -115,7 +123,7 @@ export class OpenStoreDirectory implements StoreDirectory {
 
   async setAwaitsFirstCommit(awaitsFirstCommit: boolean): Promise<void> {
     if (awaitsFirstCommit) return writeFirstStartMarker(this.path)
-    if (!this.isNew) return
+    if (!this.isNew || this.#store.readOnlyReason !== undefined) return
     await rm(path.join(this.path, FIRST_START_FILE))
     await syncDirectory(this.path)
   }

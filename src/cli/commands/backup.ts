@@ -27,10 +27,11 @@ export function backupCommand(): Command {
     .addHelpText(
       'after',
       `
-The backup is a point-in-time snapshot. It is checked while it is written: a
-damaged store gives no backup. "hearsay help restore" says how to use it. It
-contains every value: keep it as safe as the data directory. With
---with-identity or --with-secrets run this as the daemon's user.
+The backup is a point-in-time snapshot. It is checked while it is written. If
+the store is damaged or has failed, the backup is made from memory, and writes
+wait for it. "hearsay help restore" says how to use it. It contains every value:
+keep it as safe as the data directory. With --with-identity or --with-secrets
+run this as the daemon's user.
 
 It has every map of the daemon, each as of its own moment, or the one that --map
 names. If one of them cannot be read, there is no backup. The copy of a map that
@@ -57,10 +58,28 @@ async function runBackup(dir: string, options: Options): Promise<void> {
     const found = await [...clients.values()][0]!.status()
     if (clients.size === 1) warnIfNotFullySynced(found.completeness)
     const files = await collectFiles(client, found, options)
-    const snapshots = Array.from(clients, ([name, one]) =>
-      streamSnapshot(one, clients.size === 1 ? undefined : name),
-    )
-    return [found, await writeBackup(dir, snapshots, files)] as const
+    // A daemon backs a map up from memory once it knows that its store is unusable, so each map may fail once.
+    const failed = new Set<string>()
+    for (;;) {
+      let unreadable: string | undefined
+      const snapshots = Array.from(clients, async function* ([name, one]) {
+        try {
+          yield* streamSnapshot(one, clients.size === 1 ? undefined : name)
+        } catch (error) {
+          if (isStoreError(error)) unreadable = name
+          throw error
+        }
+      })
+      try {
+        return [found, await writeBackup(dir, snapshots, files)] as const
+      } catch (error) {
+        if (unreadable === undefined || failed.has(unreadable)) throw error
+        failed.add(unreadable)
+        printToStderr(
+          `the store of the map ${unreadable} could not be read, so the backup begins again. Run "hearsay verify" afterwards`,
+        )
+      }
+    }
   })
   const namesOf = (is: (map: BackupManifest) => boolean): string =>
     formatTruncatedList(maps.filter(is).map(mapNameOf))
@@ -85,6 +104,10 @@ async function runBackup(dir: string, options: Options): Promise<void> {
   )
   if (status.roster?.isAdmin === true)
     printToStderr('nor does it have admin.key: keep a copy of that too, or give --with-secrets')
+}
+
+function isStoreError(error: unknown): boolean {
+  return error instanceof HearsayError && ['STORE_DAMAGED', 'STORE_FAILED'].includes(error.code)
 }
 
 /** Asks for the snapshot only when it is read. `name`: of a map that is one of several. */

@@ -29,10 +29,12 @@ export const store: Check = {
 /** Reported until the loss is repaired, and after that for a while, because the damage had a cause. */
 export const damage: Check = {
   name: 'damage',
-  problem: byRule('store-damaged', ({ loss }, { dataDir }, now) => {
+  problem: byRule('store-damaged', ({ loss }, { dataDir, store: { failing } }, now) => {
     if (loss === undefined) return undefined
     const items = loss.items ?? 0
     const lost = items === 0 ? 'Records' : formatCount(items, 'value')
+    if (failing !== undefined && !loss.madeUp)
+      return `${lost} of the store were damaged when it was read, ${formatInstant(loss.at, now)}. Peers can send them back once the store takes writes; until then, missing keys are not deleted. Check the disk.`
     const state = loss.madeUp
       ? 'No connected peer has more to send back.'
       : 'Peers are sending back what they have; until then, missing keys are not deleted.'
@@ -82,8 +84,10 @@ const DELETES_BYTES_MIN = 1024 * 1024
 
 export const space: Check = {
   name: 'disk space',
-  problem({ store: { freeBytes, sizeBytes, roomBytes, failing }, memory, dataDir }) {
+  problem({ store: { freeBytes, freeInodes, sizeBytes, roomBytes, failing }, memory, dataDir }) {
     if (memory.boundBy === 'disk' || roomBytes === 0) {
+      if (freeInodes !== undefined && freeBytes >= DELETES_BYTES_MIN)
+        return `The disk of ${dataDir} is nearly full: it has only ${formatCount(freeInodes, 'free inode')}. Writes that make a map larger are refused, or will be soon, and new values of peers are skipped. Delete other files (df -i), or keys.`
       if (failing !== undefined || freeBytes < DELETES_BYTES_MIN)
         return `Only ${formatByteSize(freeBytes)} are free for ${dataDir}, so that deletes can fail too. Delete other data (df -h), or use a larger disk.`
       return (

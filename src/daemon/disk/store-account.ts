@@ -37,8 +37,10 @@ export function liveBytesOf({ bytes, size }: { bytes: number; size: number }): n
 export class StoreAccount {
   /** The tables and the log, by the latest measurement. */
   settledBytes = 0
-  /** All files, also those of a compaction in progress and those that a reader keeps. */
+  /** All tables and logs, also those of a compaction in progress and those that a reader keeps. */
   fileBytes = 0
+  /** LevelDB's `LOG` and `MANIFEST`. No sweep frees them, so they are not part of the usable space. */
+  metadataBytes = 0
   #liveBytes: number
   /** The most that `#liveBytes` has been since the latest sweep. */
   #peakLiveBytes: number

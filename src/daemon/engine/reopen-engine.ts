@@ -53,7 +53,11 @@ export async function reopenEngine(
     data.withDataFormatRecorded(storeFormatOf(meta), () => data.store.commit(batch, { sync: true }))
   const damage = loader.check()
   const isIntact = damage.length === 0 && map !== undefined
-  if (isIntact && failed.puts.every((record) => isStored(record, stored))) {
+  if (
+    isIntact &&
+    failed.puts.length > 0 &&
+    failed.puts.every((record) => isStored(record, stored))
+  ) {
     await commit(await buildBatchToUndoCommit(stored, memory, options))
   } else if (isIntact && unsynced.length > 0) {
     await commit(mergeBatches(unsynced))

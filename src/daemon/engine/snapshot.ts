@@ -32,7 +32,7 @@ export type Origin = Pick<
 
 /** Records in ascending order of their keys, and the manifest last. Throws STORE_DAMAGED instead of the manifest. */
 export async function* streamSnapshot(
-  store: Store,
+  store: Pick<Store, 'load'>,
   hash: Hash,
   origin: Origin,
 ): AsyncGenerator<SnapshotPart> {
@@ -73,6 +73,6 @@ export async function* streamSnapshot(
 function corruptStoreError(damage: readonly string[]): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
-    `the store is damaged (${damage.slice(0, 3).join('; ')}) so it cannot be backed up: run "hearsay verify", which writes it again from memory, and then make the backup`,
+    `the store is damaged (${damage.slice(0, 3).join('; ')}) so it cannot be backed up. Repeat the backup, which then reads from memory, and run "hearsay verify", which writes the store again`,
   )
 }

@@ -1,8 +1,9 @@
 /** What a daemon measures about itself besides the map: stalls, lasting differences, memory, the disk. */
-import { statfs } from 'node:fs/promises'
 import { getHeapStatistics } from 'node:v8'
 import type { PeerStatus, Status } from '../../api/daemon.ts'
+import { freeBytesForStores } from '../../store/disk-plan.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
+import { measureVolume } from '../../store/volume.ts'
 import type { EventLoopMonitor } from './event-loop-monitor.ts'
 import { PeerMonitor } from './peer-monitor.ts'
 import type { PeerStateDurations } from './peer-monitor.ts'
@@ -10,7 +11,7 @@ import type { PeerStateDurations } from './peer-monitor.ts'
 /** How long a status waits for the sizes on the disk. */
 const SIZES_TIMEOUT_MS = 1_000
 
-type DiskSizes = Pick<Status['store'], 'sizeBytes' | 'freeBytes'>
+type DiskSizes = Pick<Status['store'], 'sizeBytes' | 'freeBytes' | 'freeInodes'>
 
 export interface HealthSources {
   /** Shared by all maps of the daemon. */
@@ -23,7 +24,7 @@ export class HealthMonitor {
   readonly #sources: HealthSources
   readonly #loop: EventLoopMonitor
   readonly #peers = new PeerMonitor()
-  #disk = { sizeBytes: 0, freeBytes: 0 }
+  #disk: DiskSizes = { sizeBytes: 0, freeBytes: 0 }
   #reading: Promise<void> | undefined
 
   constructor(sources: HealthSources) {
@@ -71,7 +72,7 @@ export class HealthMonitor {
 
   async #readDiskSizes({ store, path }: Pick<StoreDirectory, 'store' | 'path'>): Promise<void> {
     try {
-      this.#disk = { sizeBytes: await store.sizeBytes(), freeBytes: await freeBytes(path) }
+      this.#disk = { sizeBytes: await store.sizeBytes(), ...(await freeSpace(path)) }
     } catch {}
   }
 
@@ -98,8 +99,10 @@ export class HealthMonitor {
   }
 }
 
-/** Bytes that a normal process may still use on the file system of `dir`. */
-export async function freeBytes(dir: string): Promise<number> {
-  const { bavail, bsize } = await statfs(dir)
-  return bavail * bsize
+/** What this process may still write to the file system of `dir`. Inodes are named only if they are the tighter limit. */
+export async function freeSpace(dir: string): Promise<Omit<DiskSizes, 'sizeBytes'>> {
+  const volume = await measureVolume(dir)
+  const { freeBytes, freeInodes } = volume
+  if (freeBytes === Infinity) return { freeBytes: 0 }
+  return { freeBytes, ...(freeBytesForStores(volume) < freeBytes && { freeInodes }) }
 }

@@ -4,7 +4,7 @@ import files from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock } from 'node:test'
 import { storeProblem } from '../../../src/api/map-health.ts'
-import { freeBytes, HealthMonitor } from '../../../src/daemon/health/health-monitor.ts'
+import { freeSpace, HealthMonitor } from '../../../src/daemon/health/health-monitor.ts'
 import { PeerMonitor } from '../../../src/daemon/health/peer-monitor.ts'
 import type { PeerStatus } from '../../../src/api/daemon.ts'
 import { peer } from '../../harness/status-fixture.ts'
@@ -233,6 +233,6 @@ describe('the health check of the store', () => {
   })
 
   it('reads the free space of a disk', async () => {
-    assert.ok((await freeBytes('.')) > 0)
+    assert.ok((await freeSpace('.')).freeBytes > 0)
   })
 })

@@ -43,7 +43,15 @@ describe('the value file', () => {
       ...fs,
       openSync: (...args) => (fd = fs.openSync(...args)),
       ...faults,
-      statfsSync: () => ({ ...disk, bsize: MiB }),
+      statfsSync: () => ({
+        ...disk,
+        blocks: 2 ** 20,
+        bfree: disk.bavail,
+        bsize: MiB,
+        frsize: MiB,
+        files: 0,
+        ffree: 0,
+      }),
     })
   }
 

@@ -1,0 +1,297 @@
+/**
+ * Decides how the stores of a daemon use its disk. It has no I/O, clock or timer: `disk-budget.ts`
+ * gives it measurements and commits, and carries out what it decides.
+ *
+ * Maps stop growing while there is room to delete, to compact and to start (D1 disk-bound). Commits
+ * wait while garbage is in that room (D2 stall), and stores give back what was deleted
+ * (D3 space-returns). A *sweep* is a manual compaction of a whole store.
+ *
+ * Rules: docs/internals/store.md#the-disk
+ */
+import { invariant } from '../../core/base/invariant.ts'
+import type { DiskLimits } from '../../core/map/memory-limiter.ts'
+import {
+  freeBytesForStores,
+  MEMTABLE_BYTES_MAX,
+  planDisk,
+  tableBytesOn,
+  UNLIMITED_VOLUME,
+} from '../../store/disk-plan.ts'
+import type { DiskPlan, Volume } from '../../store/disk-plan.ts'
+import type { StoreSpace } from '../../store/store.ts'
+import type { StoreAccount } from './store-account.ts'
+import { UsableSpace } from './usable-space.ts'
+
+const KiB = 1024
+const MiB = 1024 * KiB
+/** What each writer may take of the room for garbage, or must leave beyond it. `default` stays writable longest (N4 map-isolation). */
+const MARGINS = {
+  default: { writes: 0, peers: 1 / 4 },
+  named: { writes: -1 / 4, peers: -1 / 8 },
+  /** TTL changes and tombstones of any map lead to free space. */
+  exempt: { writes: 3 / 8, peers: 1 / 2 },
+}
+/** With less free space, not even a small commit fits. */
+const EXHAUSTED_BYTES = 64 * KiB
+const SWEEP_RETRY_MS = 30_000
+/** A sweep that did not fit is tried again when the map has shrunk to this share. */
+const RETRY_SHARE = 7 / 8
+/** The metadata of all stores may take this share of the room for garbage, and at most these bytes. */
+const METADATA = { share: 1 / 8, bytesMax: 32 * MiB }
+/** Reopening does not shrink metadata below this, because the manifest lists every table. */
+const FRESH_METADATA = { bytes: 16 * KiB, share: 1 / 256 }
+
+/** What the policy knows of one store. */
+export interface StoreState {
+  readonly isNamed: boolean
+  readonly account: StoreAccount
+  /** Undefined while the store is closed, or has failed. */
+  space():
+    Pick<StoreSpace, 'topLevelBytes' | 'isBeingRead' | 'isDamaged' | 'unflushedBytes'> | undefined
+  /** The monotonic time and the live data of the latest sweep, if that has failed. */
+  failedSweep?: { at: number; liveBytes: number } | undefined
+}
+
+export interface Measurement {
+  /** The volume before and after the stores were measured. A compaction may have changed it in between. */
+  before: Volume
+  after: Volume
+  /** What the reserve has taken since the start. */
+  reserveTakenBytes: number
+  /** The daemon's files beside the stores: the reserve and the value file. */
+  otherOwnBytes: number
+}
+
+export class DiskPolicy<S extends StoreState = StoreState> {
+  readonly stores = new Set<S>()
+  readonly usableSpace = new UsableSpace()
+  #plan = planDisk(UNLIMITED_VOLUME, Infinity)
+  #volume = UNLIMITED_VOLUME
+  /** By how much the live data may grow. Negative beyond the bound. */
+  #roomBytes = Infinity
+  /**
+   * What the stores may keep: all that the plan allows, or the least that they have had since they are beyond that.
+   * They are swollen if overwrites that compress worse have taken them well above it.
+   */
+  #keptBytesMax = Infinity
+  #isSwollen = false
+
+  get plan(): DiskPlan {
+    return this.#plan
+  }
+
+  /** Call it after the accounts have their new sizes. */
+  onMeasured({ before, after, reserveTakenBytes, otherOwnBytes }: Measurement, now: number): void {
+    this.#volume = after
+    const fileBytes = this.#sum((account) => account.fileBytes)
+    // What the reserve has taken is gone for good, so it must not pass for a dip.
+    const measuredBytes =
+      Math.min(freeBytesForStores(before), this.#freeBytes) + reserveTakenBytes + fileBytes
+    const steadyBytes = this.usableSpace.update(measuredBytes, this.#plan.workingBytes / 2, now)
+    const usableBytes = Math.max(0, steadyBytes - reserveTakenBytes)
+    const ownBytes = fileBytes + otherOwnBytes + this.#sum((account) => account.metadataBytes)
+    const foreignBytes = Math.max(0, Math.min(before.usedBytes, after.usedBytes) - ownBytes)
+    const plan = planDisk(after, usableBytes, foreignBytes)
+    const allowedBytes = usableBytes - plan.workingBytes - plan.neighbourBytes - plan.garbageBytes
+    const keptBytes = this.#sum((account) => account.settledBytes - account.garbageBytesMin)
+    invariant(keptBytes >= 0, 'D1 disk-bound', 'a store has more garbage than bytes')
+    invariant(!Number.isNaN(allowedBytes), 'D1 disk-bound', 'the bound is not a number')
+    this.#plan = plan
+    this.#roomBytes = allowedBytes - keptBytes
+    this.#keptBytesMax = Math.max(allowedBytes, Math.min(this.#keptBytesMax, keptBytes))
+    this.#isSwollen &&= this.#isFarAboveRoom(keptBytes)
+  }
+
+  /** The sizes to which a map of `mapBytes` may grow, and the size at which the disk must be measured again. */
+  limitsOf({ isNamed }: S, mapBytes: number): { limits: DiskLimits; measureAtBytes: number } {
+    const { garbageBytes } = this.#plan
+    const margins = isNamed ? MARGINS.named : MARGINS.default
+    // A disk that takes no delete either has failed. The next commit reports that, to health checks and peers too.
+    const isExhausted = this.#volume.freeBytes < EXHAUSTED_BYTES
+    const room = isExhausted ? Infinity : this.#roomBytes
+    // A write is in the log and in a table at once, so it gets half of a large room.
+    const granted = Math.min(room, (room + garbageBytes) / 2)
+    const sizeAt = (growth: number, margin: number): number =>
+      mapBytes + Math.max(0, Math.floor(growth + margin * garbageBytes))
+    const [writes, peers] = [sizeAt(granted, margins.writes), sizeAt(granted, margins.peers)]
+    const exempt = {
+      writes: sizeAt(granted, MARGINS.exempt.writes),
+      peers: sizeAt(granted, MARGINS.exempt.peers),
+    }
+    invariant(
+      mapBytes <= writes && writes <= peers && peers <= exempt.writes,
+      'D1 disk-bound',
+      'the limits of a map are out of order',
+    )
+    const limits = {
+      writes,
+      peers,
+      exempt,
+      forecast: sizeAt(room, margins.writes),
+      commitBytes: Math.max(MiB, garbageBytes / 2, (this.spareBytes + garbageBytes) / 4),
+      isSwollen: this.#isSwollen && !isExhausted,
+    }
+    return { limits, measureAtBytes: sizeAt(granted / 4, 0) }
+  }
+
+  /** By how much all stores together may grow, until the first map refuses to. */
+  get roomOfFirstMapToFill(): number {
+    const hasNamed = [...this.stores].some(({ isNamed }) => isNamed)
+    const { writes } = hasNamed ? MARGINS.named : MARGINS.default
+    return Math.max(0, Math.floor(this.#roomBytes + writes * this.#plan.garbageBytes))
+  }
+
+  /** The free space beyond what the plan keeps free. Garbage takes from it. */
+  get spareBytes(): number {
+    const { workingBytes, neighbourBytes, garbageBytes } = this.#plan
+    return this.#freeBytes - workingBytes - neighbourBytes - garbageBytes
+  }
+
+  /** What commits may write before the disk is measured again. */
+  get creditBytes(): number {
+    return Math.max(this.spareBytes, this.#plan.memtableBytes) / 4
+  }
+
+  /** Whether so much is free that the files of a running compaction decide nothing. */
+  isAmple(volume: Volume): boolean {
+    return freeBytesForStores(volume) > 4 * (this.#plan.workingBytes + this.#plan.garbageBytes)
+  }
+
+  /** Whether the next compaction might not fit after this write. */
+  lacksRoom(store: S, bytes: number): boolean {
+    const { compactionBytes, memtableBytes, neighbourBytes } = this.#plan
+    const storeBytes = this.#sum((account) => account.settledBytes)
+    const left = this.#freeBytes - neighbourBytes - 2 * (memtableBytes + bytes)
+    if (left >= storeBytes) return false
+    const topBytes = store.space()?.topLevelBytes() ?? 0
+    return left < Math.min(storeBytes, Math.max(compactionBytes, topBytes + memtableBytes + bytes))
+  }
+
+  /** A store cannot be opened while its log does not fit into a table, and the reserve covers only usual logs. */
+  refusesCommit(bytes: number): boolean {
+    return bytes > this.#plan.memtableBytes && this.#volume.freeBytes < 2 * bytes
+  }
+
+  /** A reader keeps every table that compactions replace, and several may follow each other between two measurements. */
+  mustInterruptReaders(store: S, writtenBesideReader: number): boolean {
+    const { compactionBytes, memtableBytes, workingBytes, neighbourBytes } = this.#plan
+    if (store.space()?.isBeingRead !== true || writtenBesideReader < memtableBytes) return false
+    const atRisk = Math.min(store.account.settledBytes, 2 * compactionBytes)
+    return this.#freeBytes < workingBytes + neighbourBytes + atRisk
+  }
+
+  /** LevelDB fixes the size of a memtable when it opens a store, so the daemon flushes a smaller one itself. */
+  isFlushDue(store: S, committedBytes: number): boolean {
+    const { memtableBytes } = this.#plan
+    if (memtableBytes === MEMTABLE_BYTES_MAX) return false
+    const unflushedBytes = store.space()?.unflushedBytes ?? 0
+    if (unflushedBytes <= memtableBytes) return false
+    // A start must be able to turn the log into a table.
+    const mayWait = this.#freeBytes > unflushedBytes + 2 * (memtableBytes + committedBytes)
+    return !(mayWait && this.#hasUncompactableTables(store))
+  }
+
+  /** LevelDB's `LOG` and `MANIFEST` grow with every compaction, and shrink only when the store is opened (D5 bounded-metadata). */
+  isReopenDue(store: S): boolean {
+    const { metadataBytes, settledBytes } = store.account
+    if (metadataBytes < FRESH_METADATA.bytes + FRESH_METADATA.share * settledBytes) return false
+    const bytesMax = Math.min(METADATA.share * this.#plan.garbageBytes, METADATA.bytesMax)
+    if (this.#sum((account) => account.metadataBytes) < bytesMax) return false
+    const space = store.space()
+    if (space === undefined || space.isBeingRead || space.isDamaged) return false
+    const neededBytes = space.unflushedBytes + metadataBytes
+    return this.#freeBytes > neededBytes && !this.#hasUncompactableTables(store)
+  }
+
+  get liveBytes(): number {
+    return this.#sum((account) => account.liveBytes)
+  }
+
+  /** A value on disk is there twice, so that the target then leaves little room for garbage (D3 space-returns). */
+  isAboveTarget(valueFileBytes: number): boolean {
+    return this.#sum((account) => account.settledBytes) + valueFileBytes > 2 * this.liveBytes
+  }
+
+  /**
+   * The store with the most garbage, of those that should be swept now.
+   * @param isStalled a commit waits for room
+   */
+  chooseSweep(isStalled: boolean, valueFileBytes: number, now: number): S | undefined {
+    const { garbageBytes, memtableBytes } = this.#plan
+    const isTight = isStalled || this.spareBytes < garbageBytes / 4
+    const hasMuch = isStalled
+      ? this.#sum((account) => account.garbageBytesMax) >= garbageBytes / 4
+      : this.#sum((account) => account.likelyGarbageBytes) >= garbageBytes / 2
+    const isAboveTarget = this.isAboveTarget(valueFileBytes)
+    let chosen: S | undefined
+    for (const store of this.stores) {
+      const { account, failedSweep } = store
+      const isNeeded =
+        isTight &&
+        (hasMuch || account.isQuiet(now)) &&
+        account.garbageBytesMax > Math.max(account.settledBytes / 64, memtableBytes / 16)
+      const isDue = account.isSweepDue(now, isAboveTarget)
+      const hasShrunk = account.liveBytes < RETRY_SHARE * (failedSweep?.liveBytes ?? Infinity)
+      const mayFail = isStalled || (isDue && hasShrunk)
+      if (!(isDue || isNeeded) || !this.#canSweep(store, now, mayFail)) continue
+      if (account.garbageBytesMax > (chosen?.account.garbageBytesMax ?? 0)) chosen = store
+    }
+    return chosen
+  }
+
+  onSwept(store: S): void {
+    store.account.onSwept()
+    store.failedSweep = undefined
+    // Only a sweep tells garbage from values that compress worse.
+    const keptBytesMin = this.#sum((account) => account.settledBytes - account.garbageBytesMax)
+    this.#isSwollen ||= this.#isFarAboveRoom(keptBytesMin)
+  }
+
+  onSweepFailed(store: S, now: number): void {
+    store.failedSweep = { at: now, liveBytes: store.account.liveBytes }
+  }
+
+  /** A compaction that runs out of space forces a reopen, so only a stalled commit or new deletes risk that. */
+  #canSweep(store: S, now: number, mayFail: boolean): boolean {
+    const { account, failedSweep } = store
+    const space = store.space()
+    if (space === undefined || space.isBeingRead || space.isDamaged) return false
+    if (failedSweep !== undefined && now < failedSweep.at + SWEEP_RETRY_MS) return false
+    if (this.#hasUncompactableTables(store)) return false
+    const needed = mayFail
+      ? tableBytesOn(this.#volume)
+      : Math.min(account.settledBytes - account.garbageBytesMin, this.#plan.compactionBytes)
+    return this.#freeBytes > space.unflushedBytes + needed
+  }
+
+  /**
+   * Whether the large tables of a release up to 0.7.0 cannot be compacted until keys are deleted. A flush
+   * can make that compaction due, and LevelDB then takes no delete either.
+   */
+  #hasUncompactableTables(store: S): boolean {
+    const space = store.space()
+    if (space === undefined) return false
+    const { settledBytes, garbageBytesMin } = store.account
+    const neededBytes = Math.min(settledBytes - garbageBytesMin, space.topLevelBytes())
+    const { compactionBytes, workingBytes } = this.#plan
+    return (
+      neededBytes > Math.max(compactionBytes, workingBytes) &&
+      neededBytes + space.unflushedBytes > this.#freeBytes
+    )
+  }
+
+  /** Peers and TTLs may take less than this margin. */
+  #isFarAboveRoom(keptBytes: number): boolean {
+    return keptBytes > this.#keptBytesMax + MARGINS.exempt.peers * this.#plan.garbageBytes
+  }
+
+  get #freeBytes(): number {
+    return freeBytesForStores(this.#volume)
+  }
+
+  #sum(of: (account: StoreAccount) => number): number {
+    let total = 0
+    for (const { account } of this.stores) total += of(account)
+    return total
+  }
+}
