@@ -32,7 +32,9 @@ export const LeafStatus = z.strictObject({
     connectedAt: wallClock,
     isCutOff: flag.describe('The member reaches none of the other members.'),
     impairment: text
-      .describe('Why the leaf looks for another member: `cut-off`, `behind` or `store-failing`.')
+      .describe(
+        'Why the leaf looks for another member: `cut-off`, `behind`, or `store-failing`, which includes a full member.',
+      )
       .exactOptional(),
   }).exactOptional(),
   failure: text.describe('Why there is no member; absent during the first dial.').exactOptional(),

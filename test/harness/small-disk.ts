@@ -1,6 +1,6 @@
 /** A file system that fills up soon. */
 import { spawnSync } from 'node:child_process'
-import { closeSync, mkdirSync, openSync, writeSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, statfsSync, writeSync } from 'node:fs'
 import path from 'node:path'
 import type { ProcessCluster } from './daemons.ts'
 
@@ -14,14 +14,14 @@ export function smallDisk(fleet: ProcessCluster, mib = DISK_MIB): Disk {
   return mount(fleet, ['-t', 'tmpfs', '-o', `size=${mib}m`, 'hearsay-test'])
 }
 
-/** Like `smallDisk`, but values can leave memory for it. It needs a loop device, and has no blocks for root. */
-export function ext4Disk(fleet: ProcessCluster, mib: number): Disk {
+/** Like `smallDisk`, but values can leave memory for it. It needs a loop device. */
+export function ext4Disk(fleet: ProcessCluster, mib: number, { rootPercent = 0 } = {}): Disk {
   const image = path.join(fleet.dir, 'disk.img')
   const reason = failureOf('/sbin/mkfs.ext4', [
     '-q',
     '-F',
     '-m',
-    '0',
+    String(rootPercent),
     '-b',
     '4096',
     image,
@@ -44,6 +44,19 @@ function mount(fleet: ProcessCluster, args: string[]): Disk {
 function failureOf(command: string, args: string[]): string | undefined {
   const { status, stderr, error } = spawnSync(command, args, { encoding: 'utf8' })
   return status === 0 ? undefined : (error?.message ?? stderr.trim())
+}
+
+/** Changes the options of a disk that a test has mounted, such as `size=64m`. */
+export function remount(dir: string, options: string): void {
+  const reason = failureOf('mount', ['-o', `remount,${options}`, dir])
+  if (reason !== undefined) throw new Error(reason)
+}
+
+/** Takes the room that is left to other users than root. */
+export function fillExceptRootBlocks(file: string): void {
+  const { bavail, bsize } = statfsSync(path.dirname(file))
+  const reason = failureOf('fallocate', ['-l', String(bavail * bsize), file])
+  if (reason !== undefined) throw new Error(reason)
 }
 
 /** Takes all the room that is left. */

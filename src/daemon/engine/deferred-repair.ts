@@ -1,7 +1,7 @@
 /**
  * A store that was damaged at the start, and that the disk had no room to write again. The daemon
- * serves the intact records from memory, and takes no write until the repair has succeeded. The
- * damaged store stays as it is, so a restart finds the same records (R8 loss-detection).
+ * serves the intact records from memory, and takes no write until the repair has succeeded
+ * (D6 readable-is-served). The damaged store stays as it is, so a restart finds the same records.
  *
  * Rules: docs/internals/store.md#the-disk
  */

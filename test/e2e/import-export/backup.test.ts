@@ -100,16 +100,15 @@ describe('backup and restore', () => {
     assert.match(ran.err, /already has a private key/)
   })
 
-  it('reject a damaged store, a directory in use and a damaged backup, without side effects', async () => {
+  it('copy a damaged store from memory, and reject a directory in use and a damaged backup, without side effects', async () => {
     const a = await fleet().start()
     for (let i = 0; i < KEYS; i++) await a.client.put(bytes(`key-${i}`), Buffer.alloc(200, i))
     await a.restart()
     const sound = await backup(a, 'sound')
     riddle(path.join(a.data, 'store'))
-    const refused = await home.hearsay('--socket', a.socket, 'backup', home.path('b'))
-    assert.equal(refused.code, 1)
-    assert.match(refused.err, /"hearsay verify".*\(STORE_DAMAGED\)/)
-    assert.equal(existsSync(home.path('b')), false)
+    const rescued = await home.hearsay('--socket', a.socket, 'backup', home.path('rescued'))
+    assert.equal(rescued.code, 0)
+    assert.match(rescued.err, /could not be read.*"hearsay verify"/s)
     assert.equal((await home.hearsay('--socket', a.socket, 'verify')).code, 1)
     const { dir } = await backup(a, 'b')
     const again = await home.hearsay('--socket', a.socket, 'backup', dir)
@@ -128,10 +127,13 @@ describe('backup and restore', () => {
     const { store, keys } = await a.client.status()
     assert.deepEqual([keys, store.loss], [KEYS, undefined])
     await a.stop()
-    await rejoin(a, sound.dir)
-    assert.ok(existsSync(path.join(a.data, 'store.replaced')))
-    await a.start()
-    assert.equal((await a.client.status()).keys, KEYS)
+    for (const from of [sound.dir, home.path('rescued')]) {
+      await rejoin(a, from)
+      assert.ok(existsSync(path.join(a.data, 'store.replaced')))
+      await a.start()
+      assert.equal((await a.client.status()).keys, KEYS)
+      await a.stop()
+    }
   })
 
   it('bring back deleted values on all daemons with --revive', async () => {

@@ -1,9 +1,11 @@
 /** `npm run campaign -- disk`: a daemon on a small ext4 volume keeps every write, starts, and gets out of a full disk. */
+import { Option } from 'commander'
 import { ProcessCluster } from '../../harness/daemons.ts'
 import { program, seedOption, wholeNumber, wholeNumbers } from '../../harness/program.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { ext4Disk } from '../../harness/small-disk.ts'
-import { runTrial } from './disk/trial.ts'
+import { runTrial, STEPS } from './disk/trial.ts'
+import type { Step } from './disk/trial.ts'
 
 const options = program(
   'npm run campaign -- disk',
@@ -18,20 +20,30 @@ const options = program(
     wholeNumbers(64),
     [64, 128, 256, 512, 1024],
   )
+  .addOption(new Option('--only <steps...>', 'take these steps, and draw none').choices(STEPS))
   .option('--program <file>', 'the hearsayd of another build')
   .parse()
-  .opts<{ seed: number; seeds: number; steps: number; mib: number[]; program?: string }>()
+  .opts<{
+    seed: number
+    seeds: number
+    steps: number
+    only?: Step[]
+    mib: number[]
+    program?: string
+  }>()
 
 for (let seed = options.seed; seed < options.seed + options.seeds; seed++) {
   const mib = new Seeded(seed, 'volume').pick(options.mib)
-  console.log(`seed ${seed}, ${mib} MiB`)
+  const rootPercent = new Seeded(seed, 'root').pick([0, 40])
+  console.log(`seed ${seed}, ${mib} MiB, ${rootPercent}% of them for root`)
   const fleet = new ProcessCluster()
   try {
-    const disk = ext4Disk(fleet, mib)
+    const disk = ext4Disk(fleet, mib, { rootPercent })
     if ('reason' in disk) throw new Error(`no ext4 volume can be mounted: ${disk.reason}`)
     await runTrial(fleet, {
       seed,
-      steps: options.steps,
+      steps: options.only ?? options.steps,
+      hasRootBlocks: rootPercent > 0,
       volume: disk.dir,
       volumeBytes: mib * 1024 * 1024,
       program: options.program,

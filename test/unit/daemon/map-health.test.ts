@@ -82,8 +82,17 @@ const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status
 describe('health monitoring', () => {
   const time = useStoppedTime()
 
-  function surveyOf(changes: Partial<Status>, reopenedAt = -Infinity): MapHealthChecker {
-    const map = { name: 'm', reopenedAt, healthSnapshot: () => ({ ...well, ...changes }) }
+  function surveyOf(
+    changes: Partial<Status>,
+    reopenedAt = -Infinity,
+    isSkippingValues = false,
+  ): MapHealthChecker {
+    const map = {
+      name: 'm',
+      reopenedAt,
+      isSkippingValues,
+      healthSnapshot: () => ({ ...well, ...changes }),
+    }
     return new MapHealthChecker({
       servedMaps: () => [map],
       failures: new Map(),
@@ -140,6 +149,23 @@ describe('health monitoring', () => {
     }
     assert.deepEqual(impairmentOf({}), ['behind', undefined])
     assert.deepEqual(impairmentOf({ role: 'writer' }), [undefined, undefined])
+  })
+
+  it('tells the writers of a map that skips values that it cannot store, and its readers that it is behind', () => {
+    const survey = surveyOf({}, -Infinity, true)
+    survey.checkMapsIfDue()
+    assert.equal(
+      survey.leafFailoverReason(['m'], () => true),
+      'store-failing',
+    )
+    assert.equal(
+      survey.leafFailoverReason(['m'], () => false),
+      'behind',
+    )
+    assert.equal(
+      survey.leafFailoverReason(['other'], () => true),
+      undefined,
+    )
   })
 
   it('steers leaf nodes to another upstream for one minute after a store failure', () => {

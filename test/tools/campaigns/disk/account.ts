@@ -98,6 +98,17 @@ export class Account {
     return compresses === true ? value.fill(0, valueBytes >> 2) : value
   }
 
+  /** Like `check`, for a daemon to which the writes are still on their way. */
+  async hasArrived(client = this.#client): Promise<boolean> {
+    try {
+      await this.check(client)
+      return true
+    } catch (error) {
+      if (error instanceof assert.AssertionError) return false
+      throw error
+    }
+  }
+
   /** Throws if an acknowledged write is lost. What it reads ends the doubt about other writes. */
   async check(client = this.#client): Promise<void> {
     const found = new Map<string, number>()

@@ -102,6 +102,20 @@ describe('tombstones of deleted counters', () => {
     })
   }
 
+  it('stay if only the disk is short', () => {
+    const world = new ExpiryFixture(2)
+    const [a, b] = world.nodes
+    for (let i = 0; i < 50; i++) world.do(a, `INCR n${i}`, `DEL n${i}`)
+    world.fleet.agree()
+    const { bytes, memory, tombstones } = a.live.replica
+    memory.setDiskLimits({ writes: bytes, peers: bytes, forecast: bytes })
+    world.do(a, `SET k ${'v'.repeat(2_000)}`)
+    world.do(b, `SET skipped ${'v'.repeat(2_000)}`)
+    world.fleet.pass(ROUNDS_MS)
+    assert.deepEqual([world.shows(a, 'k'), world.shows(a, 'skipped')], ['', ''])
+    assert.deepEqual([tombstones.items, world.logged('RESETS_FORGOTTEN')], [50, []])
+  })
+
   it('written by another daemon are evicted only when a write would otherwise be rejected', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes

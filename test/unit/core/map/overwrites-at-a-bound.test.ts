@@ -1,0 +1,63 @@
+/** A map without a byte of room takes writes that replace a value by one of the same size. */
+import assert from 'node:assert/strict'
+import type { Replica } from '../../../../src/core/map/replica.ts'
+import { ExpiryFixture } from '../expiry/world.ts'
+
+const MARGIN = 4_000
+const BOUNDS = {
+  memory({ bytes, memory }: Replica): void {
+    const writes = bytes - memory.overcountBytes - MARGIN
+    memory.set({ writes: Infinity, peers: Infinity }, { writes, peers: writes + MARGIN })
+  },
+  disk({ bytes, memory }: Replica): void {
+    const exempt = { writes: bytes + MARGIN / 2, peers: bytes + MARGIN }
+    memory.setDiskLimits({ writes: bytes, peers: bytes, forecast: bytes, exempt })
+  },
+}
+const CREATE = ['SET s 1', 'INCR n', 'HSET h f 1', 'HINCRBY h c 1', 'ZADD z 1 m']
+const UPDATE = ['SET s 2', 'INCRBY n 1000000', 'HSET h f 2', 'HINCRBY h c 1', 'ZADD z 2 m']
+
+for (const [name, bind] of Object.entries(BOUNDS)) {
+  describe(`a map at the bound of its ${name}`, () => {
+    function fullWorld(): ExpiryFixture {
+      const world = new ExpiryFixture(2)
+      world.do(world.nodes[0], `SET ballast ${'v'.repeat(4 * MARGIN)}`, ...CREATE, 'SET text 5')
+      world.do(world.nodes[1], 'INCR theirs')
+      world.fleet.agree()
+      return world
+    }
+
+    it('takes overwrites of every data type, also after a restart, and so does its peer', () => {
+      const world = fullWorld()
+      const [a, b] = world.nodes
+      bind(b.live.replica)
+      for (let run = 0; run < 2; run++) {
+        bind(a.live.replica)
+        world.do(a, ...UPDATE)
+        assert.deepEqual(world.refusals(), [])
+        world.fleet.agree()
+        world.fleet.crash(a)
+        world.fleet.restart(a)
+      }
+      assert.equal(world.shows(b, 'n'), '2000001')
+    })
+
+    it('takes its first increment of a number that exists', () => {
+      const world = fullWorld()
+      const [a] = world.nodes
+      bind(a.live.replica)
+      world.do(a, 'INCR theirs', 'INCR text', 'ZINCRBY z 1 m')
+      assert.deepEqual(world.refusals(), [])
+      assert.deepEqual([world.shows(a, 'theirs'), world.shows(a, 'text')], ['2', '6'])
+    })
+
+    it('refuses new keys, new elements and longer values', () => {
+      const world = fullWorld()
+      const [a] = world.nodes
+      bind(a.live.replica)
+      const growing = ['INCR new', 'HSET h g 1', 'ZADD z 1 n', 'APPEND s x', 'HSET h f 12']
+      world.do(a, ...growing)
+      assert.equal(world.refusals().length, growing.length)
+    })
+  })
+}

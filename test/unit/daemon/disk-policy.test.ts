@@ -1,0 +1,208 @@
+/** The decisions about a disk, on a volume and stores that are only numbers. */
+import assert from 'node:assert/strict'
+import { DiskPolicy } from '../../../src/daemon/disk/disk-policy.ts'
+import type { StoreState } from '../../../src/daemon/disk/disk-policy.ts'
+import { StoreAccount } from '../../../src/daemon/disk/store-account.ts'
+import { SEED } from '../../harness/seed.ts'
+import { Seeded } from '../../harness/seeded.ts'
+
+const KiB = 1024
+const MiB = 1024 * KiB
+
+class Disk {
+  readonly totalBytes: number
+  readonly daemons: Daemon[] = []
+  foreignBytes = 0
+  freeInodes = Infinity
+  now = 0
+
+  constructor(mib: number) {
+    this.totalBytes = mib * MiB
+  }
+
+  get freeBytes(): number {
+    const stored = this.daemons.reduce((sum, one) => sum + one.fileBytes + one.metadataBytes, 0)
+    return this.totalBytes - this.foreignBytes - stored
+  }
+}
+
+class Daemon {
+  readonly policy = new DiskPolicy()
+  readonly space = {
+    topLevelBytes: () => 0,
+    isBeingRead: false,
+    isDamaged: false,
+    unflushedBytes: 0,
+  }
+  readonly store: StoreState
+  readonly #disk: Disk
+  liveBytes = 0
+  fileBytes = 0
+  metadataBytes = 0
+
+  constructor(disk: Disk, isNamed = false) {
+    this.#disk = disk
+    this.store = { isNamed, account: new StoreAccount(0, 0), space: () => this.space }
+    this.policy.stores.add(this.store)
+    disk.daemons.push(this)
+    this.measure()
+  }
+
+  /** Measures until the policy has stopped taking a change for a dip. */
+  measure(): void {
+    const { totalBytes, freeBytes, freeInodes } = this.#disk
+    const volume = { totalBytes, freeBytes, freeInodes, usedBytes: totalBytes - freeBytes }
+    this.store.account.onMeasured(this.fileBytes, this.fileBytes)
+    this.store.account.metadataBytes = this.metadataBytes
+    const measurement = { before: volume, after: volume, reserveTakenBytes: 0, otherOwnBytes: 0 }
+    for (let count = 0; count < 2; count++)
+      this.policy.onMeasured(measurement, (this.#disk.now += 5_000))
+  }
+
+  get limits() {
+    this.measure()
+    return this.policy.limitsOf(this.store, this.liveBytes).limits
+  }
+
+  get roomBytes(): number {
+    return this.limits.writes - this.liveBytes
+  }
+
+  commit(writtenBytes: number, growthBytes = writtenBytes): void {
+    this.liveBytes += growthBytes
+    this.fileBytes += writtenBytes
+    this.store.account.onCommitted(writtenBytes, this.liveBytes, this.#disk.now)
+    this.measure()
+  }
+
+  fill(): this {
+    while (this.roomBytes > KiB) this.commit(this.roomBytes)
+    return this
+  }
+
+  sweep(keptBytes = this.liveBytes): void {
+    this.store.account.onSweepBegun()
+    this.fileBytes = keptBytes
+    this.measure()
+    this.policy.onSwept(this.store)
+  }
+
+  isSweepChosen(isStalled: boolean): boolean {
+    return this.policy.chooseSweep(isStalled, 0, this.#disk.now) !== undefined
+  }
+}
+
+describe('the policy of a disk', () => {
+  it('gives a daemon on a volume of its own the capacity that the manual states', () => {
+    for (const [mib, capacity] of [
+      [16, 6],
+      [64, 36],
+      [200, 140],
+      [1024, 770],
+      [10_240, 9_011],
+    ] as const) {
+      const held = new Daemon(new Disk(mib)).fill().liveBytes / MiB
+      assert.ok(held >= capacity && held < 1.15 * capacity, `${held} MiB of ${mib}`)
+    }
+  })
+
+  it('stops a named map before default, and local writes before those of peers', () => {
+    const [named, plain] = [true, false].map((is) => new Daemon(new Disk(200), is).fill())
+    assert.ok(named!.liveBytes < plain!.liveBytes)
+    assert.ok(plain!.limits.peers > plain!.liveBytes + MiB)
+  })
+
+  it('leaves an empty daemon some room on a large disk that others have nearly filled', () => {
+    const disk = new Disk(20_480)
+    disk.foreignBytes = disk.totalBytes - 20 * MiB
+    assert.ok(new Daemon(disk).roomBytes > MiB)
+  })
+
+  it('leaves two daemons on one volume room to compact at once, in whatever order they grow', () => {
+    const random = new Seeded(SEED, 'neighbours')
+    for (let round = 0; round < 100; round++) {
+      const disk = new Disk(random.int(16, 1_000))
+      const daemons = [new Daemon(disk), new Daemon(disk)]
+      const bias = random.float()
+      while (daemons.some((one) => one.roomBytes > KiB)) {
+        const one = daemons[+random.chance(bias)]!
+        one.commit(Math.ceil(random.float() * one.roomBytes))
+      }
+      // LevelDB merges one table of 1 MiB with up to twelve, and never writes more than the store has.
+      const needed = daemons.reduce((sum, one) => sum + Math.min(one.fileBytes, 13 * MiB), 0)
+      const sizes = daemons.map(({ fileBytes }) => fileBytes).join(' and ')
+      assert.ok(
+        disk.freeBytes >= needed,
+        `${sizes} bytes leave ${disk.freeBytes} of ${disk.totalBytes}`,
+      )
+    }
+  })
+
+  it('refuses growth before the inodes run out', () => {
+    const disk = new Disk(1_000)
+    const daemon = new Daemon(disk)
+    disk.freeInodes = 100
+    assert.ok(daemon.roomBytes > MiB && daemon.limits.forecast < 100 * MiB)
+    disk.freeInodes = 5
+    assert.equal(daemon.roomBytes, 0)
+  })
+
+  it('sets no limit on a disk without a free block, so that the next commit reports the failure', () => {
+    const disk = new Disk(64)
+    disk.foreignBytes = disk.totalBytes
+    assert.equal(new Daemon(disk).roomBytes, Infinity)
+  })
+
+  it("does not count LevelDB's metadata as room, and reopens a store that has much of it and no reader", () => {
+    const daemon = new Daemon(new Disk(16))
+    const before = daemon.limits.forecast
+    assert.equal(daemon.policy.isReopenDue(daemon.store), false)
+    daemon.metadataBytes = MiB
+    assert.ok(daemon.limits.forecast < before)
+    assert.equal(daemon.policy.isReopenDue(daemon.store), true)
+    daemon.space.isBeingRead = true
+    assert.equal(daemon.policy.isReopenDue(daemon.store), false)
+  })
+
+  it('stalls overwrites while the disk still has room for a sweep, and resumes after it', () => {
+    const disk = new Disk(64)
+    const daemon = new Daemon(disk).fill()
+    assert.equal(daemon.policy.lacksRoom(daemon.store, KiB), false)
+    while (!daemon.policy.lacksRoom(daemon.store, KiB)) daemon.commit(100 * KiB, 0)
+    assert.ok(disk.freeBytes > 13 * MiB)
+    assert.equal(daemon.isSweepChosen(true), true)
+    daemon.sweep()
+    assert.deepEqual(
+      [daemon.policy.lacksRoom(daemon.store, KiB), daemon.isSweepChosen(false)],
+      [false, false],
+    )
+  })
+
+  it('sweeps no store that is damaged or being read, and waits after a sweep that failed', () => {
+    const disk = new Disk(64)
+    const daemon = new Daemon(disk).fill()
+    daemon.commit(5 * MiB, 0)
+    for (const state of ['isDamaged', 'isBeingRead'] as const) {
+      daemon.space[state] = true
+      assert.equal(daemon.isSweepChosen(true), false, state)
+      daemon.space[state] = false
+    }
+    daemon.policy.onSweepFailed(daemon.store, disk.now)
+    assert.equal(daemon.isSweepChosen(true), false)
+    disk.now += 60_000
+    assert.equal(daemon.isSweepChosen(true), true)
+  })
+
+  it('charges overwrites once they have grown the store, but not because others have filled the disk', () => {
+    const disk = new Disk(64)
+    const daemon = new Daemon(disk).fill()
+    const bound = daemon.fileBytes
+    disk.foreignBytes = 10 * MiB
+    daemon.sweep()
+    assert.equal(daemon.limits.isSwollen, false)
+    daemon.sweep(bound + 5 * MiB)
+    assert.equal(daemon.limits.isSwollen, true)
+    daemon.sweep(bound / 2)
+    assert.equal(daemon.limits.isSwollen, false)
+  })
+})
