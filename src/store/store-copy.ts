@@ -51,7 +51,10 @@ export async function openReadOnlyStore(directory: string): Promise<Store> {
       releaseMemory: () => store.releaseMemory(),
       commit: () => Promise.reject(new HearsayError('STORE_FAILED', readOnlyReason)),
       sizeBytes: () => store.sizeBytes(),
-      close: () => store.close().finally(removeCopy),
+      async close() {
+        await store.close()
+        await removeCopy()
+      },
     }
   } catch (error) {
     await removeCopy()

@@ -29,23 +29,22 @@ export class DeferredRepair {
     return (
       `it is damaged, and its repair needs ${formatByteSize(this.#neededBytes)} of free space for a second copy. ` +
       'Free that much or enlarge the volume, and the repair follows by itself. ' +
-      `Or run "hearsay backup" to another disk, stop the daemon, delete ${this.#data.path}/store, and run "hearsay restore"`
+      `Or run "hearsay backup" with the --map of this store to another disk, stop the daemon, delete ${this.#data.path}/store, and run "hearsay restore"`
     )
   }
 
   /** Resolves with false if the disk lacks the room. */
   async tryNow(): Promise<boolean> {
-    const { path, store } = this.#data
-    const volume = await measureVolume(path)
-    const freeBytes = freeBytesForStores(volume)
-    if (freeBytes < this.#neededBytes) return false
-    const storeBytes = await store.sizeBytes()
+    const { path } = this.#data
+    const isRetry = this.#neededBytes > 0
+    if (isRetry && freeBytesForStores(await measureVolume(path)) < this.#neededBytes) return false
     try {
       await this.#rewrite()
       return true
     } catch (error) {
       if (!isDiskFullError(error)) throw error
-      const copyBytes = Math.max(storeBytes, freeBytes)
+      const volume = await measureVolume(path)
+      const copyBytes = Math.max(await this.#data.store.sizeBytes(), freeBytesForStores(volume))
       this.#neededBytes = copyBytes + planDisk(volume, copyBytes).workingBytes
       return false
     }

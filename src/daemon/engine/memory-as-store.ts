@@ -25,7 +25,7 @@ export function memoryAsStore(
       const idle = setTimeout(() => {
         isPaused = false
         resume()
-      }, IDLE_MS_MAX).unref()
+      }, IDLE_MS_MAX)
       try {
         for (const records of inKeyOrder(encodeReplica(driver.map, driver.view.meta, map, hash))) {
           yield records
