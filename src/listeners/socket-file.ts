@@ -176,7 +176,9 @@ function unusableSocketError(path: string, cause: unknown): HearsayError {
     ? 'its directory does not exist'
     : refused
       ? 'no permission; it may belong to another user'
-      : message
+      : code === 'EROFS'
+        ? 'its file system is read-only; name another place with --socket'
+        : message
   return new HearsayError('SOCKET_UNUSABLE', `the socket ${path} cannot be used: ${reason}`, {
     cause,
   })

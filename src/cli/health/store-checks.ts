@@ -33,8 +33,8 @@ export const damage: Check = {
     if (loss === undefined) return undefined
     const items = loss.items ?? 0
     const lost = items === 0 ? 'Records' : formatCount(items, 'value')
-    if (failing !== undefined && !loss.madeUp)
-      return `${lost} of the store were damaged when it was read, ${formatInstant(loss.at, now)}. Peers can send them back once the store takes writes; until then, missing keys are not deleted. Check the disk.`
+    if (failing !== undefined)
+      return `${lost} of the store were damaged when it was read, ${formatInstant(loss.at, now)}. Nothing can be repaired while the store takes no writes. Check the disk.`
     const state = loss.madeUp
       ? 'No connected peer has more to send back.'
       : 'Peers are sending back what they have; until then, missing keys are not deleted.'

@@ -29,7 +29,7 @@ export class DeferredRepair {
     return (
       `it is damaged, and its repair needs ${formatByteSize(this.#neededBytes)} of free space for a second copy. ` +
       'Free that much or enlarge the volume, and the repair follows by itself. ' +
-      `Or run "hearsay backup" with the --map of this store to another disk, stop the daemon, delete ${this.#data.path}/store, and run "hearsay restore"`
+      `Or run "hearsay backup" with the --map of this store to another disk, stop the daemon, delete ${this.#data.path}/store, and run "hearsay restore", here or on a larger disk`
     )
   }
 
