@@ -39,7 +39,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   NOT_A_NUMBER:
     'An increment met a value that is no number, or its result would be none, such as inf plus -inf. The value is unchanged.',
   INVALID_VALUE:
-    'The Node client met a value that is not JSON, or that its schema refuses. If the call was a write, nothing was written.',
+    'The Node client met a value that is not JSON, that its schema refuses, or that would not read back as it was written. If the call was a write, nothing was written.',
   NEEDS_UPGRADE:
     'Sorted sets, lists and float counters need format 2. The message says what holds the fleet at format 1: upgrade or remove those members, or remove the setting upgrade.format.',
   NOT_AN_INTEGER:
@@ -71,7 +71,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   VIEW_ENDED:
     'The read view was closed, is two minutes old, or kept too many old values. Open another one, and read again.',
   WATCH_OVERFLOW:
-    'The reader of a watch was too slow, and missed changes. List the keys again, then watch again.',
+    'The reader of a watch was too slow, or was interrupted, and missed changes. List the keys again, then watch again.',
   BUSY: 'The peer is busy with other repairs. The daemon asks it again by itself.',
   PROGRAM_REPLACED:
     'The program was updated or removed after this daemon was started, and this request needs one of its old files. Restart the daemon. Everything else still works.',
