@@ -65,6 +65,7 @@ import type { DaemonOptions } from './daemon/running-daemon.ts'
 export type { DaemonOptions } from './daemon/running-daemon.ts'
 
 const ADDRESS_BOOK_FILE = 'peers.json'
+const NAMES_FILE = 'names.json'
 const ALLOW_FILE = 'allow.json'
 const MEMBERS_FILE = 'members.json'
 const LEAVES_FILE = 'leaves.json'
@@ -236,6 +237,7 @@ async function startMemberDaemon(
     needsAllBootstrap: () => expectsFleet && isNewFleet([...members.list.entries()]),
     log: options.log,
     addressBookFile: path.join(data.path, ADDRESS_BOOK_FILE),
+    namesFile: path.join(data.path, NAMES_FILE),
     tuning: networkTuning(config),
   })
   const membership = new FleetAdmin({
@@ -292,6 +294,7 @@ async function startLeafDaemon(
     roster: roster.network.leaves,
     grants: roster.grants,
     bootstrap: config.bootstrap,
+    namesFile: path.join(data.path, NAMES_FILE),
     tls,
     log,
     tuning: networkTuning(config),

@@ -3,6 +3,7 @@ import { peerIdFromString } from '@libp2p/peer-id'
 import type { Connection, Stream } from '@libp2p/interface'
 import { AddressBook } from './address/address-book.ts'
 import { CHANNELS_PROTOCOL, MemberStreams } from './channels/member-streams.ts'
+import { KnownNames } from './connect/known-names.ts'
 import { Bootstrap } from './dial/bootstrap.ts'
 import { Dialler, REAL_ENVIRONMENT } from './dial/dialler.ts'
 import { watchMemberLinks } from './watched-links.ts'
@@ -34,6 +35,8 @@ export async function assembleTransport(
 ): Promise<Running> {
   const { self, options, tuning, counters, gate, own, log } = host
   const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)
+  const names = new KnownNames(options.namesFile, log)
+  await names.load()
   const { privateKey, listen, announce = [], topic, tls } = options
   const { connectionEncrypters: encrypters } = gate
   const addresses = { listen, announce, ports: book, tls }
@@ -95,6 +98,7 @@ export async function assembleTransport(
   const dialler: Dialler = new Dialler(targets, tuning, {
     dial: (to, control) => host.dial(to, control),
     links: watchMemberLinks(links, book, host.channels),
+    names,
     networkChanged: () => bootstrap.onNetworkChanged(),
   })
   const exchange = new PeerExchange({
@@ -131,6 +135,7 @@ export async function assembleTransport(
   return {
     node,
     book,
+    names,
     gossip,
     payloads,
     targets,

@@ -43,6 +43,8 @@ export interface Libp2pTransportOptions {
   needsAllBootstrap?: () => boolean
   /** The file for known peers. Without it they are forgotten at the end. */
   addressBookFile?: string
+  /** The same for the IP addresses of names. */
+  namesFile?: string
   tuning?: Partial<Libp2pTransportTuning>
 }
 

@@ -331,6 +331,7 @@ class Libp2pTransport implements FleetTransport {
     running.links.close()
     await running.node.stop()
     await running.book.close()
+    await running.names.close()
   }
 
   /** Also a leaf that has just been removed, or has just lost its connection. */

@@ -3,6 +3,7 @@ import type { AddressBook } from './address/address-book.ts'
 import type { Bootstrap } from './dial/bootstrap.ts'
 import type { Channels } from './channels/channels.ts'
 import type { MemberStreams } from './channels/member-streams.ts'
+import type { KnownNames } from './connect/known-names.ts'
 import type { DialFailures } from './dial/dial-failures.ts'
 import type { DialControl, Dialler } from './dial/dialler.ts'
 import type { Discovery } from './discovery/mdns.ts'
@@ -32,6 +33,7 @@ export interface Running {
   dialler: Dialler
   bootstrap: Bootstrap
   book: AddressBook
+  names: KnownNames
   exchange: PeerExchange
   exchangeSchedule: ExchangeSchedule
   discovery: Discovery | undefined

@@ -31,7 +31,6 @@ export function watchMemberLinks(
         socket: socketOf(connection),
         progress,
         ping: () => link.sendPing(),
-        abort: (error) => connection.abort(error),
       }
     })
 }

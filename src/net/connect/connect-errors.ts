@@ -1,5 +1,6 @@
 /** The probable cause of a failed attempt to connect or to listen, as a helpful message. */
 import { HearsayError, REMOVED_FROM_FLEET } from '../../errors.ts'
+import { errorCodeOf } from '../../store/durable-files.ts'
 import { isLinkLocal, isPeerId, LINK_LOCAL } from '../address/addresses.ts'
 
 /**
@@ -111,6 +112,11 @@ export function mismatchedPeerIdsOf(error: unknown): string[] {
   return errorMessagesOf(error)
     .flatMap((message) => /identity key (\w+) does not match expected/.exec(message)?.[1] ?? [])
     .filter(isPeerId)
+}
+
+/** Whether a connect was answered with a reset, or by a firewall that rejects it. */
+export function isRefusal(error: unknown): boolean {
+  return ['ECONNREFUSED', 'ECONNRESET'].includes(errorCodeOf(error) ?? '')
 }
 
 export function errorMessagesOf(error: unknown): string[] {

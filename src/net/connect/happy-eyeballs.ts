@@ -11,6 +11,8 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { isWebSocket } from '../../text/addresses.ts'
 import { hostOf } from '../address/addresses.ts'
 import type { RawTransport } from '../libp2p/raw-transport.ts'
+import type { DialStep } from '../policy/targets.ts'
+import { isRefusal } from './connect-errors.ts'
 import { resolveName } from './lookup.ts'
 import type { Resolve } from './lookup.ts'
 
@@ -90,11 +92,13 @@ export interface Reached {
   address: string
 }
 
-export interface DialProgress {
-  /** Something has accepted a socket at this address. */
-  connected: (address: string) => void
-  /** The dial may go on at other addresses. */
-  failed: (address: string) => void
+/** `host`: the IP address of the socket, for the steps of one. */
+export type DialProgress = (address: string, step: DialStep, host?: string) => void
+
+/** What a WebSocket gets with the options of its dial, because it resolves its name and opens its sockets itself. */
+export interface SocketHooks {
+  resolve?: Resolve | undefined
+  onStep?: ((step: DialStep, host: string) => void) | undefined
 }
 
 /** The progress event that the upgrader of libp2p emits when a socket is connected. */
@@ -116,18 +120,29 @@ export function dialAny(
   progress?: DialProgress,
 ): Promise<Reached> {
   const toAddress: Attempt<Reached> = async (address, until, answered) => {
+    const onStep = (step: DialStep, host?: string): void => progress?.(address, step, host)
+    const isTcp = !isWebSocket(address)
     const to: Attempt<Connection> = (host, own, connected) => {
+      let isConnected = false
       const onProgress = ({ type }: { type: string }): void => {
         if (type !== CONNECTED) return
+        isConnected = true
         connected()
-        progress?.connected(address)
+        if (isTcp) onStep('accepted', host)
+        onStep('handshake')
       }
-      return dial(multiaddr(address), { signal: own, onProgress, host })
+      if (isTcp) onStep('socket', host)
+      const hooks: SocketHooks = isTcp ? {} : { resolve, onStep }
+      const dialled = dial(multiaddr(address), { signal: own, onProgress, host, ...hooks })
+      dialled.catch((error: unknown) => {
+        if (isTcp && !isConnected && isRefusal(error)) onStep('refused', host)
+      })
+      return dialled
     }
     // A WebSocket may go through a proxy, which resolves the name.
-    const hosts = isWebSocket(address) ? [hostOf(address)] : await resolveHosts(address, resolve)
+    const hosts = isTcp ? await resolveHosts(address, resolve) : [hostOf(address)]
     const connection = happyEyeballs(hosts, to, until, answered)
-    connection.catch(() => progress?.failed(address))
+    connection.catch(() => onStep('failed'))
     return { address, connection: await connection }
   }
   return happyEyeballs(addresses, toAddress, signal)

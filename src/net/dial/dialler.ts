@@ -3,6 +3,7 @@ import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
 import { classifyDialError, mismatchedPeerIdsOf } from '../connect/connect-errors.ts'
 import type { DialProgress } from '../connect/happy-eyeballs.ts'
+import type { KnownNames } from '../connect/known-names.ts'
 import type { LinkProgress } from '../link/link.ts'
 import { DialPolicy } from '../policy/dial-policy.ts'
 import type { Action, PolicyTuning } from '../policy/dial-policy.ts'
@@ -17,7 +18,8 @@ export const REAL_ENVIRONMENT: Environment = {
   random: () => Math.random(),
 }
 
-const REPLACED = 'it stayed silent after its path had returned'
+/** Why a stalled link ends. */
+export const REPLACED = 'it stayed silent, and a new connection replaces it'
 
 export interface WatchedLink {
   peer: PeerId
@@ -27,10 +29,12 @@ export interface WatchedLink {
   socket: Socket | undefined
   progress: LinkProgress
   ping(): void
-  abort(error: Error): void
 }
 
-export interface DialControl extends DialProgress {
+export interface DialControl {
+  progress: DialProgress
+  /** Whether the link with this peer is stalled, so that the connection of the dial should take its place. */
+  isReplaceable(peer: PeerId): boolean
   /** The dial is no longer wanted. That is no failure. */
   cancelled: AbortSignal
 }
@@ -42,6 +46,7 @@ export interface DiallerHost {
   links(): WatchedLink[]
   /** The machine may be on another network now. */
   networkChanged?(): void
+  names: Pick<KnownNames, 'resolve' | 'onLinked'>
   /** Takes the place of real probes. */
   prober?: Pick<Prober, 'probe' | 'remember'>
 }
@@ -61,7 +66,7 @@ export class Dialler {
     this.#policy = new DialPolicy(targets, tuning, REAL_ENVIRONMENT)
     this.#host = host
     setMaxListeners(0, this.#stopping.signal)
-    this.#prober = host.prober ?? new Prober(this.#stopping.signal)
+    this.#prober = host.prober ?? new Prober(this.#stopping.signal, host.names)
   }
 
   start(): void {
@@ -140,7 +145,7 @@ export class Dialler {
   #act(action: Action, links: ReadonlyMap<PeerId, WatchedLink>): void {
     if ('dial' in action) {
       if (action.type === 'dial') this.#dial(action.dial)
-      else this.#dials.get(action.dial)?.abort(new Error('another dial takes its place'))
+      else this.#dials.get(action.dial)?.abort(new Error('the dial is no longer wanted'))
     } else if ('probe' in action) {
       void this.#prober.probe(action.probe).then((result) => {
         this.#policy.onProbeEnded(action.probe, result)
@@ -151,8 +156,7 @@ export class Dialler {
       if (action.type === 'ping') {
         link?.ping()
         this.#stepSoon()
-      } else if (action.type === 'replace') link?.abort(new Error(REPLACED))
-      else if (link?.socket !== undefined) void this.#inspect(link.socket, action.link)
+      } else if (link?.socket !== undefined) void this.#inspect(link.socket, action.link)
     }
   }
 
@@ -165,15 +169,22 @@ export class Dialler {
   #dial(dial: Dial): void {
     const cancel = new AbortController()
     this.#dials.set(dial, cancel)
-    const connected = (address: string): void => this.#policy.onDialConnected(dial, address)
-    const failed = (address: string): void => this.#policy.onDialFailedAt(dial, address)
+    const control: DialControl = {
+      cancelled: cancel.signal,
+      progress: (...step) => this.#policy.onDialStep(dial, ...step),
+      isReplaceable: (peer) => {
+        // The link may have recovered since the last step.
+        if (this.#policy.isReplaceable(peer)) this.#step()
+        return this.#policy.isReplaceable(peer)
+      },
+    }
     const end = (outcome: DialOutcome): void => {
       this.#dials.delete(dial)
       if (this.#state === 'stopped') return
       this.#policy.onDialEnded(dial, outcome)
       this.#stepSoon()
     }
-    this.#host.dial(dial.addresses, { cancelled: cancel.signal, connected, failed }).then(
+    this.#host.dial(dial.addresses, control).then(
       (peer) => end({ peer }),
       (error: unknown) =>
         end({ reason: classifyDialError(error).reason, otherPeers: mismatchedPeerIdsOf(error) }),

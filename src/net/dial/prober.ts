@@ -3,9 +3,9 @@ import { connect, isIP } from 'node:net'
 import type { Socket } from 'node:net'
 import { errorCodeOf } from '../../store/durable-files.ts'
 import { parseAddress } from '../address/addresses.ts'
+import { isRefusal } from '../connect/connect-errors.ts'
 import { resolveHosts } from '../connect/happy-eyeballs.ts'
-import { resolveName } from '../connect/lookup.ts'
-import type { Resolve } from '../connect/lookup.ts'
+import type { KnownNames } from '../connect/known-names.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import type { Probe, ProbeResult } from '../policy/paths.ts'
 import { hostOf, portOf, proxyFor } from '../websocket/proxy.ts'
@@ -15,6 +15,20 @@ const ENDPOINTS_MAX = 2_048
 /** The pause between two lookups of a name that has never led to a link: after a failure, and after a success. */
 const LOOKUP_RETRY_MS = 5_000
 const LOOKUP_FRESH_MS = 60_000
+/**
+ * The probes of a path reuse their source ports, because a NAT keeps an entry for each port for minutes. They take new ones
+ * after this time, in case such an entry leads to an uplink that has failed.
+ */
+const SOURCE_PORT_MS = 120_000
+
+type Names = Pick<KnownNames, 'resolve' | 'onLinked'>
+
+interface SourcePort {
+  /** Absent until the kernel has chosen one. */
+  port?: number | undefined
+  /** Monotonic. */
+  usedUntil: number
+}
 
 interface Endpoint {
   /** IP addresses. */
@@ -22,23 +36,27 @@ interface Endpoint {
   port: number
   /** Monotonic. Infinite during a lookup. */
   freshUntil: number
-  probes: number
+  /** Selects the next host. */
+  turn: number
+  /** Those that no probe is using. Probes of one path overlap, so it needs a few. */
+  freePorts: SourcePort[]
 }
 
 export class Prober {
   readonly #endpoints = new Map<string, Endpoint>()
   readonly #closing: AbortSignal
-  readonly #resolve: Resolve
+  readonly #names: Names
 
-  constructor(closing: AbortSignal, resolve = resolveName) {
+  constructor(closing: AbortSignal, names: Names) {
     this.#closing = closing
-    this.#resolve = resolve
+    this.#names = names
   }
 
   /** Later probes go where this socket went. So they need no DNS, which an outage takes away too. */
   remember(address: string, { remoteAddress: host, remotePort: port }: Socket): void {
     if (host === undefined || port === undefined) return
-    this.#store(address, { hosts: Promise.resolve([host]), port, freshUntil: Infinity, probes: 0 })
+    this.#store(address, endpointAt(host, port))
+    this.#names.onLinked(firstHopOf(address).host, host)
   }
 
   /** Never rejects. */
@@ -46,12 +64,18 @@ export class Prober {
     try {
       const endpoint = this.#endpointOf(address)
       const hosts = await endpoint.hosts
-      // Some addresses of a name may not be reachable from here, so they take turns.
-      const host = hosts[endpoint.probes++ % hosts.length]
+      // Some addresses of a name may not be reachable from here, so they take turns until one answers.
+      const host = hosts[endpoint.turn % hosts.length]
       // Probes that have waited for a lookup must not all leave at once.
       const isLate = performance.now() - beganAt > timeoutMs
       if (host === undefined || isLate || this.#closing.aborted) return 'silent'
-      return await connectAndReset(host, endpoint.port, timeoutMs, this.#closing)
+      const source = takeSourcePort(endpoint)
+      const turn = endpoint.turn++
+      const result = await connectAndReset(host, endpoint.port, source, timeoutMs, this.#closing)
+      if (result !== 'silent') endpoint.turn = turn
+      // The next connect from the port of a completed one could meet its remains at the peer.
+      if (result !== 'answered') endpoint.freePorts.push(source)
+      return result
     } catch {
       // The dial reports a malformed proxy.
       return 'silent'
@@ -62,9 +86,10 @@ export class Prober {
     const known = this.#endpoints.get(address)
     if (known !== undefined && performance.now() < known.freshUntil) return known
     const { host, port } = firstHopOf(address)
-    const endpoint = { hosts: Promise.resolve([host]), port, freshUntil: Infinity, probes: 0 }
+    const endpoint = known ?? endpointAt(host, port)
     if (isIP(host) === 0) {
-      endpoint.hosts = resolveHosts(`/dns/${host}`, this.#resolve).catch(() => [])
+      endpoint.freshUntil = Infinity
+      endpoint.hosts = resolveHosts(`/dns/${host}`, this.#names.resolve).catch(() => [])
       void endpoint.hosts.then(({ length }) => {
         endpoint.freshUntil = performance.now() + (length > 0 ? LOOKUP_FRESH_MS : LOOKUP_RETRY_MS)
       })
@@ -81,6 +106,18 @@ export class Prober {
   }
 }
 
+function endpointAt(host: string, port: number): Endpoint {
+  return { hosts: Promise.resolve([host]), port, freshUntil: Infinity, turn: 0, freePorts: [] }
+}
+
+function takeSourcePort({ freePorts }: Endpoint): SourcePort {
+  const now = performance.now()
+  const free = freePorts.pop()
+  return free?.port !== undefined && now < free.usedUntil
+    ? free
+    : { usedUntil: now + SOURCE_PORT_MS }
+}
+
 function firstHopOf(address: string): { host: string; port: number } {
   const { url } = parseAddress(address)
   const hop = url && (proxyFor(url) ?? url)
@@ -92,11 +129,14 @@ function firstHopOf(address: string): { host: string; port: number } {
 function connectAndReset(
   host: string,
   port: number,
+  source: SourcePort,
   timeoutMs: number,
   closing: AbortSignal,
 ): Promise<ProbeResult> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port })
+    const socket = connect({ host, port, localPort: source.port })
+    // Node connects in the next tick, and a socket that has failed no longer tells its port.
+    process.nextTick(() => (source.port = socket.localPort ?? source.port))
     const { signal, clear } = timeoutSignal(timeoutMs, closing)
     const end = (result: ProbeResult): void => {
       clear()
@@ -106,7 +146,11 @@ function connectAndReset(
       resolve(result)
     }
     socket.on('connect', () => end('answered'))
-    socket.on('error', (error) => end(errorCodeOf(error) === 'ECONNREFUSED' ? 'refused' : 'silent'))
+    socket.on('error', (error) => {
+      // Another socket has taken the port between two probes.
+      if (['EADDRINUSE', 'EADDRNOTAVAIL'].includes(errorCodeOf(error) ?? '')) source.usedUntil = 0
+      end(isRefusal(error) ? 'refused' : 'silent')
+    })
     // Timers run before sockets are read, so a busy process may not have seen the answer yet.
     signal.addEventListener('abort', () => setImmediate(end, 'silent'))
   })

@@ -22,8 +22,8 @@ import type { MemberImpairment } from '../channels/messages.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { classifyDialError } from '../connect/connect-errors.ts'
 import { dialAny } from '../connect/happy-eyeballs.ts'
-import { resolveName } from '../connect/lookup.ts'
-import { Dialler, REAL_ENVIRONMENT } from '../dial/dialler.ts'
+import { KnownNames } from '../connect/known-names.ts'
+import { Dialler, REAL_ENVIRONMENT, REPLACED } from '../dial/dialler.ts'
 import type { DialControl, WatchedLink } from '../dial/dialler.ts'
 import { socketOf } from '../libp2p/patches/sockets.ts'
 import { LeafTargets } from '../policy/leaf-targets.ts'
@@ -52,6 +52,8 @@ export interface LeafNetworkOptions {
   grants: Grants
   /** Addresses that are tried besides those of the tickets and of the roster. */
   bootstrap?: string[]
+  /** The file for the IP addresses of names. Without it they are forgotten at the end. */
+  namesFile?: string
   /** For `wss` addresses. */
   tls?: WebSocketTls
   log: Log
@@ -122,6 +124,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
   #warnsFrom = -Infinity
   /** Why each candidate of the current search has failed. */
   readonly #failures = new Map<string, string>()
+  readonly #names: KnownNames
   readonly #targets: LeafTargets
   readonly #dialler: Dialler
   /** The dial in progress, or the last one. */
@@ -148,16 +151,19 @@ class Libp2pLeafNetwork implements LeafNetwork {
       reopenMs: this.#tuning.reopenMs,
       log: options.log,
     })
+    this.#names = new KnownNames(options.namesFile, options.log)
     this.#targets = new LeafTargets({
       ...REAL_ENVIRONMENT,
       candidates: () => this.#candidateAddresses(),
       uplink: () => this.#current && { isImpaired: this.#current.impairment !== undefined },
+      uplinkAddresses: () => (this.#current ? this.#addressesOfUplink(this.#current) : []),
       searchFailed: () => this.#reportFailedSearch(),
       changed: () => this.#dialler.onTargetsChanged(),
       tuning: this.#tuning,
     })
     this.#dialler = new Dialler(this.#targets, this.#tuning, {
       dial: (addresses, control) => (this.#dialling = this.#dialAndAdopt(addresses, control)),
+      names: this.#names,
       links: () => {
         const uplink = this.#current
         return uplink ? [{ ...uplink.watched, progress: uplink.link.sampleProgress() }] : []
@@ -170,6 +176,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
     const { privateKey, tls } = this.#options
     const { connectTimeoutMs, pingAfterMs } = this.#tuning
     const dialOpts = { noDelay: true, timeout: connectTimeoutMs }
+    await this.#names.load()
     const node = await createLibp2p({
       privateKey,
       transports: [
@@ -224,6 +231,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
     this.#current?.link.end('closing')
     await this.#dialling?.catch(() => undefined)
     await this.#node?.stop()
+    await this.#names.close()
   }
 
   #createEncrypter(components: NoiseComponents): ConnectionEncrypter {
@@ -246,12 +254,14 @@ class Libp2pLeafNetwork implements LeafNetwork {
       throw error
     })
     const current = this.#current
+    // A member gives up the old link of a leaf when it accepts a new one.
+    const hasNoOther = current === undefined || current.link.peer === found.link.peer
     const isBetter =
-      current === undefined ||
+      hasNoOther ||
       this.#targets.isCutOff ||
       found.impairment === undefined ||
       impairmentSeverity(found.impairment) < impairmentSeverity(current.impairment)
-    const isWanted = current === undefined || this.#targets.isSearching
+    const isWanted = hasNoOther || this.#targets.isSearching
     if (!isBetter || !isWanted || !found.link.isUp || this.#closing.signal.aborted) {
       found.link.end('it is no better')
       throw new DialError('it is no better.')
@@ -301,14 +311,21 @@ class Libp2pLeafNetwork implements LeafNetwork {
     )
     try {
       const { dial } = this.#node!.services.rawTransport
-      const { connection } = await dialAny(dial, addresses, signal, resolveName, control)
+      const { connection } = await dialAny(
+        dial,
+        addresses,
+        signal,
+        this.#names.resolve,
+        control.progress,
+      )
       const stream = this.#streams.get(connection.remotePeer)!
       const peer = connection.remotePeer.toString()
       signal.addEventListener('abort', () => stream.abort(signal.reason as Error))
       try {
         signal.throwIfAborted()
         // The member would take a second link for a sign that the first is lost.
-        if (peer === this.#current?.link.peer) throw new DialError('it is linked already.')
+        if (peer === this.#current?.link.peer && !control.isReplaceable(peer))
+          throw new DialError('it is linked already.')
         const accepts = (): boolean => roster.isMember(peer)
         if (!(await roster.exchangeInHandshake(stream, peer, accepts, signal))) {
           throw new DialError(
@@ -370,7 +387,6 @@ class Libp2pLeafNetwork implements LeafNetwork {
         isOutbound: true,
         socket: socketOf(connection),
         ping: () => link.sendPing(),
-        abort: ({ message }: Error) => link.end(message),
       }
       const uplink: Uplink = { link, watched, impairment: undefined, upAt: performance.now() }
       link.sendLeafProcessInfo({
@@ -381,7 +397,8 @@ class Libp2pLeafNetwork implements LeafNetwork {
   }
 
   #switchUplink(found: Uplink): void {
-    this.#current?.link.end('this leaf moves to another member')
+    const isSameMember = this.#current?.link.peer === found.link.peer
+    this.#current?.link.end(isSameMember ? REPLACED : 'this leaf moves to another member')
     this.#current = found
     this.#failures.clear()
     const { peer, address } = found.link.neighbour
@@ -396,10 +413,12 @@ class Libp2pLeafNetwork implements LeafNetwork {
     this.#failures.clear()
     this.#failure = `the link to its member has ended: ${reason}`
     this.#options.log.info({ peer: uplink.link.peer, reason }, 'member disconnected')
-    const { peer, address } = uplink.watched
+    this.#targets.onUplinkChanged(isStable(uplink), this.#addressesOfUplink(uplink))
+  }
+
+  #addressesOfUplink({ watched: { peer, address } }: Uplink): string[] {
     const others = this.#addressesOfMembers((one) => one === peer).flat()
-    const lost = new Set([`${address}/p2p/${peer}`, ...others])
-    this.#targets.onUplinkChanged(isStable(uplink), [...lost])
+    return [...new Set([`${address}/p2p/${peer}`, ...others])]
   }
 }
 

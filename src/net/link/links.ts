@@ -219,10 +219,20 @@ export class Links {
     const timeoutMs = answerTimeoutMs(roundTripMs)
     const isOverdue = performance.now() - unansweredSince > timeoutMs
     if (!isOverdue && (await link.ping(timeoutMs))) return
-    if (state.link !== link || !this.#isOpen(connection)) return
-    link.end('the peer reconnected')
-    link.connection.abort(new Error('the peer reconnected'))
-    this.#createLink(connection.remotePeer.toString(), state, connection).open()
+    // The peer may have reset the old connection meanwhile. The new one then need not wait for the backoff.
+    if ((state.link ?? link) === link)
+      this.replace(link.connection, connection, 'the peer reconnected')
+  }
+
+  /** Ends a connection in favour of a newer one with the same peer, if that is still open. */
+  replace(older: Connection, newer: Connection, reason: string): void {
+    const peer = older.remotePeer.toString()
+    const state = this.#peers.get(peer)
+    if (state === undefined || newer.status !== 'open' || this.#leaving.has(newer)) return
+    if (state.link?.connection === older) state.link.end(reason)
+    older.abort(new Error(reason))
+    if (state.link === undefined && this.#isOpen(newer) && this.#shouldInitiateLinkTo(peer))
+      this.#createLink(peer, state, newer).open()
   }
 
   /**
@@ -254,7 +264,11 @@ export class Links {
       this.#events.onConnectionsChanged(peer)
       return
     }
-    this.#removePeer(peer, state, 'the connection closed')
+    // The quarantine of a restarted peer's connection ends with the last connection to its old process.
+    const isAwaited = (one: Connection): boolean =>
+      one.status === 'open' && this.#duplicates.isQuarantined(one)
+    if (!this.#connections(peer).some(isAwaited))
+      this.#removePeer(peer, state, 'the connection closed')
   }
 
   onStreamOpened(stream: Stream, connection: Connection): void {

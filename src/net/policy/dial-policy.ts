@@ -2,22 +2,29 @@
  * When a daemon pings, probes, dials, and replaces a link. Members and leaves share it; `Targets` says whom each wants.
  * It has no I/O: events go in, and `step` returns what to do. `dial/dialler.ts` carries that out.
  *
- * Trying is cheap, and only an answer costs. So dials back off, and probes (`paths.ts`) do not. **When a path that was down
- * answers, the peer behind it is dialled at once.** If a link with that peer is still stalled (`link-watch.ts`), it waits for
- * TCP's retransmission timer, which has doubled throughout the outage, and is replaced.
+ * A probe costs one SYN and a dial a handshake, so silence is probed quickly (`paths.ts`) while dials back off. **When a path
+ * that was down answers, the peer behind it is dialled at once**, also if a stalled link with it is still open (`link-watch.ts`):
+ * that link waits for TCP's retransmission timer, which has doubled throughout the outage. The policy ends no link. The dial
+ * does, when it has a connection that takes the place of the stalled one.
+ *
+ * An address that answers without leading to a link backs off (`answer-backoff.ts`), and all attempts share `budget.ts`.
  *
  * Rules: docs/internals/protocol.md#healing
  */
 import type { PeerId } from '../transport.ts'
+import { AnswerBackoff } from './answer-backoff.ts'
+import { Budget } from './budget.ts'
+import { DialRecord } from './dial-record.ts'
 import { LinkWatch, SILENCE_MS } from './link-watch.ts'
 import type { LinkSample } from './link-watch.ts'
-import { Paths, SYN_RETRY_MS } from './paths.ts'
+import { Paths, SYN_RETRY_MS, synsWithin } from './paths.ts'
 import type { PathInterest, Probe, ProbeResult } from './paths.ts'
 import { isFailure, pathOf } from './targets.ts'
 import type {
   BackoffTuning,
   Dial,
   DialOutcome,
+  DialStep,
   Environment,
   MissingPeer,
   Targets,
@@ -32,8 +39,6 @@ const UNNEEDED_PROBE_INTERVAL_MS = 5_000
 const ONE_OUTAGE_MS = 60_000
 /** While other links work, the interval is at least this share of the outage: 500 ms after ten minutes, 72 s after a day. */
 const PROBE_INTERVAL_SHARE = 1 / 1_200
-/** A peer that shuts down closes its port within this time after its links. */
-const SHUTDOWN_MS = 1_000
 /** A link has this long, and a round trip, to answer by itself when its path returns. */
 const REPLACE_GRACE_MS = 50
 /** What a new link takes. TCP waits about as long again as a link has been silent, so a shorter silence is left to it. */
@@ -46,10 +51,6 @@ const SLEEP_CPU_SHARE = 1 / 10
 /** How often `step` runs while a write, a ping or a probe waits, and otherwise. */
 const BUSY_STEP_MS = 250
 const IDLE_STEP_MS = 1_000
-/** The SYNs of unanswered dials that a daemon that hears no peer may send in a burst. */
-const DIAL_BURST_SYNS = 20
-/** Parallel dials to peers with many addresses must not hold up the next one for more than a minute. */
-const DIAL_DEBT_SYNS_MAX = 80
 
 export interface PolicyTuning extends BackoffTuning {
   /** Whether each byte costs. Such a daemon does not check its silent links, and hardly probes. */
@@ -59,8 +60,8 @@ export interface PolicyTuning extends BackoffTuning {
 export type Action =
   | { type: 'dial' | 'cancel'; dial: Dial }
   | { type: 'probe'; probe: Probe }
-  /** `inspect`: find out whether the kernel retransmits on this link. `replace`: reset its connection. */
-  | { type: 'ping' | 'inspect' | 'replace'; link: LinkSample }
+  /** `inspect`: find out whether the kernel retransmits on this link. */
+  | { type: 'ping' | 'inspect'; link: LinkSample }
 
 export interface MachineSample {
   addresses: ReadonlySet<string>
@@ -75,31 +76,26 @@ interface Loss extends Pick<LinkSample, 'address' | 'roundTripMs'> {
   at: number
 }
 
-interface DialState {
-  beganAt: number
-  /** It began on news of the network. Until then it is not replaced when another of its addresses answers. */
-  freshUntil: number
-  paths: string[]
-  /** Those on which something has accepted its socket. */
-  connected: Map<string, 'open' | 'failed'>
-}
-
 export class DialPolicy {
   readonly #targets: Targets
   readonly #tuning: PolicyTuning
   readonly #now: Environment['now']
-  readonly #paths = new Paths()
+  readonly #backoff: AnswerBackoff
+  readonly #budget: Budget
+  readonly #paths: Paths
   readonly #links = new Map<PeerId, LinkWatch>()
   readonly #losses = new Map<PeerId, Loss>()
-  /** Their links have ended since the previous step, and they are dialled in this one. */
+  /** Their links have ended or need a replacement since the previous step, and they are dialled in this one. */
   readonly #replaced = new Set<PeerId>()
-  readonly #dials = new Map<Dial, DialState>()
+  readonly #dials = new Map<Dial, DialRecord>()
+  /** Paths that were down and have answered, until their peers are dialled. */
+  readonly #returnedPaths = new Set<string>()
   readonly #startedAt: number
   #actions: Action[] = []
   /** With the address that is probed. */
   #missing: MissingPeer[] = []
-  /** `#firstMissing`, at each of its other addresses. */
-  #alternatives: MissingPeer[] = []
+  /** Those of `#missing` that are probed, and `#firstMissing` at each of its other addresses. */
+  #probed: MissingPeer[] = []
   #isCutOff = true
   /** When a link was last stalled or lost. */
   #failedAt = -Infinity
@@ -107,8 +103,6 @@ export class DialPolicy {
   #missingDueAt = -Infinity
   /** The last message on any link. The budget of dials goes by this, because `#isCutOff` can be late. */
   #heardAt = -Infinity
-  /** A leaky bucket: the SYNs of unanswered dials have drained by then. */
-  #synsDrainedAt = -Infinity
   /** The first and the last write since the previous step. */
   #writes: number[] = []
   #machine: MachineSample | undefined
@@ -122,6 +116,9 @@ export class DialPolicy {
     this.#targets = targets
     this.#tuning = tuning
     this.#now = now
+    this.#backoff = new AnswerBackoff(tuning)
+    this.#budget = new Budget(tuning)
+    this.#paths = new Paths(this.#backoff)
     this.#startedAt = now()
   }
 
@@ -156,16 +153,26 @@ export class DialPolicy {
     if (!this.#isCutOff && !hasSlept) return false
     this.#localChangeAt = this.#returnedAt = this.#now()
     this.#hasJustReturned = true
-    // An answer on the old network no longer counts: its socket is dead, and it may have come from a captive portal.
     this.#paths.restart()
-    for (const dial of this.#dials.values())
-      Object.assign(dial, { freshUntil: -Infinity, connected: new Map() })
+    this.#backoff.clear()
+    this.#budget.reset()
+    this.onTargetsChanged()
+    for (const record of this.#dials.values()) record.onNetworkChanged()
     return true
   }
 
   onProbeEnded(probe: Probe, result: ProbeResult): void {
     if (result === 'answered') this.#onAnswer(probe)
-    else this.#paths.onNoAnswer(probe, result === 'refused')
+    else if (result === 'silent') this.#paths.onSilence(probe)
+    else this.#onAnswerWithoutLink(probe.address, true)
+    const now = this.#now()
+    const repeated = synsWithin(Math.min(now - probe.beganAt, probe.timeoutMs)) - 1
+    this.#backoff.onFurtherSyns(probe.address, repeated, now)
+  }
+
+  /** Whether a new connection with this peer should take the place of its link. */
+  isReplaceable(peer: PeerId): boolean {
+    return this.#links.get(peer)?.isReplacing === true
   }
 
   /** The kernel has repeated a segment of this link several times in vain. */
@@ -175,14 +182,8 @@ export class DialPolicy {
       this.#paths.hurry(address, 'down')
   }
 
-  /** Something has accepted the socket of a dial. */
-  onDialConnected(dial: Dial, address: string): void {
-    this.#dials.get(dial)?.connected.set(pathOf(address), 'open')
-  }
-
-  onDialFailedAt(dial: Dial, address: string): void {
-    const connected = this.#dials.get(dial)?.connected
-    if (connected?.has(pathOf(address)) === true) connected.set(pathOf(address), 'failed')
+  onDialStep(dial: Dial, address: string, step: DialStep, host = ''): void {
+    this.#dials.get(dial)?.onStep(address, step, host, this.#now())
   }
 
   /** Does nothing for a dial that was cancelled. */
@@ -190,18 +191,35 @@ export class DialPolicy {
     const state = this.#dials.get(dial)
     if (state === undefined) return
     this.#dials.delete(dial)
-    // After an answer the backoff applies, and after silence the budget.
-    if (isFailure(outcome) && this.#answersTo(state).length === 0) {
-      const silent = state.paths.filter((path) => !state.connected.has(path))
-      for (const address of silent) this.#paths.doubt(address)
-      const now = this.#now()
-      const syns = silent.length * Math.max(1, Math.ceil((now - state.beganAt) / 1_000))
-      const drainedAt = Math.max(this.#synsDrainedAt, now) + syns * this.#msPerDialSyn
-      if (this.#heardAt < state.beganAt)
-        this.#synsDrainedAt = Math.min(drainedAt, now + DIAL_DEBT_SYNS_MAX * this.#msPerDialSyn)
-    }
+    if (isFailure(outcome)) this.#onDialFailed(state)
     dial.onEnd(outcome)
     this.onTargetsChanged()
+  }
+
+  #onDialFailed(record: DialRecord): void {
+    const now = this.#now()
+    for (const path of record.paths) {
+      const answer = record.answers.get(path)
+      if (answer === undefined) this.#paths.doubt(path)
+      if (answer === undefined && path !== record.cause) continue
+      // A leaf that reaches its own member again, by the address of its ticket, ends that dial itself.
+      if (answer !== 'refused' && this.#watchAt(path) !== undefined) continue
+      this.#onAnswerWithoutLink(path, answer === 'refused')
+      this.#backoff.onFurtherSyns(path, Math.max(0, record.countedSyns - 1), now)
+    }
+    if (this.#heardAt < record.beganAt)
+      this.#budget.spendOnDial(record.wastedPackets(now), record.handshakeBytes, now)
+  }
+
+  /** The link at this address, unless it awaits a replacement. */
+  #watchAt(path: string): LinkWatch | undefined {
+    return [...this.#links.values()].find((one) => one.sample.address === path && !one.isReplacing)
+  }
+
+  #onAnswerWithoutLink(path: string, isRefusal: boolean): void {
+    if (!this.#backoff.has(path)) this.onTargetsChanged()
+    this.#backoff.onAnswerWithoutLink(path, isRefusal, this.#now())
+    if (isRefusal) this.#paths.onRefusal(path)
   }
 
   /** Call it after each event, and at `nextAt`, with the links that are up. */
@@ -212,9 +230,8 @@ export class DialPolicy {
     if (this.#hasJustReturned) this.#tryNetwork()
     this.#watchPaths(now)
     const nextLinkAt = Math.min(this.#checkAfterWrite(now), this.#tendStalledLinks(now))
-    const nextDialAt = this.#beginDueDials(now)
-    const probe = this.#paths.takeProbe(now)
-    if (probe !== undefined) this.#actions.push({ type: 'probe', probe })
+    const nextDialAt = Math.min(this.#dialReturnedPeers(now), this.#beginDueDials(now))
+    this.#beginDueProbe(now)
     const nextProbeAt = this.#paths.nextProbeAt()
     const isBusy = nextLinkAt < Infinity || (this.#isCutOff && this.#missing.length > 0)
     const nextLookAt = now + (isBusy ? BUSY_STEP_MS : IDLE_STEP_MS)
@@ -225,33 +242,57 @@ export class DialPolicy {
 
   #updateLinks(links: readonly LinkSample[], now: number): void {
     const upAt = new Map(links.map((link) => [link.peer, link.upAt]))
-    for (const [peer, { sample, stall, hasMoved }] of this.#links) {
+    for (const [peer, { sample, stall, hasMoved, isReplacing }] of this.#links) {
       if (upAt.get(peer) === sample.upAt) continue
       this.#links.delete(peer)
-      const { address, roundTripMs } = sample
-      this.#losses.set(peer, { address, roundTripMs, at: now })
-      this.#failedAt = now
+      this.#recordLoss(sample, now)
       // A peer that has given up on a machine that was away resets its first packet.
       const wasAway = hasMoved || now < this.#returnedAt + SLEEP_MS
-      if (wasAway || (stall !== undefined && stall.replaceAt < Infinity)) this.#replaced.add(peer)
-      this.onTargetsChanged()
+      if (isReplacing) this.#targets.setReplacing(peer, false)
+      else if (wasAway || (stall?.replaceAt ?? Infinity) < Infinity) this.#replaced.add(peer)
     }
     for (const link of links) {
       const watch = this.#links.get(link.peer) ?? new LinkWatch(link, this.#machine?.addresses)
       if (!this.#links.has(link.peer)) this.#missingDueAt = -Infinity
       this.#links.set(link.peer, watch)
       watch.update(link, this.#writes, now)
+      if (watch.needsReplacement(now) !== watch.isReplacing) this.#toggleReplacing(watch, now)
       if (watch.stall?.wasDown === true) this.#failedAt = now
-      if (link.receivedAt > this.#heardAt) this.#synsDrainedAt = -Infinity
+      if (watch.stall === undefined && !watch.isReplacing) this.#backoff.forget(link.address ?? '')
+      if (link.receivedAt > this.#heardAt) this.#budget.reset()
       this.#heardAt = Math.max(this.#heardAt, link.receivedAt)
     }
     this.#writes = []
     // The budget is too small to probe all links soon, so one lost path explains the stalls of all.
-    const watches = [...this.#links.values()]
-    const isDown = links.length === 0 || watches.some(({ stall }) => stall?.wasDown === true)
+    const watches = [...this.#links.values()].filter(({ isReplacing }) => !isReplacing)
+    const isDown =
+      watches.length < Math.max(1, links.length) ||
+      watches.some(({ stall }) => stall?.wasDown === true)
     const isCutOff = isDown && watches.every(({ stalledAt }) => now >= stalledAt)
     if (isCutOff !== this.#isCutOff) this.onTargetsChanged()
+    if (this.#isCutOff && !isCutOff) this.#backoff.clear()
     this.#isCutOff = isCutOff
+  }
+
+  #recordLoss({ peer, address, roundTripMs }: LinkSample, now: number): void {
+    this.#losses.set(peer, { address, roundTripMs, at: now })
+    this.#failedAt = now
+    this.onTargetsChanged()
+  }
+
+  #toggleReplacing(watch: LinkWatch, now: number): void {
+    const { peer, address = '' } = watch.sample
+    watch.isReplacing = !watch.isReplacing
+    this.#targets.setReplacing(peer, watch.isReplacing)
+    if (watch.isReplacing) {
+      this.#recordLoss(watch.sample, now)
+      this.#replaced.add(peer)
+      return
+    }
+    // The link has recovered. A dial that has connected goes on, because the peer may have given the link up for it.
+    for (const [dial, { paths, answers }] of this.#dials)
+      if (paths.includes(address) && answers.size === 0) this.#cancel(dial)
+    this.onTargetsChanged()
   }
 
   #updateMissingPeers(now: number): void {
@@ -266,7 +307,9 @@ export class DialPolicy {
     const first = this.#firstMissing
     const others = new Set(first?.addresses().map(pathOf))
     others.delete(first?.address ?? '')
-    this.#alternatives = Array.from(others, (address) => ({ ...first!, address, isNeeded: false }))
+    const other = { ...first!, isNeeded: false, isPreferred: false }
+    const alternatives = Array.from(others, (address) => ({ ...other, address }))
+    this.#probed = this.#backoff.selectForProbing([...this.#missing, ...alternatives])
     const peers = new Set(this.#missing.map(({ peer }) => peer))
     for (const peer of this.#losses.keys()) if (!peers.has(peer)) this.#losses.delete(peer)
   }
@@ -294,30 +337,38 @@ export class DialPolicy {
     this.#hasJustReturned = false
     for (const watch of this.#links.values()) this.#ping(watch)
     const first = this.#firstMissing
-    if (first !== undefined && this.#links.size === 0) this.#dialAtOnce(first)
+    const hasLink = [...this.#links.values()].some(({ isReplacing }) => !isReplacing)
+    if (first !== undefined && !hasLink) this.#dialAtOnce(first)
   }
 
   #watchPaths(now: number): void {
     const isQuiet = this.#tuning.isMetered && now - this.#localChangeAt > METERED_PROBING_MS
     const interests: PathInterest[] = []
-    for (const { stall, sample } of this.#links.values()) {
-      if (stall === undefined || sample.address === undefined) continue
+    for (const { stall, sample, isReplacing } of this.#links.values()) {
+      if (stall === undefined || isReplacing || sample.address === undefined) continue
       const { address, roundTripMs } = sample
       const intervalMs = isQuiet ? Infinity : PROBE_INTERVAL_MS
-      interests.push({ address, roundTripMs, intervalMs, isUrgent: true, trustedFrom: -Infinity })
+      interests.push({ address, roundTripMs, intervalMs, isUrgent: true })
     }
     const first = this.#firstMissing
-    for (const one of [...this.#missing, ...this.#alternatives]) {
+    for (const one of this.#probed) {
       const { peer = '', address, isNeeded } = one
       const { at = this.#startedAt, roundTripMs } = this.#losses.get(peer) ?? {}
       const baseMs = isNeeded ? PROBE_INTERVAL_MS : UNNEEDED_PROBE_INTERVAL_MS
       const onlineMs = Math.max(baseMs, (now - at) * PROBE_INTERVAL_SHARE)
       const intervalMs = isQuiet ? Infinity : this.#isCutOff ? PROBE_INTERVAL_MS : onlineMs
-      const trustedFrom = isNeeded || this.#isCutOff ? this.#failedAt + SHUTDOWN_MS : -Infinity
       const isUrgent = (one === first && one.isPreferred) || this.#isJustLost(one)
-      interests.push({ address, roundTripMs, intervalMs, isUrgent, trustedFrom })
+      interests.push({ address, roundTripMs, intervalMs, isUrgent })
     }
     this.#paths.watch(interests, now)
+  }
+
+  #beginDueProbe(now: number): void {
+    const probe = this.#paths.takeProbe(now)
+    if (probe === undefined) return
+    this.#actions.push({ type: 'probe', probe })
+    this.#backoff.onConnect(probe.address, now)
+    if (this.#isCutOff) this.#budget.spendOnProbe(synsWithin(probe.timeoutMs), now)
   }
 
   /** Returns when the next check is due. */
@@ -339,8 +390,9 @@ export class DialPolicy {
     let nextAt = Infinity
     for (const watch of this.#links.values()) {
       const { stall, sample: link } = watch
-      if (watch.hasMoved) {
-        this.#actions.push({ type: 'replace', link })
+      if (watch.isReplacing) {
+        // The step that notices a recovery cancels the dial.
+        nextAt = Math.min(nextAt, now + BUSY_STEP_MS)
         continue
       }
       if (stall === undefined) {
@@ -368,8 +420,7 @@ export class DialPolicy {
         this.#actions.push({ type: 'inspect', link })
       }
       const replaceAt = Math.max(stall.replaceAt, watch.stalledAt)
-      if (now >= replaceAt) this.#actions.push({ type: 'replace', link })
-      nextAt = Math.min(nextAt, now + BUSY_STEP_MS, replaceAt > now ? replaceAt : Infinity)
+      nextAt = Math.min(nextAt, now + BUSY_STEP_MS, replaceAt)
     }
     return nextAt
   }
@@ -383,9 +434,7 @@ export class DialPolicy {
     const now = this.#now()
     const wasDown = this.#paths.stateOf(address) === 'down'
     this.#paths.onAnswer(address, now)
-    // The budget is for a network that does not work.
-    this.#synsDrainedAt = -Infinity
-    const watch = [...this.#links.values()].find(({ sample }) => sample.address === address)
+    const watch = this.#watchAt(address)
     if (watch?.stall !== undefined) {
       // The probe may have waited for ARP, and the round trip of the link may include the outage.
       const roundTripMs = Math.min(now - beganAt, watch.sample.roundTripMs)
@@ -394,8 +443,20 @@ export class DialPolicy {
       if (wasDown) watch.stall.replaceAt = Math.max(now + REPLACE_GRACE_MS + roundTripMs, paysOffAt)
       return
     }
-    const missing = [...this.#missing, ...this.#alternatives].find((one) => one.address === address)
-    if (wasDown && missing !== undefined) this.#dialAtOnce(missing)
+    if (wasDown) this.#returnedPaths.add(address)
+  }
+
+  /** Returns when the next one is due. */
+  #dialReturnedPeers(now: number): number {
+    let nextAt = Infinity
+    for (const path of this.#returnedPaths) {
+      const missing = this.#probed.find(({ address }) => address === path)
+      const dueAt = missing === undefined ? now : this.#backoff.dialDueAt(path, true)
+      if (dueAt > now) nextAt = Math.min(nextAt, dueAt)
+      else this.#returnedPaths.delete(path)
+      if (dueAt <= now && missing !== undefined) this.#dialAtOnce(missing)
+    }
+    return nextAt
   }
 
   /** A dial from the time of the outage waits for the kernel's next SYN, so a new one takes its place. */
@@ -404,42 +465,44 @@ export class DialPolicy {
     const state = dial && this.#dials.get(dial)
     if (dial !== undefined && state !== undefined) {
       if (this.#now() < state.freshUntil && state.paths.includes(missing.address)) return
-      if ([state.connected.get(missing.address), ...this.#answersTo(state)].includes('open')) return
-      this.onDialEnded(dial, 'cancelled')
-      this.#actions.push({ type: 'cancel', dial })
+      // Another address of the peer may lead to another machine, as that of a container does, so its handshake does not count.
+      const awaited = [missing, ...this.#missing].map(({ address }) => state.answers.get(address))
+      if (awaited.includes('handshake')) return
+      this.#cancel(dial)
     }
     // A WebSocket with TLS has connected after three round trips.
     const { roundTripMs = 0 } = this.#losses.get(missing.peer ?? '') ?? {}
-    this.#begin(missing.dialNow(missing.address), this.#now() + SYN_RETRY_MS + 3 * roundTripMs)
+    const { address } = missing
+    const record = this.#begin(missing.dialNow(address, !this.#backoff.has(address)))
+    record.freshUntil = record.beganAt + SYN_RETRY_MS + 3 * roundTripMs
+    if (this.#paths.stateOf(address) === 'up') record.cause = address
   }
 
-  /** Only the first address of a peer counts. Another may lead to another machine, as that of a container does. */
-  #answersTo({ connected }: DialState): ('open' | 'failed')[] {
-    return this.#missing.flatMap(({ address }) => connected.get(address) ?? [])
+  #cancel(dial: Dial): void {
+    this.onDialEnded(dial, 'cancelled')
+    this.#actions.push({ type: 'cancel', dial })
   }
 
   /** Returns when the next ones are due. */
   #beginDueDials(now: number): number {
-    const heldUntil = this.#synsDrainedAt - DIAL_BURST_SYNS * this.#msPerDialSyn
+    const heldUntil = this.#budget.dialDueAt
     if (now < heldUntil) return heldUntil
     if (now < this.#dialsDueAt) return this.#dialsDueAt
     // A daemon that starts tries many addresses at once. One that has met silence tries one at a time.
-    const isInDebt = this.#synsDrainedAt > now
-    const isThrifty = isInDebt || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
-    const most = isThrifty ? 1 - this.#dials.size : Infinity
-    const { dials, nextAt } = this.#targets.takeDueDials(most, this.#isCutOff)
+    const isSerial =
+      this.#budget.hasDialDebt(now) || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
+    const most = isSerial ? 1 - this.#dials.size : Infinity
+    const dueAtOf = (address: string): number => this.#backoff.dialDueAt(pathOf(address))
+    const { dials, nextAt } = this.#targets.takeDueDials(most, dueAtOf, this.#isCutOff)
     for (const dial of dials) this.#begin(dial)
     return (this.#dialsDueAt = nextAt)
   }
 
-  /** One SYN a second by default. */
-  get #msPerDialSyn(): number {
-    return 2 * this.#tuning.dialBackoffMinMs
-  }
-
-  #begin(dial: Dial, freshUntil = -Infinity): void {
-    const paths = dial.addresses.map(pathOf)
-    this.#dials.set(dial, { beganAt: this.#now(), freshUntil, paths, connected: new Map() })
+  #begin(dial: Dial): DialRecord {
+    const record = new DialRecord(dial.addresses, this.#now())
+    for (const path of record.paths) this.#backoff.onConnect(path, record.beganAt)
+    this.#dials.set(dial, record)
     this.#actions.push({ type: 'dial', dial })
+    return record
   }
 }

@@ -2,8 +2,16 @@
  * Whom a leaf dials. It has one link (L4 single-uplink), and *searches* for a member when it has none that works, when its
  * member is impaired, and once a day. A search dials some candidates, one after the other, until one of them is adopted.
  */
+import type { PeerId } from '../transport.ts'
 import { backoffMs, isFailure, pathOf } from './targets.ts'
-import type { BackoffTuning, Dial, Environment, MissingPeer, Targets } from './targets.ts'
+import type {
+  BackoffTuning,
+  Dial,
+  DialDueAt,
+  Environment,
+  MissingPeer,
+  Targets,
+} from './targets.ts'
 
 export interface LeafDialTuning extends BackoffTuning {
   /** A leaf looks for another member after this time at the latest. */
@@ -14,6 +22,8 @@ export interface LeafTargetsDeps extends Environment {
   /** The addresses of each candidate of a new search. */
   candidates: () => string[][]
   uplink: () => { isImpaired: boolean } | undefined
+  /** The addresses of the member of the link, that of the link first. */
+  uplinkAddresses: () => string[]
   /** Each candidate has failed. */
   searchFailed: () => void
   changed: () => void
@@ -29,6 +39,8 @@ export class LeafTargets implements Targets {
   #dial: Dial | undefined
   /** The last member, as a candidate. */
   #lost: string[] | undefined
+  /** The member whose stalled link awaits a replacement, as a candidate. */
+  #stalled: string[] | undefined
   /** Searches since a link was last stable. */
   #searches = 0
   #dueAt = -Infinity
@@ -54,7 +66,16 @@ export class LeafTargets implements Targets {
     this.#deps.changed()
   }
 
-  takeDueDials(most: number, isCutOff: boolean): { dials: Dial[]; nextAt: number } {
+  setReplacing(_member: PeerId, isReplacing: boolean): void {
+    const addresses = isReplacing ? this.#deps.uplinkAddresses() : []
+    this.#stalled = addresses.length > 0 ? addresses : undefined
+  }
+
+  takeDueDials(
+    most: number,
+    dueAtOf: DialDueAt,
+    isCutOff: boolean,
+  ): { dials: Dial[]; nextAt: number } {
     const { now, candidates, uplink } = this.#deps
     if (isCutOff !== this.isCutOff && uplink() !== undefined) {
       // The path to its member has failed, or has returned.
@@ -65,10 +86,13 @@ export class LeafTargets implements Targets {
     if (this.#dial !== undefined || most < 1) return { dials: [], nextAt: Infinity }
     if (this.#untried === undefined && now() >= this.#dueAt) {
       this.#candidates = candidates()
-      this.#untried = [...this.#candidates]
+      this.#untried = [...(this.#stalled === undefined ? [] : [this.#stalled]), ...this.#candidates]
     }
-    const addresses = this.#untried?.shift()
-    if (addresses !== undefined) return { dials: [this.#begin(addresses)], nextAt: Infinity }
+    const dueAts = this.#untried?.map(([first = '']) => dueAtOf(first)) ?? []
+    const next = dueAts.findIndex((dueAt) => dueAt <= now())
+    if (next >= 0)
+      return { dials: [this.#begin(this.#untried!.splice(next, 1)[0]!)], nextAt: Infinity }
+    if (dueAts.length > 0) return { dials: [], nextAt: Math.min(...dueAts) }
     if (this.#untried !== undefined) {
       this.#endSearch(isCutOff)
       this.#deps.searchFailed()
@@ -78,16 +102,17 @@ export class LeafTargets implements Targets {
 
   missingPeers(isCutOff: boolean): MissingPeer[] {
     if (!isCutOff) return []
-    const all = [...(this.#lost === undefined ? [] : [this.#lost]), ...this.#candidates]
+    const lost = this.#stalled ?? this.#lost
+    const all = [...(lost === undefined ? [] : [lost]), ...this.#candidates]
     return all.map((addresses) => ({
       peer: addresses[0]!.split('/p2p/')[1],
       address: pathOf(addresses[0]!),
-      isPreferred: addresses === this.#lost,
+      isPreferred: addresses === lost,
       addresses: () => addresses,
-      isNeeded: addresses === this.#lost,
+      isNeeded: addresses === lost,
       dialInProgress: () => this.#dial,
-      dialNow: (answered) => {
-        this.#searches = 0
+      dialNow: (answered, resetsBackoff) => {
+        if (resetsBackoff) this.#searches = 0
         this.#untried ??= []
         const isAnswered = (one: string): number => Number(pathOf(one) === answered)
         return this.#begin(addresses.toSorted((a, b) => isAnswered(b) - isAnswered(a)))

@@ -64,6 +64,8 @@ export class LinkWatch {
   hasLostAddress = false
   /** And the machine has another address than its `firstAddresses`, so the lost one is unlikely to return. */
   hasMoved = false
+  /** A new link with its peer is wanted. This one stays open until then, and may still recover. */
+  isReplacing = false
   /** Those of the machine when the link came up. */
   readonly firstAddresses: ReadonlySet<string>
   /** The machine has slept for this long since the last answer, so a queue has had that time to drain. */
@@ -102,6 +104,13 @@ export class LinkWatch {
     if (now < this.stalledAt) return
     const inspectAt = now + answerTimeoutMs(sample.roundTripMs)
     this.stall ??= { isProbed: false, inspectAt, wasDown: false, replaceAt: Infinity }
+  }
+
+  /** Whether a new link with its peer is wanted now. */
+  needsReplacement(now: number): boolean {
+    if (this.hasMoved) return true
+    if (this.stall === undefined) return false
+    return this.isReplacing || now >= Math.max(this.stall.replaceAt, this.stalledAt)
   }
 
   /** One ping that waits is enough. */

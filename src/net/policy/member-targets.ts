@@ -23,6 +23,7 @@ import { backoffMs, BLIP_MS, isFailure, pathOf } from './targets.ts'
 import type {
   BackoffTuning,
   Dial,
+  DialDueAt,
   DialFailure,
   Environment,
   MissingPeer,
@@ -115,6 +116,8 @@ export class MemberTargets implements Targets {
   readonly #paused = new Map<PeerId, number>()
   /** The same for all but the search. */
   readonly #pruned = new Map<PeerId, number>()
+  /** Peers whose stalled link awaits a replacement. */
+  readonly #replacing = new Set<PeerId>()
   readonly #discovered = new Map<PeerId, { addresses: string[]; until: number }>()
   #exploreAt = Infinity
   /** `rounds` counts from the last link that was lost. */
@@ -177,11 +180,24 @@ export class MemberTargets implements Targets {
     this.#deps.changed()
   }
 
+  setReplacing(peer: PeerId, isReplacing: boolean): void {
+    if (!isReplacing) return void this.#replacing.delete(peer)
+    this.#replacing.add(peer)
+    this.linkDown(peer, true)
+  }
+
+  /** The linked peers, without those that await a replacement. */
+  #linked(): ReadonlySet<PeerId> {
+    const linked = this.#deps.linked()
+    if (this.#replacing.size === 0) return linked
+    return new Set([...linked].filter((peer) => !this.#replacing.has(peer)))
+  }
+
   /** The book has new addresses of these peers. They are tried soon, even if the old ones have failed for long. */
   onAddressesLearned(peers: Iterable<PeerId>): void {
     for (const peer of peers) {
       const target = this.#byPeer.get(peer)
-      if (target !== undefined && !this.#deps.linked().has(peer)) this.#retrySoon(target)
+      if (target !== undefined && !this.#linked().has(peer)) this.#retrySoon(target)
     }
     this.#deps.changed()
   }
@@ -235,7 +251,7 @@ export class MemberTargets implements Targets {
     return [...this.#bootstrap, ...this.#byPeer.values()]
   }
 
-  takeDueDials(most: number): { dials: Dial[]; nextAt: number } {
+  takeDueDials(most: number, dueAtOf: DialDueAt): { dials: Dial[]; nextAt: number } {
     const now = this.#deps.now()
     const dials: Dial[] = []
     if (most < 1) return { dials, nextAt: Infinity }
@@ -250,7 +266,8 @@ export class MemberTargets implements Targets {
     const waiting: Target[] = []
     for (const target of this.#targetsByPriority(exploring)) {
       const { peer = '' } = target
-      const dueAt = Math.max(target.dueAt, this.#paused.get(peer) ?? 0, this.#pruned.get(peer) ?? 0)
+      let dueAt = Math.max(target.dueAt, this.#paused.get(peer) ?? 0, this.#pruned.get(peer) ?? 0)
+      if (dueAt <= now) dueAt = dueAtOf(target.bootstrap ?? this.#addressesOfPeer(peer)[0] ?? '')
       if (dueAt > now) nextAt = Math.min(nextAt, dueAt)
       else if (most < Infinity) waiting.push(target)
       else if (this.#dialling < PARALLEL_DIALS_MAX) dials.push(this.#dial(target))
@@ -263,8 +280,8 @@ export class MemberTargets implements Targets {
 
   /** Former neighbours and bootstrap addresses, as far as a link with them is wanted. A daemon that is cut off wants anybody. */
   missingPeers(isCutOff: boolean): MissingPeer[] {
-    const { linked, isReachable, isOwn, allows, isGone, book, tuning } = this.#deps
-    const links = linked()
+    const { isReachable, isOwn, allows, isGone, book, tuning } = this.#deps
+    const links = this.#linked()
     const isDirectory = this.#bootstrap.length > SEARCHED_BOOTSTRAP_MAX
     const missing = new Map<string, MissingPeer>()
     for (const target of this.#allTargets()) {
@@ -273,7 +290,9 @@ export class MemberTargets implements Targets {
       const name = peer ?? bootstrap ?? ''
       if (missing.has(name) || links.has(name) || this.#paused.has(name)) continue
       if (peer !== undefined && (!allows(peer) || isGone?.(peer) === true)) continue
-      const hasPath = peer !== undefined && !isCutOff && isReachable?.(peer) === true
+      // The member list still counts a stalled link as a path.
+      const mayHavePath = peer !== undefined && !isCutOff && !this.#replacing.has(peer)
+      const hasPath = mayHavePath && isReachable?.(peer) === true
       if (hasPath && (links.size >= tuning.linksWanted || this.#pruned.has(name))) continue
       // An address that has never worked may be private to another site.
       if (bootstrap === undefined && !isCutOff && !book.hasMet(name)) continue
@@ -286,9 +305,9 @@ export class MemberTargets implements Targets {
         addresses: () => this.#addressesOfPeer(name),
         isNeeded: isProven && !hasPath,
         dialInProgress: () => target.dial ?? this.#byPeer.get(name)?.dial,
-        dialNow: (answered) => {
+        dialNow: (answered, resetsBackoff) => {
           const dial = this.#dial(target, answered)
-          target.failures = 0
+          if (resetsBackoff) target.failures = 0
           return dial
         },
       })
@@ -339,9 +358,9 @@ export class MemberTargets implements Targets {
 
   /** Adds a round of fallback addresses to `dials` if one is due. Returns when the next one is. */
   #beginFallbackRound(now: number, dials: Dial[]): number {
-    const { fallback, roster, linked } = this.#deps
+    const { fallback, roster } = this.#deps
     if (fallback === undefined || roster?.hasRoster !== true) return Infinity
-    const isAlone = linked().size === 0
+    const isAlone = this.#linked().size === 0
     const { endedAt, pauseMs } = this.#fallback
     const dueAt = endedAt + (isAlone ? pauseMs : FALLBACK_LINKED_MS)
     if (dueAt > now) return dueAt
@@ -418,14 +437,14 @@ export class MemberTargets implements Targets {
 
   /** Those that are linked, or being dialled. */
   #busyPeers(): Set<PeerId> {
-    const busy = new Set(this.#deps.linked())
+    const busy = new Set(this.#linked())
     for (const { dial, peer } of this.#allTargets())
       if (dial !== undefined && peer !== undefined) busy.add(peer)
     return busy
   }
 
   #isFull(): boolean {
-    return this.#deps.linked().size + this.#dialling >= this.#deps.tuning.linksWanted
+    return this.#linked().size + this.#dialling >= this.#deps.tuning.linksWanted
   }
 
   #unansweredBootstrapTargets(): Target[] {

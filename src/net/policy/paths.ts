@@ -4,7 +4,9 @@
  *
  * A path is probed until it answers, and all probes of a daemon share one budget. Only the change from `down` to `up` is
  * news. An address that answers from the start says nothing about the peer behind it, which may be stalled or refuse.
+ * Only silence is probed quickly: an address that has answered in vain waits for `answer-backoff.ts`.
  */
+import type { AnswerBackoff } from './answer-backoff.ts'
 
 /** Three SYNs a second: 222 B/s with IPv4, and 282 with IPv6. */
 const MS_PER_SYN = 1_000 / 3
@@ -15,8 +17,6 @@ const PROBE_TIMEOUT_MS = 900
 /** While the round trip is unknown, one probe in so many waits long enough for any. */
 const PATIENT_PROBE_EVERY = 8
 const PATIENT_TIMEOUT_MS = 5_000
-/** A closed port costs its machine a reset for each probe, and a hub may have thousands of leaves. */
-const REFUSED_INTERVAL_MS = 1_000
 /** One probe in so many goes to a path that is not urgent, if one is due. */
 const NOT_URGENT_EVERY = 4
 
@@ -35,8 +35,6 @@ export interface PathInterest {
   intervalMs: number
   isUrgent: boolean
   roundTripMs: number | undefined
-  /** The answer to an earlier probe does not end the probing. */
-  trustedFrom: number
 }
 
 interface Path extends PathInterest {
@@ -45,13 +43,17 @@ interface Path extends PathInterest {
   answeredAt: number
   probedAt: number
   probes: number
-  isRefused: boolean
 }
 
 export class Paths {
   readonly #paths = new Map<string, Path>()
   #nextProbeAt = -Infinity
   #probes = 0
+  readonly #backoff: Pick<AnswerBackoff, 'probeDueAt'>
+
+  constructor(backoff: Pick<AnswerBackoff, 'probeDueAt'>) {
+    this.#backoff = backoff
+  }
 
   stateOf(address: string): PathState {
     return this.#paths.get(address)?.state ?? 'unknown'
@@ -76,7 +78,7 @@ export class Paths {
       else {
         // Paths take turns, so their counts begin apart. Otherwise all patient probes would come in one round.
         const probes = this.#paths.size
-        const fresh = { answeredAt: -Infinity, probedAt: now, probes, isRefused: false }
+        const fresh = { answeredAt: -Infinity, probedAt: now, probes }
         this.#paths.set(interest.address, { ...interest, ...fresh, state: 'unknown' })
       }
     }
@@ -106,13 +108,18 @@ export class Paths {
     if (path === undefined) return
     // The other paths have probably returned, too.
     this.#nextProbeAt = -Infinity
-    Object.assign(path, { state: 'up', answeredAt: now, isRefused: false })
+    Object.assign(path, { state: 'up', answeredAt: now })
   }
 
-  onNoAnswer({ address, beganAt }: Probe, isRefused: boolean): void {
+  onSilence({ address, beganAt }: Probe): void {
     const path = this.#paths.get(address)
-    if (path !== undefined && (isRefused || beganAt > path.answeredAt))
-      Object.assign(path, { state: 'down', isRefused })
+    if (path !== undefined && beganAt > path.answeredAt) path.state = 'down'
+  }
+
+  /** The port is closed, as a probe or a dial has found. */
+  onRefusal(address: string): void {
+    const path = this.#paths.get(address)
+    if (path !== undefined) path.state = 'down'
   }
 
   /** Begins the next probe, if one is due and the budget has room. */
@@ -122,7 +129,7 @@ export class Paths {
     const rank = ({ isUrgent }: Path): number => Number(isUrgent !== wantsUrgent)
     let next: Path | undefined
     for (const path of this.#paths.values()) {
-      if (dueAtOf(path) > now) continue
+      if (this.#dueAtOf(path) > now) continue
       if (next === undefined || (rank(path) - rank(next) || path.probedAt - next.probedAt) < 0)
         next = path
     }
@@ -132,25 +139,30 @@ export class Paths {
     next.probedAt = now
     // A patient probe holds up the others.
     const timeoutMs = timeoutOf(next, !this.isAnyUrgentPathDown)
-    this.#nextProbeAt = now + MS_PER_SYN * Math.ceil(timeoutMs / SYN_RETRY_MS)
+    this.#nextProbeAt = now + MS_PER_SYN * synsWithin(timeoutMs)
     return { address: next.address, beganAt: now, timeoutMs }
   }
 
   /** When `takeProbe` has the next one. */
   nextProbeAt(): number {
     let dueAt = Infinity
-    for (const path of this.#paths.values()) dueAt = Math.min(dueAt, dueAtOf(path))
+    for (const path of this.#paths.values()) dueAt = Math.min(dueAt, this.#dueAtOf(path))
     return Math.max(dueAt, this.#nextProbeAt)
+  }
+
+  #dueAtOf({ address, state, probedAt, intervalMs }: Path): number {
+    if (state === 'up' || intervalMs === Infinity) return Infinity
+    return Math.max(probedAt + intervalMs, this.#backoff.probeDueAt(address))
   }
 }
 
-function dueAtOf({ state, probedAt, trustedFrom, intervalMs, isRefused }: Path): number {
-  if ((state === 'up' && probedAt >= trustedFrom) || intervalMs === Infinity) return Infinity
-  return probedAt + Math.max(intervalMs, isRefused ? REFUSED_INTERVAL_MS : 0)
+/** How many SYNs an unanswered connect sends at most. */
+export function synsWithin(ms: number): number {
+  return Math.max(1, Math.ceil(ms / SYN_RETRY_MS))
 }
 
-function timeoutOf({ roundTripMs, probes, isRefused }: Path, mayWait: boolean): number {
+function timeoutOf({ roundTripMs, probes }: Path, mayWait: boolean): number {
   if (roundTripMs !== undefined) return Math.max(PROBE_TIMEOUT_MS, 2 * roundTripMs)
-  const isPatient = mayWait && !isRefused && probes % PATIENT_PROBE_EVERY === 0
+  const isPatient = mayWait && probes % PATIENT_PROBE_EVERY === 0
   return isPatient ? PATIENT_TIMEOUT_MS : PROBE_TIMEOUT_MS
 }

@@ -34,6 +34,12 @@ export function isFailure(outcome: DialOutcome): outcome is DialFailure {
   return outcome !== 'cancelled' && 'reason' in outcome
 }
 
+/**
+ * What has happened at one address of a dial. `socket`: a connect has begun, to one IP address. `refused` and `accepted`
+ * are its answers. `handshake`: Noise has begun, which follows TLS and HTTP on a WebSocket. `failed`: the address is given up.
+ */
+export type DialStep = 'socket' | 'refused' | 'accepted' | 'handshake' | 'failed'
+
 export interface Dial {
   /** Those of one peer. */
   readonly addresses: string[]
@@ -54,15 +60,24 @@ export interface MissingPeer {
   isNeeded: boolean
   /** The dial that a new one would replace. */
   dialInProgress(): Dial | undefined
-  /** Begins a dial to the address that has answered, and forgets the backoff. */
-  dialNow(address: string): Dial
+  /** Begins a dial to the address that has answered. */
+  dialNow(address: string, resetsBackoff: boolean): Dial
 }
 
-/** In both methods, `isCutOff` says that the daemon has no link that works. */
+/** When a dial that begins with this address may start. */
+export type DialDueAt = (address: string) => number
+
+/** `isCutOff` says that the daemon has no link that works. */
 export interface Targets {
   /** Begins the dials that are due, about `most` of them. `nextAt`: when to ask again. */
-  takeDueDials(most: number, isCutOff: boolean): { dials: Dial[]; nextAt: number }
+  takeDueDials(
+    most: number,
+    dueAtOf: DialDueAt,
+    isCutOff: boolean,
+  ): { dials: Dial[]; nextAt: number }
   missingPeers(isCutOff: boolean): MissingPeer[]
+  /** While its stalled link awaits a replacement, a peer is missing and is dialled like one without a link. */
+  setReplacing(peer: PeerId, isReplacing: boolean): void
 }
 
 /** The name of the path to an address. Parsing it would cost too much for a thousand peers in each step. */

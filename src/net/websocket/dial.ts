@@ -9,6 +9,7 @@ import { USER_AGENT } from '../../util/outbound.ts'
 import { parseAddress } from '../address/addresses.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { WebSocketError } from '../connect/connect-errors.ts'
+import type { SocketHooks } from '../connect/happy-eyeballs.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
 import { openSocket, wrapConnectError } from './open-socket.ts'
 import { RATE_LIMITED, formatHttpStatus, TOO_MANY_REQUESTS } from './proxy.ts'
@@ -19,14 +20,15 @@ const OPEN_MS = 20_000
 
 export async function dial(
   remoteAddr: Multiaddr,
-  options: DialTransportOptions,
+  options: DialTransportOptions & SocketHooks,
   settings: DialSettings,
   log: Logger,
 ): Promise<Connection> {
   options.signal.throwIfAborted()
   const url = parseAddress(String(remoteAddr)).url!
   const { signal, clear } = timeoutSignal(OPEN_MS, options.signal)
-  const { webSocket, socket } = await openWebSocket(url, settings, signal).finally(clear)
+  const hooked = { ...settings, resolve: options.resolve, onStep: options.onStep }
+  const { webSocket, socket } = await openWebSocket(url, hooked, signal).finally(clear)
   const init = { remoteAddr, direction: 'outbound', log } as const
   const connection = new WebSocketConnection(webSocket, socket, init)
   socket.setTimeout(settings.silenceMs ?? 0, () => connection.abort(new Error('timed out')))
@@ -40,7 +42,7 @@ export async function dial(
 
 async function openWebSocket(
   url: URL,
-  settings: DialSettings,
+  settings: DialSettings & SocketHooks,
   signal: AbortSignal,
 ): Promise<{ webSocket: WebSocket; socket: Socket }> {
   const socket = await openSocket(url, { ...settings, caSetting: 'websocket.tlsCaFile' }, signal)

@@ -6,12 +6,13 @@ import { connect as connectTls } from 'node:tls'
 import { trustAnchorOptions } from '../../util/outbound.ts'
 import { errorCodeOf } from '../../store/durable-files.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import { WebSocketError } from '../connect/connect-errors.ts'
+import { isRefusal, WebSocketError } from '../connect/connect-errors.ts'
 import { happyEyeballs, resolveHosts } from '../connect/happy-eyeballs.ts'
+import type { SocketHooks } from '../connect/happy-eyeballs.ts'
 import { resolveName } from '../connect/lookup.ts'
 import { authorityOf, hostOf, isSecure, portOf, proxyFor, openTunnel } from './proxy.ts'
 
-export interface SocketSettings {
+export interface SocketSettings extends SocketHooks {
   /** How long a host may take to answer at all. */
   connectTimeoutMs: number
   readCa?: (() => string | Buffer | undefined) | undefined
@@ -59,15 +60,19 @@ class SocketOpener {
   }
 
   async #connect(url: URL): Promise<Socket> {
+    const { resolve = resolveName, onStep } = this.#settings
     const attempt = async (host: string, until: AbortSignal): Promise<Socket> => {
       const socket = this.#trackSocketForCleanup(
         connect({ host, port: portOf(url), noDelay: true }),
       )
       const { signal, clear } = timeoutSignal(this.#settings.connectTimeoutMs, until)
+      onStep?.('socket', host)
       try {
         await once(socket, 'connect', { signal })
+        onStep?.('accepted', host)
         return socket
       } catch (error) {
+        if (isRefusal(error)) onStep?.('refused', host)
         socket.destroy()
         throw error
       } finally {
@@ -75,7 +80,7 @@ class SocketOpener {
       }
     }
     const host = hostOf(url)
-    const hosts = isIP(host) === 0 ? await resolveHosts(`/dns/${host}`, resolveName) : [host]
+    const hosts = isIP(host) === 0 ? await resolveHosts(`/dns/${host}`, resolve) : [host]
     return happyEyeballs(hosts, attempt, this.#signal)
   }
 

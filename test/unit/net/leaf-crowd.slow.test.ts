@@ -4,6 +4,8 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { KnownNames } from '../../../src/net/connect/known-names.ts'
+import { notingLog } from '../../integration/contract/libp2p-world.ts'
 import { Prober } from '../../../src/net/dial/prober.ts'
 import { LEAF_HANDSHAKES_MAX } from '../../../src/net/leaves/leaf-server.ts'
 import { pathOf } from '../../../src/net/policy/targets.ts'
@@ -47,7 +49,10 @@ describe('a member with a crowd of leaves', () => {
   for (const listen of ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws']) {
     it(`neither counts nor logs more probes than it accepts connections in a second, at ${listen}`, async () => {
       const member = await fleet().member(undefined, { listen: [listen] })
-      const prober = new Prober(new AbortController().signal)
+      const prober = new Prober(
+        new AbortController().signal,
+        new KnownNames(undefined, notingLog([])),
+      )
       const probe = { address: pathOf(member.address), timeoutMs: 60_000 }
       const lines = member.log.length
       for (let count = 0; count < 200; count++)

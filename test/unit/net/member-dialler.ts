@@ -1,4 +1,5 @@
 /** The targets of a member with the dialler that serves them, on a network where probes find nothing new. */
+import { KnownNames } from '../../../src/net/connect/known-names.ts'
 import { Dialler, REAL_ENVIRONMENT } from '../../../src/net/dial/dialler.ts'
 import { MemberTargets } from '../../../src/net/policy/member-targets.ts'
 import type { MemberTargetsDeps } from '../../../src/net/policy/member-targets.ts'
@@ -29,8 +30,9 @@ export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps)
     targets,
     { ...deps.tuning, isMetered: false },
     {
-      dial: (addresses, { connected }) => {
-        addresses.filter((one) => !isSilent(one)).forEach(connected)
+      dial: (addresses, { progress }) => {
+        for (const address of addresses.filter((one) => !isSilent(one)))
+          for (const step of ['accepted', 'handshake'] as const) progress(address, step)
         // Stopped time goes on after one turn. The step for a dial that ends at once must be queued before that.
         dialler.onLinkUp()
         return deps.dial(addresses)
@@ -45,6 +47,7 @@ export function startMemberDialler(bootstrap: string[], deps: MemberDiallerDeps)
           ping: () => undefined,
           abort: () => undefined,
         })),
+      names: new KnownNames(undefined, deps.log),
       prober: {
         probe: ({ address }) => Promise.resolve(isSilent(address) ? 'silent' : 'answered'),
         remember: () => undefined,

@@ -5,8 +5,8 @@ import type { PathInterest, Probe } from '../../../src/net/policy/paths.ts'
 const MINUTE_MS = 60_000
 
 function watching(...interests: (Partial<PathInterest> & { address: string })[]): Paths {
-  const paths = new Paths()
-  const usual = { intervalMs: 500, isUrgent: true, roundTripMs: 1, trustedFrom: -Infinity }
+  const paths = new Paths({ probeDueAt: () => -Infinity })
+  const usual = { intervalMs: 500, isUrgent: true, roundTripMs: 1 }
   paths.watch(
     interests.map((one) => ({ ...usual, ...one })),
     0,
@@ -15,21 +15,17 @@ function watching(...interests: (Partial<PathInterest> & { address: string })[])
 }
 
 /** The probes of a minute in which nothing answers. */
-function probeInVain(paths: Paths, isRefused = false): Probe[] {
+function probeInVain(paths: Paths): Probe[] {
   const probes: Probe[] = []
   while (paths.nextProbeAt() <= MINUTE_MS) {
     const probe = paths.takeProbe(paths.nextProbeAt())!
-    paths.onNoAnswer(probe, isRefused)
+    paths.onSilence(probe)
     probes.push(probe)
   }
   return probes
 }
 
 describe('the probes of paths', () => {
-  it('go to a closed port once a second', () => {
-    assert.equal(probeInVain(watching({ address: 'hub' }), true).length, 60)
-  })
-
   it('reach a bootstrap address although former neighbours are gone for good', () => {
     const gone = ['a', 'b', 'c'].map((address) => ({ address }))
     const probes = probeInVain(watching(...gone, { address: 'hub', isUrgent: false }))
@@ -51,7 +47,7 @@ describe('the probes of paths', () => {
     const paths = watching({ address: 'hub' })
     const lost = paths.takeProbe(500)!
     paths.onAnswer('hub', 1_001)
-    paths.onNoAnswer(lost, false)
+    paths.onSilence(lost)
     assert.equal(paths.stateOf('hub'), 'up')
   })
 
@@ -60,7 +56,7 @@ describe('the probes of paths', () => {
     paths.takeProbe(500)
     const refused = paths.takeProbe(2_500)!
     paths.onAnswer('hub', 3_500)
-    paths.onNoAnswer(refused, true)
+    paths.onRefusal(refused.address)
     assert.equal(paths.stateOf('hub'), 'down')
   })
 

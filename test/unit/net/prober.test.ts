@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server } from 'node:net'
+import type { Resolve } from '../../../src/net/connect/lookup.ts'
 import { Prober } from '../../../src/net/dial/prober.ts'
 import { freePort } from '../../harness/free-port.ts'
 import { until } from '../../harness/waits.ts'
@@ -26,11 +27,12 @@ describe('a probe', () => {
     })
     await once(server.listen(0, '127.0.0.1'), 'listening')
     port = (server.address() as AddressInfo).port
-    prober = new Prober(new AbortController().signal, (name) => {
+    const resolve: Resolve = (name) => {
       lookups++
       if (name !== 'hub.test') return Promise.reject(new Error('ENOTFOUND'))
       return Promise.resolve([{ address: '127.0.0.1', family: 4 }])
-    })
+    }
+    prober = new Prober(new AbortController().signal, { resolve, onLinked: () => undefined })
   })
 
   afterEach(() => {

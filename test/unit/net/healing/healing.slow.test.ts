@@ -1,4 +1,4 @@
-/** The policy of dialling against seeded faults. `HEARSAY_SEED=N` begins at seed N, and a failure names its seed. */
+/** The policy of dialling against seeded faults. `HEARSAY_SEED=N` begins at seed N, and a failure prints its scenario. */
 import assert from 'node:assert/strict'
 import { TUNING_DEFAULTS } from '../../../../src/net/tuning.ts'
 import { SCALE } from '../../../harness/scale.ts'
@@ -7,8 +7,11 @@ import { Seeded } from '../../../harness/seeded.ts'
 import { HOUR_MS, MINUTE_MS } from '../../../harness/stopped-time.ts'
 import { VirtualClock } from '../../../harness/virtual-clock.ts'
 import { History } from './history.ts'
-import { HANDSHAKE_ROUND_TRIPS, ModelDaemon } from './model-daemon.ts'
+import { ModelDaemon } from './model-daemon.ts'
+import { HANDSHAKE_ROUND_TRIPS } from './model-dial.ts'
 import { ModelPeer } from './model-network.ts'
+import { regressionsOf } from './regressions.ts'
+import { drawScenario } from './scenario.ts'
 
 const SEEDS = 100 * SCALE
 const NEAR = {
@@ -26,7 +29,7 @@ describe('the dial policy on a model network', function () {
     const failures: string[] = []
     for (let seed = SEED; seed < SEED + SEEDS; seed++) {
       try {
-        History.begin(seed).run()
+        History.play(drawScenario(seed))
       } catch (error) {
         failures.push(`seed ${seed}: ${(error as Error).message}`)
       }
@@ -35,6 +38,9 @@ describe('the dial policy on a model network', function () {
   })
 
   for (const role of ['member', 'leaf'] as const) {
+    for (const [title, scenario] of Object.entries(regressionsOf(role)))
+      it(`a ${role} ${title}`, () => History.play(scenario))
+
     it(`keeps a ${role} that is cut off from a fleet of 1,000 within its budget`, () => {
       const history = History.begin(SEED, { ...NEAR, role, peers: 1_000, writeEveryMs: 1_000 })
       history.outage(3 * MINUTE_MS)
@@ -59,7 +65,7 @@ describe('the dial policy on a model network', function () {
       hub!.handshakeMs = 1_500
       history.daemon.endLinkWith(hub!)
       history.pass(1_100)
-      assert.equal(history.daemon.handshakes.get(hub!)?.length, 2)
+      assert.equal(history.daemon.sockets.handshakes.get(hub!)?.length, 2)
       hub!.handshakeMs = 10
       history.unplug(3_000, true)
     })
@@ -97,8 +103,8 @@ describe('the dial policy on a model network', function () {
     it(`does not let the first probe of a ${role} on a new network cancel its first dial`, () => {
       const history = History.begin(SEED, { ...NEAR, role, peers: 1 })
       const { daemon, peers } = history
-      daemon.upgradeMs = 20
-      const handshakes = (): number => daemon.handshakes.get(peers[0]!)!.length
+      daemon.sockets.upgradeMs = 20
+      const handshakes = (): number => daemon.sockets.handshakes.get(peers[0]!)!.length
       const before = handshakes()
       for (let count = 0; count < 4; count++) {
         history.unplug(MINUTE_MS, true)
@@ -111,7 +117,7 @@ describe('the dial policy on a model network', function () {
       it(`lets a ${role} dial once if all addresses of its hub return, ${roundTripMs} ms away`, () => {
         const history = History.begin(SEED, { ...NEAR, role, peers: 1, addresses: 8, roundTripMs })
         const { daemon, peers } = history
-        daemon.upgradeMs = 2 * roundTripMs
+        daemon.sockets.upgradeMs = 2 * roundTripMs
         daemon.line.isEverywhere = true
         peers[0]!.cut = 'both'
         history.pass(5 * MINUTE_MS)
@@ -293,11 +299,6 @@ describe('the dial policy on a model network', function () {
     history.assertHeals(MINUTE_MS, peers)
   })
 
-  it('keeps a link with a round trip of 3 s whose ping is lost twice, and then its answer', () => {
-    const setting = { role: 'member', profile: 'wan', peers: 40, roundTripMs: 3_000 } as const
-    History.begin(330_079, { ...setting, addresses: 1 }).run()
-  })
-
   it('heals in time although most of its former neighbours are gone for good', () => {
     const history = History.begin(SEED, { ...NEAR, role: 'member', peers: 20 })
     for (const peer of history.peers.slice(1)) {
@@ -342,6 +343,6 @@ describe('the dial policy on a model network', function () {
     hub.process = 'running'
     while (clock.step(3 * MINUTE_MS + leaves.length * hub.handshakeMs + 1_000));
     assert.equal(leaves.filter(({ links }) => links.size === 0).length, 0)
-    assert.ok(leaves.every(({ handshakes }) => handshakes.get(hub)?.length === 2))
+    assert.ok(leaves.every(({ sockets }) => sockets.handshakes.get(hub)?.length === 2))
   })
 })

@@ -1,38 +1,31 @@
-/** One seed: a daemon in a fleet goes through faults, and each is judged by the promises of docs/operating/networks.md. */
+/** One scenario: a daemon in a fleet goes through faults, and each is judged by the promises of docs/operating/networks.md. */
 import assert from 'node:assert/strict'
 import { TUNING_DEFAULTS } from '../../../../src/net/tuning.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { VirtualClock } from '../../../harness/virtual-clock.ts'
-import { HANDSHAKE_ROUND_TRIPS, ModelDaemon } from './model-daemon.ts'
-import { ModelPeer } from './model-network.ts'
+import { ModelDaemon } from './model-daemon.ts'
+import { HANDSHAKE_ROUND_TRIPS, LOOKUP_WAIT_MS } from './model-dial.ts'
+import { HANDSHAKE_BYTES, ModelPeer, SYN_BYTES } from './model-network.ts'
+import type { ModelLine } from './model-network.ts'
+import { drawSetting } from './scenario.ts'
+import type { Scenario, Setting } from './scenario.ts'
 
 const MINUTE_MS = 60_000
-export const PROFILES = {
+const PROFILES = {
   default: { dialBackoffMaxMs: MINUTE_MS },
   wan: { dialBackoffMaxMs: 5 * MINUTE_MS, linksWanted: 8 },
   metered: { dialBackoffMaxMs: 15 * MINUTE_MS, pingAfterMs: 4 * MINUTE_MS, isMetered: true },
 }
-/** With IPv6. */
-const SYN_BYTES = 94
 const CUT_OFF_BYTES_PER_SECOND = 500
 /** The dial loop and the search each have eight dials, and peers that shut down refuse one round. */
 const FIRST_DIALS_PER_PEER = 4
 const SYNS_PER_CONNECT = 5
-const FAULTS_PER_SEED = 4
-
-export interface Setting {
-  role: 'member' | 'leaf'
-  profile: keyof typeof PROFILES
-  peers: number
-  roundTripMs: number
-  writeEveryMs: number
-  writers: 'daemon' | 'peers' | 'both'
-  isNamedMap: boolean
-  /** The daemon starts in an outage of this length, and so knows no path and no round trip. */
-  offlineMs: number
-  /** Of each peer. The daemon moves between the networks of the first two, and the others lead nowhere. */
-  addresses: number
-}
+/** What the first failed handshakes of an outage may cost beyond the budget. */
+const FIRST_HANDSHAKES_BYTES = 200_000
+/** For a hub whose port was closed. */
+const RESTART_GOAL_MS = 10_000
+/** A firewall forgets a connect after this time. */
+const BAN_MS = 30_000
 
 export class History {
   readonly clock = new VirtualClock()
@@ -47,7 +40,7 @@ export class History {
     this.#random = new Seeded(seed, 'faults')
     this.peers = Array.from(
       { length: setting.peers },
-      (_, i) => new ModelPeer(i + 1, setting.addresses),
+      (_, i) => new ModelPeer(i + 1, setting.addresses, setting.naming, setting.isWebSocket),
     )
     const tuning = { ...TUNING_DEFAULTS, ...PROFILES[setting.profile] }
     const { clock, peers } = this
@@ -66,48 +59,22 @@ export class History {
   }
 
   static begin(seed: number, given: Partial<Setting> = {}): History {
-    const random = new Seeded(seed, 'setting')
-    const setting: Setting = {
-      role: random.pick(['member', 'leaf']),
-      profile: random.pick(['default', 'wan']),
-      peers: random.pick([1, 1, 2, 3, 5, 12, 40]),
-      roundTripMs: random.pick([1, 1, 1, 40, 300, 3_000]),
-      writeEveryMs: random.pick([200, random.int(200, 1_000), 1_000]),
-      writers: random.pick(['daemon', 'peers', 'both']),
-      isNamedMap: random.chance(0.5),
-      offlineMs: random.pick([0, 0, drawOutageMs(random)]),
-      addresses: random.pick([1, 1, 2, 8]),
-      ...given,
-    }
-    return new History(seed, setting)
+    return new History(seed, { ...drawSetting(seed), naming: 'ip', isWebSocket: false, ...given })
   }
 
-  /** Draws faults, and throws at the first broken promise. */
-  run(): void {
-    const faults = {
-      outage: () => this.outage(drawOutageMs(this.#random), this.#random.pick(['both', 'one-way'])),
-      partition: () => this.partition(drawOutageMs(this.#random)),
-      'change of address': () => this.unplug(drawOutageMs(this.#random) - 2_000, true),
-      'late uplink': () => this.moveBeforeUplink(drawOutageMs(this.#random)),
-      'pulled cable': () => this.unplug(drawOutageMs(this.#random), false),
-      suspend: () => this.suspend(drawOutageMs(this.#random)),
-      'stopped hub': () => this.stopPeers(drawOutageMs(this.#random)),
-      refusal: () => this.refuse(),
-      'slow line': () => this.slowDown(),
-      'slow download': () => this.download(),
-      'longer round trip': () => this.lengthenRoundTrip(),
-      'stalled peer': () => this.stall(),
-      windows: () => this.passHotspots(),
-    }
-    for (let count = 0; count < FAULTS_PER_SEED; count++) {
-      const [name, fault] = this.#random.pick(Object.entries(faults))
-      try {
-        fault()
-      } catch (cause) {
-        const when = `fault ${count + 1} (${name}) of ${JSON.stringify(this.setting)}`
-        throw new Error(`${when}: ${(cause as Error).message}`, { cause })
+  /** Throws at the first broken promise, with the scenario up to there. */
+  static play(scenario: Scenario): void {
+    let count = 0
+    try {
+      const history = new History(scenario.noise, scenario.setting)
+      for (const [name, ...args] of scenario.faults) {
+        count++
+        Reflect.apply(history[name], history, args)
+        history.#settle()
       }
-      this.#settle()
+    } catch (cause) {
+      const played = JSON.stringify({ ...scenario, faults: scenario.faults.slice(0, count) })
+      throw new Error(`${(cause as Error).message}: ${played}`, { cause })
     }
   }
 
@@ -200,16 +167,88 @@ export class History {
   }
 
   /** A process that shuts down closes its links before its port. */
-  stopPeers(ms: number): void {
+  stopPeers(ms: number, shutdownMs = this.#random.pick([0, 700])): void {
+    this.#stopAndStartPeers(ms, shutdownMs)
+    this.assertHeals(RESTART_GOAL_MS, this.peers)
+  }
+
+  /** Each peer has a firewall that counts connects, as `ufw limit` does. */
+  restartBehindFirewall(ms: number, firewall: 'rejects' | 'drops', shutdownMs: number): void {
+    for (const peer of this.peers) peer.firewall = firewall
+    this.#stopAndStartPeers(ms, shutdownMs)
+    // A known limit: a dial to several IP addresses of one hub, or to a hub that is shutting down, can earn one ban.
+    const mayBeBanned = this.setting.naming === 'two-hosts' || (shutdownMs > 0 && ms < MINUTE_MS)
+    this.assertHeals(RESTART_GOAL_MS + (mayBeBanned ? BAN_MS : 0), this.peers)
+    for (const peer of this.peers) peer.firewall = 'none'
+  }
+
+  #stopAndStartPeers(ms: number, shutdownMs: number): void {
     for (const peer of this.peers) peer.process = 'refusing'
     for (const peer of this.peers) this.daemon.endLinkWith(peer)
-    this.pass(this.#random.pick([0, 700]))
+    this.pass(shutdownMs)
     const began = this.clock.now
     for (const peer of this.peers) peer.process = 'stopped'
     this.pass(ms)
     this.#assertWithinBudget(began)
     for (const peer of this.peers) peer.process = 'running'
-    this.assertHeals(2_000, this.peers)
+  }
+
+  /** DNS fails with the network, and returns long after it. */
+  outageWithoutDns(ms: number, dns: 'fails' | 'hangs'): void {
+    const { line } = this.daemon
+    line.dns = dns
+    for (const peer of this.peers) peer.cut = 'both'
+    this.pass(ms)
+    for (const peer of this.peers) peer.cut = 'none'
+    this.assertHeals(2_000 + (dns === 'hangs' ? LOOKUP_WAIT_MS : 0), this.peers)
+    this.pass(MINUTE_MS)
+    line.dns = 'works'
+  }
+
+  /** After the loss only the old links lead anywhere. `ModelDaemon` checks that no write waits for a new one. */
+  blipBeforeImpostor(ms: number, impostor: ModelPeer['impostor']): void {
+    for (const peer of this.peers) peer.cut = 'both'
+    this.pass(ms)
+    for (const peer of this.peers) Object.assign(peer, { cut: 'none', impostor })
+    this.pass(MINUTE_MS)
+    this.#removeImpostors()
+  }
+
+  /** A captive portal, a web server without its hub, or a router that rejects. */
+  answerInPlaceOfPeers(ms: number, impostor: 'accepts' | 'resets'): void {
+    const { daemon, setting } = this
+    const { bytes } = daemon.line
+    for (const peer of this.peers) peer.impostor = impostor
+    for (const peer of this.peers) daemon.endLinkWith(peer)
+    this.pass(ms)
+    const spent = daemon.line.bytes - bytes
+    // The dials that are under way when the budget runs out are paid for afterwards.
+    const dialBytes = this.peers[0]!.hosts.length * HANDSHAKE_BYTES.webSocket
+    const firstBytes = FIRST_HANDSHAKES_BYTES + Math.min(setting.peers, 16) * dialBytes
+    const mostBytes = firstBytes + (CUT_OFF_BYTES_PER_SECOND * ms) / 1_000
+    assert.ok(spent <= mostBytes, `${spent} bytes in ${ms} ms`)
+    this.#removeImpostors()
+  }
+
+  /** The daemon has forgotten which IP address of a name has worked, as after a restart, and a web server answers for its hub. */
+  restartAt502(ms: number): void {
+    this.daemon.sockets.worked.clear()
+    this.answerInPlaceOfPeers(ms, 'accepts')
+  }
+
+  /** A known limit: nothing tells the end of a portal but the next dial. */
+  #removeImpostors(): void {
+    for (const peer of this.peers) peer.impostor = 'none'
+    this.assertHeals(PROFILES[this.setting.profile].dialBackoffMaxMs + RESTART_GOAL_MS, this.peers)
+  }
+
+  /** The losses begin with a ping. */
+  losePackets(losses: ModelLine['losses']): void {
+    this.#assertKeepsLinks(true, () => {
+      this.daemon.line.losses = { ...losses }
+      for (const link of this.daemon.links.values()) link.ping()
+      this.pass(MINUTE_MS)
+    })
   }
 
   /** An answer costs a handshake, so these back off although each probe succeeds. */
@@ -220,8 +259,9 @@ export class History {
     this.pass(MINUTE_MS)
     const probes = this.daemon.probes
     this.pass(4 * MINUTE_MS)
-    for (const [peer, times] of this.daemon.handshakes) {
-      const { length } = times.filter((at) => at > began)
+    for (const [peer, times] of this.daemon.sockets.handshakes) {
+      // A dial tries each IP address of a name.
+      const length = times.filter((at) => at > began).length / peer.hosts.filter(Boolean).length
       // A search of a leaf reaches its hub by the roster and by its ticket.
       assert.ok(
         length <= (this.setting.role === 'leaf' ? 30 : 15),
@@ -232,7 +272,7 @@ export class History {
     // A probe of a peer that never had a link may end before a distant answer.
     const isNear = this.setting.roundTripMs < 900
     // An answer lets the next probe leave at once.
-    const answers = [...this.daemon.handshakes.values()]
+    const answers = [...this.daemon.sockets.handshakes.values()]
       .flat()
       .filter((at) => at > began + MINUTE_MS)
     assert.ok(
@@ -244,9 +284,8 @@ export class History {
   }
 
   /** `ModelDaemon` checks each replacement. Without loss there must be none. */
-  slowDown(): void {
+  slowDown(loss: number): void {
     const { line } = this.daemon
-    const loss = this.#random.pick([0, 0.05])
     this.#assertKeepsLinks(loss === 0, () => {
       Object.assign(line, { loss, isFifo: this.#random.chance(0.5) })
       for (let count = 0; count < 20; count++) {
@@ -309,8 +348,7 @@ export class History {
   }
 
   /** Online for 5 s in every two minutes. */
-  passHotspots(): void {
-    const moves = this.#random.chance(0.5)
+  passHotspots(moves: boolean): void {
     for (let window = 0; window < 4; window++) {
       if (moves) this.unplug(115_000, true)
       else this.outage(115_000)
@@ -332,12 +370,13 @@ export class History {
     assert.ok(tookMs <= mostMs, `the writes crossed after ${tookMs} ms, not within ${mostMs}`)
   }
 
-  /** In each half minute. */
+  /** In each half minute, or in each minute if one dial has more than eight sockets. */
   #assertWithinBudget(began: number): void {
-    const windowMs = 30_000
+    const sockets = this.setting.addresses * this.peers[0]!.hosts.length
+    const windowMs = sockets > 8 ? MINUTE_MS : 30_000
     // A known limit: the first dials of an outage try the other addresses of their peers, too.
-    const { addresses, peers } = this.setting
-    let burst = FIRST_DIALS_PER_PEER * Math.min(peers, 8) * (addresses - 1) * SYNS_PER_CONNECT
+    const { peers } = this.setting
+    let burst = FIRST_DIALS_PER_PEER * Math.min(peers, 8) * (sockets - 1) * SYNS_PER_CONNECT
     for (let from = began; from + windowMs <= this.clock.now; from += windowMs) {
       const { length } = this.daemon.line.syns.filter((at) => at >= from && at < from + windowMs)
       if (from >= began + MINUTE_MS) burst = 0
@@ -379,9 +418,4 @@ export class History {
     if (writers !== 'daemon') daemon.onPeersWrite(() => this.#random.int(0, jitterMs))
     clock.schedule(writeEveryMs, () => this.#write())
   }
-}
-
-/** From 2 s to 10 minutes, evenly on a logarithmic scale. */
-function drawOutageMs(random: Seeded): number {
-  return Math.round(2_000 * 300 ** random.float())
 }

@@ -12,16 +12,13 @@ import type { Dial, DialOutcome } from '../../../../src/net/policy/targets.ts'
 import type { Libp2pTransportTuning } from '../../../../src/net/tuning.ts'
 import type { Seeded } from '../../../harness/seeded.ts'
 import type { VirtualClock } from '../../../harness/virtual-clock.ts'
+import { ACCEPT_ROUND_TRIPS, HANDSHAKE_ROUND_TRIPS, ModelSockets } from './model-dial.ts'
 import { ModelLine, ModelLink } from './model-network.ts'
 import type { ModelPeer } from './model-network.ts'
 
-/** After the connect, until the writes of the outage have crossed. */
-export const HANDSHAKE_ROUND_TRIPS = 6
 /** As `FailureDetector` does for the default map, so that gossip can go around a link. */
 const PROBE_AFTER_PUBLISH_MS = 3_000
 const LEAF_CANDIDATES = 4
-/** As `happyEyeballs` does. */
-const [NEXT_ADDRESS_MS, NEXT_AFTER_ANSWER_MS] = [250, 2_000]
 const SILENT = pino({ level: 'silent' })
 
 export interface ModelOptions {
@@ -34,13 +31,12 @@ export interface ModelOptions {
 
 export class ModelDaemon {
   readonly line: ModelLine
+  readonly sockets: ModelSockets
   readonly links = new Map<string, ModelLink>()
   /** For each peer, the time of the latest write that it has. */
   readonly delivered = new Map<ModelPeer, number>()
   /** For each peer, the time of its latest write that this daemon has. */
   readonly heard = new Map<ModelPeer, number>()
-  /** The times of the handshakes that each peer has paid for. */
-  readonly handshakes = new Map<ModelPeer, number[]>()
   /** The peers to which no other peer leads. */
   readonly beyondReach = new Set<string>()
   /** Those of its containers. */
@@ -53,8 +49,6 @@ export class ModelDaemon {
   pings = 0
   /** How far the wall clock is ahead of the monotonic one. */
   sleptMs = 0
-  /** The policy learns this much later that a dial has connected, as of a WebSocket. */
-  upgradeMs = 0
   /** The CPU time of its process. */
   cpuMs = 0
   /** It neither writes nor decides anything. Its monotonic clock runs on, as on some systems. */
@@ -65,6 +59,8 @@ export class ModelDaemon {
   readonly #policy: DialPolicy
   readonly #cancel = new Map<Dial, () => void>()
   readonly #book: ReadonlyMap<string, BookEntry>
+  /** Links that the daemon has given up. Until it has a new one they go on here, to show when a write would have arrived. */
+  readonly #shadows = new Set<ModelLink>()
   readonly #met = new Set<string>()
   #wroteAt = -Infinity
   #peersWroteAt = -Infinity
@@ -79,6 +75,7 @@ export class ModelDaemon {
       peers.map(({ id, addresses }) => [id, { peer: id, addresses, lastSeen: 0 }]),
     )
     this.line = new ModelLine(clock, random)
+    this.sockets = new ModelSockets(this.line, tuning)
     this.#targets = this.#createTargets()
     this.#policy = new DialPolicy(this.#targets, tuning, { now: () => clock.now })
     this.#stepSoon()
@@ -107,6 +104,7 @@ export class ModelDaemon {
           [peers[0]!.addresses[0]!],
         ],
         uplink: () => (this.links.size > 0 ? { isImpaired: false } : undefined),
+        uplinkAddresses: () => [...this.links.keys()].flatMap((id) => this.#addressesOf(id)),
         searchFailed: () => undefined,
       })
     }
@@ -129,7 +127,8 @@ export class ModelDaemon {
 
   write(isNamedMap: boolean): void {
     const at = (this.#wroteAt = this.#options.clock.now)
-    for (const link of this.links.values()) link.send(() => advance(this.delivered, link.peer, at))
+    for (const link of [...this.links.values(), ...this.#shadows])
+      link.send(() => this.#onArrival(this.delivered, link, at))
     this.#policy.onWrite()
     if (isNamedMap || this.links.size === 1 || at - this.#probedAt < PROBE_AFTER_PUBLISH_MS) return
     this.#probedAt = at
@@ -140,24 +139,47 @@ export class ModelDaemon {
   onPeersWrite(drawDelayMs: () => number): void {
     const { clock } = this.#options
     const at = (this.#peersWroteAt = clock.now)
-    for (const link of this.links.values()) {
+    for (const link of [...this.links.values(), ...this.#shadows]) {
       if (link.peer.process !== 'running') continue
-      clock.schedule(drawDelayMs(), () => link.receive(() => advance(this.heard, link.peer, at)))
+      clock.schedule(drawDelayMs(), () => link.receive(() => this.#onArrival(this.heard, link, at)))
     }
+  }
+
+  /** No write may arrive later than it would have on a link that was given up, but for the round trips that open the new link. */
+  #onArrival(latest: Map<ModelPeer, number>, link: ModelLink, wroteAt: number): void {
+    if (!this.#shadows.has(link)) return advance(latest, link.peer, wroteAt)
+    const { clock, peers, role } = this.#options
+    const switchMs = (HANDSHAKE_ROUND_TRIPS - ACCEPT_ROUND_TRIPS) * this.line.roundTripMs
+    clock.schedule(switchMs + 1, () => {
+      const others = role === 'leaf' ? peers : [link.peer]
+      const hasArrived = others.some((peer) => (latest.get(peer) ?? -1) >= wroteAt)
+      assert.ok(hasArrived, 'a write arrives later than it would have on the old link')
+    })
+  }
+
+  #addressesOf(id: string): string[] {
+    return this.#book.get(id)!.addresses.map((address) => `${address}/p2p/${id}`)
   }
 
   /** The process of the peer has closed its sockets. */
   endLinkWith({ id }: ModelPeer): void {
+    this.links.get(id)?.close()
+    this.#removeLink(id)
+  }
+
+  #giveUp(link: ModelLink): void {
+    if (this.links.get(link.peer.id) !== link) return
+    this.#shadows.add(link)
+    this.#removeLink(link.peer.id)
+  }
+
+  #removeLink(id: string): void {
     const link = this.links.get(id)
     if (link === undefined) return
-    link.close()
     this.links.delete(id)
     const isStable = this.#options.clock.now - link.sample.upAt >= LINK_STABLE_MS
     if (this.#targets instanceof MemberTargets) this.#targets.linkDown(id, isStable)
-    else {
-      const lost = this.#book.get(id)!.addresses.map((address) => `${address}/p2p/${id}`)
-      this.#targets.onUplinkChanged(isStable, lost)
-    }
+    else this.#targets.onUplinkChanged(isStable, this.#addressesOf(id))
   }
 
   #stepSoon(at = this.#options.clock.now): void {
@@ -191,10 +213,10 @@ export class ModelDaemon {
       else this.#cancel.get(action.dial)!()
     } else if ('probe' in action) {
       const { probe } = action
-      const { address, timeoutMs } = probe
+      const { address } = probe
       const peer = this.#byAddress.get(address)!
       if (address === peer.addresses[this.line.network]) this.probes++
-      this.line.connect(peer, address, timeoutMs, (result) => {
+      this.sockets.probe(peer, probe, (result) => {
         this.#policy.onProbeEnded(probe, result)
         this.#stepSoon()
       })
@@ -203,69 +225,42 @@ export class ModelDaemon {
       if (action.type === 'ping') {
         this.pings++
         link.ping()
-      } else if (action.type === 'replace') {
-        assert.ok(link.isStuck, 'a link that makes progress was replaced')
-        this.endLinkWith(link.peer)
       } else if (link.retransmissions >= 3) this.#policy.onRetransmitting(action.link)
       this.#stepSoon(this.#options.clock.now + 1)
     }
   }
 
   #dial(dial: Dial): void {
-    const { clock, tuning } = this.#options
     const peer = this.#byAddress.get(pathOf(dial.addresses[0]!))!
-    const sockets: (() => void)[] = []
-    let [nextAt, failures] = [Infinity, 0]
+    // As `dialLink` does. A leaf decides only after the handshake.
+    const stalledBefore = this.#options.role === 'member' ? this.#stalledLinkWith(peer) : undefined
     const end = (outcome: DialOutcome): void => {
       if (!this.#cancel.delete(dial)) return
-      for (const close of sockets) close()
+      close()
       if (outcome !== 'cancelled' && 'peer' in outcome) this.adopt(peer)
       this.#policy.onDialEnded(dial, outcome)
       this.#stepSoon()
     }
-    const fail = (reason: string): void => end({ reason, otherPeers: [] })
-    const onFailure = (reason: string): void => {
-      if (++failures === dial.addresses.length) fail(reason)
-      else tryNext()
-    }
-    const tryNextAfter = (ms: number): void => {
-      const at = (nextAt = clock.now + ms)
-      clock.schedule(ms, () => nextAt === at && tryNext())
-    }
-    const tryNext = (): void => {
-      const address = dial.addresses[sockets.length]
-      if (address === undefined || !this.#cancel.has(dial)) return
-      tryNextAfter(NEXT_ADDRESS_MS)
-      const close = this.line.connect(peer, pathOf(address), tuning.connectTimeoutMs, (result) => {
-        if (result !== 'answered') return onFailure(result)
-        tryNextAfter(NEXT_AFTER_ANSWER_MS)
-        clock.schedule(this.upgradeMs, () => this.#policy.onDialConnected(dial, address))
-        this.#handshake(peer, (isAccepted) => {
-          if (isAccepted && this.#wants(peer)) return end({ peer: peer.id })
-          this.#policy.onDialFailedAt(dial, address)
-          onFailure('refused')
-        })
-      })
-      sockets.push(close)
-    }
+    const close = this.sockets.dial(peer, dial.addresses, {
+      step: (...step) => this.#policy.onDialStep(dial, ...step),
+      accept: () => {
+        if (stalledBefore === undefined && this.#policy.isReplaceable(peer.id)) this.#step()
+        const stalled = stalledBefore ?? this.#stalledLinkWith(peer)
+        if (stalled !== undefined) this.#giveUp(stalled)
+        return this.#wants(peer)
+      },
+      end: (reason) => end(reason === undefined ? { peer: peer.id } : { reason, otherPeers: [] }),
+    })
     this.#cancel.set(dial, () => {
       this.cancelled++
       end('cancelled')
     })
-    tryNext()
-    clock.schedule(tuning.dialTimeoutMs, () => fail('timed out'))
   }
 
-  /** If the path fails meanwhile, it never ends. */
-  #handshake(peer: ModelPeer, done: (isAccepted: boolean) => void): void {
-    const { clock } = this.#options
-    const { address, roundTripMs } = this.line
-    this.handshakes.set(peer, [...(this.handshakes.get(peer) ?? []), clock.now])
-    peer.busyUntil = Math.max(peer.busyUntil, clock.now) + peer.handshakeMs
-    clock.schedule(peer.busyUntil - clock.now + HANDSHAKE_ROUND_TRIPS * roundTripMs, () => {
-      if (!peer.isCut && this.line.address === address && peer.process !== 'stalled')
-        done(peer.process === 'running')
-    })
+  #stalledLinkWith({ id }: ModelPeer): ModelLink | undefined {
+    const link = this.#policy.isReplaceable(id) ? this.links.get(id) : undefined
+    assert.ok(link?.isStuck !== false, 'a link that makes progress is being replaced')
+    return link
   }
 
   /** As `LeafNetwork` does. */
@@ -280,6 +275,11 @@ export class ModelDaemon {
     if (this.links.has(peer.id)) return
     if (this.#options.role === 'leaf')
       for (const other of this.links.values()) this.endLinkWith(other.peer)
+    for (const shadow of this.#shadows) {
+      if (shadow.peer !== peer && this.#options.role === 'member') continue
+      shadow.close()
+      this.#shadows.delete(shadow)
+    }
     this.#met.add(peer.id)
     const link = new ModelLink(this.line, peer)
     const entry = this.#book.get(peer.id)!

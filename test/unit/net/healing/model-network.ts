@@ -12,6 +12,16 @@ const RETRANSMIT_MS_MIN = 200
 const RETRANSMIT_MS_MAX = 120_000
 const MESSAGE_BYTES = 300
 const SEGMENT_BYTES = 1_400
+/** With IPv6. */
+export const SYN_BYTES = 94
+/** A connect and its handshake. That of a WebSocket has TLS and HTTP. */
+export const HANDSHAKE_BYTES = { tcp: 2_000, webSocket: 6_000 }
+/** `ufw limit` refuses the sixth connect in 30 s. It counts refused ones, too. */
+const FIREWALL = { connects: 6, windowMs: 30_000 }
+
+/** For each IP address of an address, whether the machine has a route to it. */
+const HOSTS = { ip: [true], name: [true], 'dual-stack': [false, true], 'two-hosts': [true, true] }
+export type Naming = keyof typeof HOSTS
 
 export class ModelPeer {
   readonly id: string
@@ -21,18 +31,43 @@ export class ModelPeer {
   process: 'running' | 'stopped' | 'stalled' | 'refusing' = 'running'
   /** Packets to it vanish; `one-way` leaves those from it. */
   cut: 'none' | 'both' | 'one-way' = 'none'
+  /** What a portal, a web server or a router does with new connects in its place. Established connections pass. */
+  impostor: 'none' | 'accepts' | 'resets' | 'drops' = 'none'
+  /** What its firewall does with connects beyond its limit. */
+  firewall: 'none' | 'rejects' | 'drops' = 'none'
   /** Its machine is off, whatever the faults. */
   isGone = false
   /** The CPU time of one handshake. It does one after the other. */
   handshakeMs = 10
   busyUntil = 0
+  readonly hosts: readonly boolean[]
+  readonly hasName: boolean
+  readonly isWebSocket: boolean
+  #connectTimes: number[] = []
 
-  constructor(number: number, networks = 1) {
+  constructor(number: number, networks = 1, naming: Naming = 'ip', isWebSocket = false) {
     this.id = peerId(number)
-    this.addresses = Array.from(
-      { length: networks },
-      (_, network) => `/ip4/10.${network}.${number >> 8}.${number & 255}/tcp/4001`,
-    )
+    this.hosts = HOSTS[naming]
+    this.hasName = naming !== 'ip'
+    this.isWebSocket = isWebSocket
+    this.addresses = Array.from({ length: networks }, (_, network) => {
+      const host = this.hasName
+        ? `dns/hub${number}.net${network}.test`
+        : `ip4/10.${network}.${number >> 8}.${number & 255}`
+      return `/${host}/tcp/${isWebSocket ? '443/tls/ws' : 4001}`
+    })
+  }
+
+  /** The answer to a SYN that has come this far. */
+  answer(now: number): ProbeResult {
+    if (this.impostor !== 'none')
+      return ({ accepts: 'answered', resets: 'refused', drops: 'silent' } as const)[this.impostor]
+    if (this.firewall !== 'none') {
+      this.#connectTimes = [...this.#connectTimes.filter((at) => at > now - FIREWALL.windowMs), now]
+      if (this.#connectTimes.length >= FIREWALL.connects)
+        return this.firewall === 'rejects' ? 'refused' : 'silent'
+    }
+    return this.process === 'stopped' ? 'refused' : 'answered'
   }
 
   get isCut(): boolean {
@@ -62,6 +97,11 @@ export class ModelLine {
   unconfirmedMs = 0
   /** Whether a SYN waits in these queues too, and is often dropped from them. Otherwise it overtakes. */
   isFifo = false
+  dns: 'works' | 'fails' | 'hangs' = 'works'
+  /** So many of the next segments in each direction, and of the next SYNs, are lost. */
+  losses = { out: 0, in: 0, syn: 0 }
+  /** The bytes of all SYNs, resets and handshakes. */
+  bytes = 0
   /** When each SYN was sent. */
   readonly syns: number[] = []
 
@@ -74,10 +114,17 @@ export class ModelLine {
     return !isCut && this.address !== undefined && !this.#random.chance(this.loss)
   }
 
-  /** Returns the function that closes the socket. */
+  takeLoss(kind: keyof ModelLine['losses']): boolean {
+    if (this.losses[kind] === 0) return false
+    this.losses[kind]--
+    return true
+  }
+
+  /** To one IP address of an address. Returns the function that closes the socket. */
   connect(
     peer: ModelPeer,
     address: string,
+    host: number,
     timeoutMs: number,
     done: (result: ProbeResult) => void,
   ): () => void {
@@ -86,16 +133,20 @@ export class ModelLine {
       if (isOpen) done(result)
       isOpen = false
     }
-    this.clock.schedule(this.address === undefined ? 0 : timeoutMs, () => end('silent'))
+    const hasRoute = this.address !== undefined && peer.hosts[host] === true
+    this.clock.schedule(hasRoute ? timeoutMs : 0, () => end('silent'))
     for (const ms of SYN_TIMES_MS.filter((one) => one < timeoutMs)) {
       this.clock.schedule(ms, () => {
         if (!isOpen) return
         this.syns.push(this.clock.now)
+        this.bytes += SYN_BYTES
         const fullMs = this.isFifo ? this.queueMs + this.downloadQueueMs : 0
         const isCut = peer.isCut || !(this.isEverywhere || address === peer.addresses[this.network])
-        if (!this.passes(isCut) || !this.passes(false)) return
+        if (!this.passes(isCut) || this.takeLoss('syn') || !this.passes(false)) return
         if (fullMs > 0 && this.#random.chance(0.5)) return
-        const result = peer.process === 'stopped' ? 'refused' : 'answered'
+        const result = peer.answer(this.clock.now)
+        if (result === 'silent') return
+        if (result === 'refused') this.bytes += SYN_BYTES
         const queueMs = fullMs > 0 ? this.#random.int(0, fullMs) : 0
         const heldMs = Math.max(0, this.resolvedAt - this.clock.now)
         this.clock.schedule(heldMs + this.roundTripMs + queueMs, () => end(result))
@@ -161,8 +212,8 @@ export class ModelLink {
     // Without acknowledgements neither direction advances.
     const isCut = (): boolean =>
       peer.isCut || line.address !== localAddress || clock.now < line.resolvedAt
-    this.#out = new Direction(line, isCut)
-    this.#in = new Direction(line, isCut)
+    this.#out = new Direction(line, () => isCut() || line.takeLoss('out'))
+    this.#in = new Direction(line, () => isCut() || line.takeLoss('in'))
     this.sample = {
       peer: peer.id,
       upAt: clock.now,

@@ -1,0 +1,62 @@
+/**
+ * The budget of a daemon that hears no peer: one leaky bucket for its probes and its failed dials, at all addresses.
+ *
+ * Probes take three quarters of it at most (`paths.ts`). Dials get the rest, and wait while it is overdrawn.
+ */
+import type { BackoffTuning } from './targets.ts'
+
+/** With IPv6. */
+const SYN_BYTES = 94
+/** Four SYNs a second by default. */
+const SYNS_PER_BACKOFF_MIN = 2
+const BURST_SYNS = 20
+/** The first handshakes are free, so that only their backoff delays the link with a hub that restarts behind a web server. */
+const FREE_HANDSHAKE_BYTES = 200_000
+/** Parallel dials to peers with many addresses must not hold up the next one for longer. */
+const PAUSE_MS_MAX = 60_000
+
+export class Budget {
+  readonly #msPerSyn: number
+  readonly #pauseMsMax: number
+  /** The bucket is empty by then. */
+  #drainedAt = -Infinity
+  #dialFailedAt = -Infinity
+  #freeBytes = FREE_HANDSHAKE_BYTES
+
+  constructor({ dialBackoffMinMs, dialBackoffMaxMs }: BackoffTuning) {
+    this.#msPerSyn = dialBackoffMinMs / SYNS_PER_BACKOFF_MIN
+    this.#pauseMsMax = Math.min(PAUSE_MS_MAX, dialBackoffMaxMs)
+  }
+
+  /** When the next dial may begin. */
+  get dialDueAt(): number {
+    const dueAt = this.#drainedAt - BURST_SYNS * this.#msPerSyn
+    return Math.min(dueAt, this.#dialFailedAt + this.#pauseMsMax)
+  }
+
+  /** Whether the bucket has not been empty since a dial failed. */
+  hasDialDebt(now: number): boolean {
+    return this.#drainedAt > now && this.#dialFailedAt > -Infinity
+  }
+
+  spendOnProbe(syns: number, now: number): void {
+    if (this.#drainedAt <= now) this.#dialFailedAt = -Infinity
+    const drainedAt = Math.max(this.#drainedAt, now) + syns * this.#msPerSyn
+    this.#drainedAt = Math.min(drainedAt, now + PAUSE_MS_MAX)
+  }
+
+  spendOnDial(syns: number, handshakeBytes: number, now: number): void {
+    const freeBytes = Math.min(this.#freeBytes, handshakeBytes)
+    this.#freeBytes -= freeBytes
+    const costSyns = syns + (handshakeBytes - freeBytes) / SYN_BYTES
+    if (costSyns === 0) return
+    this.spendOnProbe(costSyns, now)
+    this.#dialFailedAt = now
+  }
+
+  /** A peer is heard, or the machine is on another network. */
+  reset(): void {
+    this.#drainedAt = this.#dialFailedAt = -Infinity
+    this.#freeBytes = FREE_HANDSHAKE_BYTES
+  }
+}
