@@ -92,13 +92,13 @@ export interface Reached {
   address: string
 }
 
-/** `host`: the IP address of the socket, for the steps of one. */
-export type DialProgress = (address: string, step: DialStep, host?: string) => void
+/** `tookMs`: of a connect that has failed. */
+export type DialProgress = (address: string, step: DialStep, tookMs?: number) => void
 
 /** What a WebSocket gets with the options of its dial, because it resolves its name and opens its sockets itself. */
 export interface SocketHooks {
   resolve?: Resolve | undefined
-  onStep?: ((step: DialStep, host: string) => void) | undefined
+  onStep?: ((step: DialStep, tookMs?: number) => void) | undefined
 }
 
 /** The progress event that the upgrader of libp2p emits when a socket is connected. */
@@ -120,7 +120,7 @@ export function dialAny(
   progress?: DialProgress,
 ): Promise<Reached> {
   const toAddress: Attempt<Reached> = async (address, until, answered) => {
-    const onStep = (step: DialStep, host?: string): void => progress?.(address, step, host)
+    const onStep = (step: DialStep, tookMs?: number): void => progress?.(address, step, tookMs)
     const isTcp = !isWebSocket(address)
     const to: Attempt<Connection> = (host, own, connected) => {
       let isConnected = false
@@ -128,14 +128,15 @@ export function dialAny(
         if (type !== CONNECTED) return
         isConnected = true
         connected()
-        if (isTcp) onStep('accepted', host)
+        if (isTcp) onStep('accepted')
         onStep('handshake')
       }
-      if (isTcp) onStep('socket', host)
+      const beganAt = performance.now()
       const hooks: SocketHooks = isTcp ? {} : { resolve, onStep }
       const dialled = dial(multiaddr(address), { signal: own, onProgress, host, ...hooks })
       dialled.catch((error: unknown) => {
-        if (isTcp && !isConnected && isRefusal(error)) onStep('refused', host)
+        if (isTcp && !isConnected)
+          onStep(isRefusal(error) ? 'refused' : 'silent', performance.now() - beganAt)
       })
       return dialled
     }

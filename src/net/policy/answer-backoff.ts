@@ -39,9 +39,15 @@ export class AnswerBackoff {
     return this.#byPath.has(path)
   }
 
-  onAnswerWithoutLink(path: string, isRefusal: boolean, now: number): void {
+  /** `beganAt`: of the probe or the dial. */
+  onAnswerWithoutLink(path: string, isRefusal: boolean, beganAt: number, now: number): void {
     const known = this.#byPath.get(path)
-    if (known !== undefined) return void (known.hasRefused ||= isRefusal)
+    if (known !== undefined) {
+      known.hasRefused ||= isRefusal
+      // `onConnect` has not counted a connect that began before the first answer.
+      if (beganAt < known.since) this.countSyns(path, 1, now)
+      return
+    }
     this.#byPath.set(path, { since: now, connects: 0, synTimes: [], hasRefused: isRefusal })
     this.onConnect(path, now)
     const [oldest = ''] = this.#byPath.keys()
@@ -52,25 +58,28 @@ export class AnswerBackoff {
   onConnect(path: string, now: number): void {
     const backoff = this.#byPath.get(path)
     if (backoff !== undefined) backoff.connects++
-    this.onFurtherSyns(path, 1, now)
+    this.countSyns(path, 1, now)
   }
 
-  /** A connect has repeated its SYN, or its dial was answered at other addresses, too. */
-  onFurtherSyns(path: string, count: number, now: number): void {
+  /**
+   * A probe was accepted, and the dial after it was refused. So a firewall has counted more than this daemon,
+   * such as the connects to other addresses of the peer, and a whole window must pass without any.
+   */
+  onBanned(path: string, now: number): void {
+    this.countSyns(path, WINDOW_SYNS_MAX, now)
+  }
+
+  countSyns(path: string, count: number, now: number): void {
     const backoff = this.#byPath.get(path)
     if (backoff === undefined) return
     const times = [...Array.from({ length: count }, () => now), ...backoff.synTimes]
     backoff.synTimes = times.slice(0, WINDOW_SYNS_MAX)
   }
 
-  /**
-   * Only a closed port holds up dials. Where the port is open nothing is probed, and the backoff of the dials is enough.
-   * The dial that follows an answered probe needs no pause.
-   */
-  dialDueAt(path: string, followsProbe = false): number {
+  /** Only a closed port holds up dials. Where the port is open nothing is probed, and the backoff of the dials is enough. */
+  dialDueAt(path: string): number {
     const backoff = this.#byPath.get(path)
-    if (backoff?.hasRefused !== true) return -Infinity
-    return this.#dueAt(backoff, followsProbe ? 0 : this.#pauseMs(backoff), 1)
+    return backoff?.hasRefused === true ? this.#dueAt(backoff, 1) : -Infinity
   }
 
   /** A probe leaves room in the window for the dial that follows its answer. */
@@ -79,18 +88,14 @@ export class AnswerBackoff {
     if (backoff === undefined) return -Infinity
     const lastAt = backoff.synTimes[0]!
     const agedAt = lastAt + (lastAt - backoff.since) * PROBE_PAUSE_SHARE
-    return Math.max(agedAt, this.#dueAt(backoff, this.#pauseMs(backoff), 2))
-  }
-
-  #pauseMs({ connects }: Backoff): number {
-    const units = Math.min(FIRST_PAUSE * 2 ** (connects - 1), LONGEST_PAUSE)
-    return units * this.#tuning.dialBackoffMinMs
+    return Math.max(agedAt, this.#dueAt(backoff, 2))
   }
 
   /** When the pause has passed, and the window has room for `syns`. */
-  #dueAt({ synTimes }: Backoff, pauseMs: number, syns: number): number {
+  #dueAt({ connects, synTimes }: Backoff, syns: number): number {
     const { dialBackoffMinMs, dialBackoffMaxMs } = this.#tuning
     const lastAt = synTimes[0]!
+    const pauseMs = Math.min(FIRST_PAUSE * 2 ** (connects - 1), LONGEST_PAUSE) * dialBackoffMinMs
     const roomAt = (synTimes[WINDOW_SYNS_MAX - syns] ?? -Infinity) + WINDOW * dialBackoffMinMs
     return Math.min(Math.max(lastAt + pauseMs, roomAt), lastAt + dialBackoffMaxMs)
   }

@@ -23,6 +23,7 @@ import { isFailure, pathOf } from './targets.ts'
 import type {
   BackoffTuning,
   Dial,
+  DialDueAt,
   DialOutcome,
   DialStep,
   Environment,
@@ -88,8 +89,6 @@ export class DialPolicy {
   /** Their links have ended or need a replacement since the previous step, and they are dialled in this one. */
   readonly #replaced = new Set<PeerId>()
   readonly #dials = new Map<Dial, DialRecord>()
-  /** Paths that were down and have answered, until their peers are dialled. */
-  readonly #returnedPaths = new Set<string>()
   readonly #startedAt: number
   #actions: Action[] = []
   /** With the address that is probed. */
@@ -164,10 +163,10 @@ export class DialPolicy {
   onProbeEnded(probe: Probe, result: ProbeResult): void {
     if (result === 'answered') this.#onAnswer(probe)
     else if (result === 'silent') this.#paths.onSilence(probe)
-    else this.#onAnswerWithoutLink(probe.address, true)
+    else this.#onAnswerWithoutLink(probe.address, true, probe.beganAt)
     const now = this.#now()
     const repeated = synsWithin(Math.min(now - probe.beganAt, probe.timeoutMs)) - 1
-    this.#backoff.onFurtherSyns(probe.address, repeated, now)
+    this.#backoff.countSyns(probe.address, repeated, now)
   }
 
   /** Whether a new connection with this peer should take the place of its link. */
@@ -182,8 +181,8 @@ export class DialPolicy {
       this.#paths.hurry(address, 'down')
   }
 
-  onDialStep(dial: Dial, address: string, step: DialStep, host = ''): void {
-    this.#dials.get(dial)?.onStep(address, step, host, this.#now())
+  onDialStep(dial: Dial, address: string, step: DialStep, tookMs = 0): void {
+    this.#dials.get(dial)?.onStep(address, step, tookMs)
   }
 
   /** Does nothing for a dial that was cancelled. */
@@ -204,11 +203,13 @@ export class DialPolicy {
       if (answer === undefined && path !== record.cause) continue
       // A leaf that reaches its own member again, by the address of its ticket, ends that dial itself.
       if (answer !== 'refused' && this.#watchAt(path) !== undefined) continue
-      this.#onAnswerWithoutLink(path, answer === 'refused')
-      this.#backoff.onFurtherSyns(path, Math.max(0, record.countedSyns - 1), now)
+      this.#onAnswerWithoutLink(path, answer === 'refused', record.beganAt)
+      if (path === record.cause && answer === 'refused') this.#backoff.onBanned(path, now)
     }
-    if (this.#heardAt < record.beganAt)
-      this.#budget.spendOnDial(record.wastedPackets(now), record.handshakeBytes, now)
+    if (this.#heardAt >= record.beganAt) return
+    // A lookup that has failed counts as a packet.
+    const packets = Math.max(record.wastedPackets, record.paths.length - record.answers.size)
+    this.#budget.spendOnDial(packets, record.handshakeBytes, now)
   }
 
   /** The link at this address, unless it awaits a replacement. */
@@ -216,9 +217,9 @@ export class DialPolicy {
     return [...this.#links.values()].find((one) => one.sample.address === path && !one.isReplacing)
   }
 
-  #onAnswerWithoutLink(path: string, isRefusal: boolean): void {
+  #onAnswerWithoutLink(path: string, isRefusal: boolean, beganAt: number): void {
     if (!this.#backoff.has(path)) this.onTargetsChanged()
-    this.#backoff.onAnswerWithoutLink(path, isRefusal, this.#now())
+    this.#backoff.onAnswerWithoutLink(path, isRefusal, beganAt, this.#now())
     if (isRefusal) this.#paths.onRefusal(path)
   }
 
@@ -230,7 +231,7 @@ export class DialPolicy {
     if (this.#hasJustReturned) this.#tryNetwork()
     this.#watchPaths(now)
     const nextLinkAt = Math.min(this.#checkAfterWrite(now), this.#tendStalledLinks(now))
-    const nextDialAt = Math.min(this.#dialReturnedPeers(now), this.#beginDueDials(now))
+    const nextDialAt = this.#beginDueDials(now)
     this.#beginDueProbe(now)
     const nextProbeAt = this.#paths.nextProbeAt()
     const isBusy = nextLinkAt < Infinity || (this.#isCutOff && this.#missing.length > 0)
@@ -443,20 +444,8 @@ export class DialPolicy {
       if (wasDown) watch.stall.replaceAt = Math.max(now + REPLACE_GRACE_MS + roundTripMs, paysOffAt)
       return
     }
-    if (wasDown) this.#returnedPaths.add(address)
-  }
-
-  /** Returns when the next one is due. */
-  #dialReturnedPeers(now: number): number {
-    let nextAt = Infinity
-    for (const path of this.#returnedPaths) {
-      const missing = this.#probed.find(({ address }) => address === path)
-      const dueAt = missing === undefined ? now : this.#backoff.dialDueAt(path, true)
-      if (dueAt > now) nextAt = Math.min(nextAt, dueAt)
-      else this.#returnedPaths.delete(path)
-      if (dueAt <= now && missing !== undefined) this.#dialAtOnce(missing)
-    }
-    return nextAt
+    const missing = this.#probed.find((one) => one.address === address)
+    if (wasDown && missing !== undefined) this.#dialAtOnce(missing)
   }
 
   /** A dial from the time of the outage waits for the kernel's next SYN, so a new one takes its place. */
@@ -492,7 +481,12 @@ export class DialPolicy {
     const isSerial =
       this.#budget.hasDialDebt(now) || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
     const most = isSerial ? 1 - this.#dials.size : Infinity
-    const dueAtOf = (address: string): number => this.#backoff.dialDueAt(pathOf(address))
+    const lastLinks = new Set(Array.from(this.#losses.values(), ({ address }) => address))
+    // Further addresses of a peer may lead to another machine, so their refusals hold up no dial.
+    const dueAtOf: DialDueAt = (addresses) => {
+      const paths = addresses.map(pathOf).filter((path, i) => i === 0 || lastLinks.has(path))
+      return Math.max(...paths.map((path) => this.#backoff.dialDueAt(path)))
+    }
     const { dials, nextAt } = this.#targets.takeDueDials(most, dueAtOf, this.#isCutOff)
     for (const dial of dials) this.#begin(dial)
     return (this.#dialsDueAt = nextAt)

@@ -88,7 +88,7 @@ export class LeafTargets implements Targets {
       this.#candidates = candidates()
       this.#untried = [...(this.#stalled === undefined ? [] : [this.#stalled]), ...this.#candidates]
     }
-    const dueAts = this.#untried?.map(([first = '']) => dueAtOf(first)) ?? []
+    const dueAts = this.#untried?.map(dueAtOf) ?? []
     const next = dueAts.findIndex((dueAt) => dueAt <= now())
     if (next >= 0)
       return { dials: [this.#begin(this.#untried!.splice(next, 1)[0]!)], nextAt: Infinity }

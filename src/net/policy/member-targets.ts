@@ -267,7 +267,7 @@ export class MemberTargets implements Targets {
     for (const target of this.#targetsByPriority(exploring)) {
       const { peer = '' } = target
       let dueAt = Math.max(target.dueAt, this.#paused.get(peer) ?? 0, this.#pruned.get(peer) ?? 0)
-      if (dueAt <= now) dueAt = dueAtOf(target.bootstrap ?? this.#addressesOfPeer(peer)[0] ?? '')
+      if (dueAt <= now) dueAt = dueAtOf(this.#addressesOf(target))
       if (dueAt > now) nextAt = Math.min(nextAt, dueAt)
       else if (most < Infinity) waiting.push(target)
       else if (this.#dialling < PARALLEL_DIALS_MAX) dials.push(this.#dial(target))

@@ -17,6 +17,8 @@ const PROBE_TIMEOUT_MS = 900
 /** While the round trip is unknown, one probe in so many waits long enough for any. */
 const PATIENT_PROBE_EVERY = 8
 const PATIENT_TIMEOUT_MS = 5_000
+/** A peer that shuts down closes its port within this time after its links, and an earlier answer would end the probing. */
+const SHUTDOWN_MS = 1_000
 /** One probe in so many goes to a path that is not urgent, if one is due. */
 const NOT_URGENT_EVERY = 4
 
@@ -67,7 +69,7 @@ export class Paths {
     )
   }
 
-  /** Keeps exactly these paths. A new one is first probed an interval from now. Of two interests in one address, the first counts. */
+  /** Keeps exactly these paths. A new one is first probed an interval from now, and not within `SHUTDOWN_MS`. Of two interests in one address, the first counts. */
   watch(interests: readonly PathInterest[], now: number): void {
     const watched = new Set<string>()
     for (const interest of interests) {
@@ -78,7 +80,8 @@ export class Paths {
       else {
         // Paths take turns, so their counts begin apart. Otherwise all patient probes would come in one round.
         const probes = this.#paths.size
-        const fresh = { answeredAt: -Infinity, probedAt: now, probes }
+        const probedAt = now + Math.max(0, SHUTDOWN_MS - interest.intervalMs)
+        const fresh = { answeredAt: -Infinity, probedAt, probes }
         this.#paths.set(interest.address, { ...interest, ...fresh, state: 'unknown' })
       }
     }
@@ -97,10 +100,11 @@ export class Paths {
     this.#nextProbeAt = -Infinity
   }
 
-  /** A dial has not reached the address, so an earlier answer no longer holds. */
+  /** A dial has not reached the address, so an earlier answer no longer holds. Without one, the path is down. */
   doubt(address: string): void {
     const path = this.#paths.get(address)
     if (path?.state === 'up') path.state = 'unknown'
+    else if (path?.answeredAt === -Infinity) path.state = 'down'
   }
 
   onAnswer(address: string, now: number): void {

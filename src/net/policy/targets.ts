@@ -35,10 +35,10 @@ export function isFailure(outcome: DialOutcome): outcome is DialFailure {
 }
 
 /**
- * What has happened at one address of a dial. `socket`: a connect has begun, to one IP address. `refused` and `accepted`
- * are its answers. `handshake`: Noise has begun, which follows TLS and HTTP on a WebSocket. `failed`: the address is given up.
+ * What has happened at one address of a dial. `silent`, `refused` or `accepted` ends the connect to each of its IP addresses.
+ * `handshake`: Noise has begun, which follows TLS and HTTP on a WebSocket. `failed`: the address is given up.
  */
-export type DialStep = 'socket' | 'refused' | 'accepted' | 'handshake' | 'failed'
+export type DialStep = 'silent' | 'refused' | 'accepted' | 'handshake' | 'failed'
 
 export interface Dial {
   /** Those of one peer. */
@@ -64,8 +64,8 @@ export interface MissingPeer {
   dialNow(address: string, resetsBackoff: boolean): Dial
 }
 
-/** When a dial that begins with this address may start. */
-export type DialDueAt = (address: string) => number
+/** When a dial to these addresses may begin. */
+export type DialDueAt = (addresses: readonly string[]) => number
 
 /** `isCutOff` says that the daemon has no link that works. */
 export interface Targets {

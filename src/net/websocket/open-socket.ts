@@ -66,13 +66,13 @@ class SocketOpener {
         connect({ host, port: portOf(url), noDelay: true }),
       )
       const { signal, clear } = timeoutSignal(this.#settings.connectTimeoutMs, until)
-      onStep?.('socket', host)
+      const beganAt = performance.now()
       try {
         await once(socket, 'connect', { signal })
-        onStep?.('accepted', host)
+        onStep?.('accepted')
         return socket
       } catch (error) {
-        if (isRefusal(error)) onStep?.('refused', host)
+        onStep?.(isRefusal(error) ? 'refused' : 'silent', performance.now() - beganAt)
         socket.destroy()
         throw error
       } finally {

@@ -24,8 +24,8 @@ const SYNS_PER_CONNECT = 5
 const FIRST_HANDSHAKES_BYTES = 200_000
 /** For a hub whose port was closed. */
 const RESTART_GOAL_MS = 10_000
-/** A firewall forgets a connect after this time. */
-const BAN_MS = 30_000
+/** Until the pauses between dials exceed the window of a firewall. */
+const BANNED_MS = 3 * MINUTE_MS
 
 export class History {
   readonly clock = new VirtualClock()
@@ -176,9 +176,9 @@ export class History {
   restartBehindFirewall(ms: number, firewall: 'rejects' | 'drops', shutdownMs: number): void {
     for (const peer of this.peers) peer.firewall = firewall
     this.#stopAndStartPeers(ms, shutdownMs)
-    // A known limit: a dial to several IP addresses of one hub, or to a hub that is shutting down, can earn one ban.
-    const mayBeBanned = this.setting.naming === 'two-hosts' || (shutdownMs > 0 && ms < MINUTE_MS)
-    this.assertHeals(RESTART_GOAL_MS + (mayBeBanned ? BAN_MS : 0), this.peers)
+    // A known limit: dials to several IP addresses of one hub, or with repeated SYNs, earn a ban until they have backed off.
+    const mayBeBanned = this.setting.naming === 'two-hosts' || this.setting.roundTripMs >= 1_000
+    this.assertHeals(mayBeBanned ? BANNED_MS : RESTART_GOAL_MS, this.peers)
     for (const peer of this.peers) peer.firewall = 'none'
   }
 

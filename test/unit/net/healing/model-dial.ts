@@ -17,7 +17,7 @@ export const LOOKUP_WAIT_MS = 1_000
 const LOOKUP_TIMEOUT_MS = 10_000
 
 export interface DialEvents {
-  step(address: string, step: DialStep, host?: string): void
+  step(address: string, step: DialStep, tookMs?: number): void
   /** The peer has accepted the connection. Returns whether the daemon keeps it. */
   accept(): boolean
   end(failure?: string): void
@@ -71,7 +71,7 @@ export class ModelSockets {
     }
     const onAccepted = (address: string, host: number): void => {
       tryNextAfter(NEXT_AFTER_ANSWER_MS)
-      events.step(address, 'accepted', `10.0.0.${host}`)
+      events.step(address, 'accepted')
       // A web server that refuses the WebSocket leaves no handshake to begin.
       if (peer.impostor !== 'accepts' || !peer.isWebSocket)
         clock.schedule(this.upgradeMs, () => isOpen && events.step(address, 'handshake'))
@@ -93,7 +93,7 @@ export class ModelSockets {
       this.#resolve(peer, pathOf(address), (isResolved) => {
         if (!isOpen) return
         if (!isResolved) return onFailure(address, 'no address')
-        events.step(address, 'socket', `10.0.0.${host}`)
+        const beganAt = clock.now
         const { connectTimeoutMs } = this.#tuning
         const close = this.#line.connect(
           peer,
@@ -102,7 +102,7 @@ export class ModelSockets {
           connectTimeoutMs,
           (result) => {
             if (result === 'answered') return onAccepted(address, host)
-            if (result === 'refused') events.step(address, 'refused', `10.0.0.${host}`)
+            events.step(address, result, clock.now - beganAt)
             onFailure(address, result)
           },
         )
