@@ -1,5 +1,7 @@
 /** A device and its hubs in network namespaces, with the faults that its network can have. Needs root, `ip` and `nft`. */
 import { execFileSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { bytes, linked, until } from './daemons.ts'
 import type { ProcessCluster, Settings, TestDaemon } from './daemons.ts'
@@ -8,6 +10,9 @@ import { merge } from './test-daemon.ts'
 
 const DEVICE = 0
 const PORT = 4001
+const HUB_NAME = 'hub.test'
+/** The device has no route to it. */
+const HUB_IPV6 = '3fff::1'
 const WRITE_EVERY_MS = 200
 const [FIRST_NETWORK, SECOND_NETWORK] = ['10.99.0', '10.98.0']
 
@@ -19,6 +24,8 @@ export interface DeviceOptions {
   hubs?: number
   /** The hubs listen in a second network, too, which the device cannot reach until it moves there. */
   hasTwoNetworks?: boolean
+  /** The only hub announces a name with an IPv4 and an IPv6 address. The device has no IPv6. */
+  hasName?: boolean
   settings: Settings
   /** Another build's hearsayd, for the hubs or for the device. */
   programs?: { hub?: string; device?: string }
@@ -33,6 +40,7 @@ export class RoamingDevice {
   readonly #written = new Map<TestDaemon, number>()
   readonly #closing = new AbortController()
   #host = 100
+  #hostsFile = ''
 
   private constructor(network: Namespaces, hubs: TestDaemon[], device: TestDaemon, map: string) {
     this.network = network
@@ -49,6 +57,7 @@ export class RoamingDevice {
     const { role, isWebSocket = false, hubs: count = 1, programs = {} } = options
     const network = Namespaces.create(fleet, count + 1)
     if (typeof network === 'string') return network
+    const hostsFile = path.join(fleet.dir, 'hosts')
     const start = (index: number, settings: Settings): Promise<TestDaemon> => {
       const { host, wrap } = network.options(index)
       const program = index === DEVICE ? programs.device : programs.hub
@@ -58,8 +67,13 @@ export class RoamingDevice {
         run(network, index, 'ip', 'addr', 'add', `${hosts[1]}/24`, 'dev', 'eth')
       }
       const listen = hosts.map((one) => `/ip4/${one}/tcp/${PORT}${isWebSocket ? '/ws' : ''}`)
-      const all = merge(options.settings, { listen }, settings)
-      return fleet.start({ wrap: wrap!, settings: all, ...(program && { program }) })
+      const hasName = options.hasName === true
+      const announce = [`/dns/${HUB_NAME}/tcp/${PORT}${isWebSocket ? '/ws' : ''}`]
+      const own = { listen, ...(hasName && index !== DEVICE && { announce }) }
+      const all = merge(options.settings, own, settings)
+      const names =
+        hasName && index === DEVICE ? withHubName(hostsFile, network.options(1).host!) : []
+      return fleet.start({ wrap: [...wrap!, ...names], settings: all, ...(program && { program }) })
     }
     const hub = await start(1, { init: true })
     const hubs = [hub]
@@ -77,6 +91,7 @@ export class RoamingDevice {
     })
     const device = await start(DEVICE, { join: ticket, ...(role !== 'member' && { listen: [] }) })
     const roaming = new RoamingDevice(network, hubs, device, map)
+    roaming.#hostsFile = hostsFile
     fleet.onClose(() => roaming.#closing.abort())
     return roaming
   }
@@ -123,13 +138,34 @@ export class RoamingDevice {
 
   /** Drops the packets of the device's present connections for good, as a NAT does that has forgotten them. */
   forgetConnections(): void {
-    const sockets = this.#run(DEVICE, 'ss', '-tnH', 'state', 'established')
-    const ports = sockets
-      .trim()
-      .split('\n')
-      .map((line) => /:(\d+)\s/.exec(line)![1])
+    const ports = this.#portsOfConnections()
     this.#filter(DEVICE, `tcp dport { ${ports.join()} }`)
     this.#filter(1, `tcp sport { ${ports.join()} }`)
+  }
+
+  /** The hub's machine accepts new connections, and resets them at their first data, as a web server without its hub does. */
+  spoilNewConnections(): void {
+    const match = `tcp sport != { ${this.#portsOfConnections().join()} } tcp flags & psh == psh`
+    const chain = `chain input { type filter hook input priority 1; ${match} reject with tcp reset; }`
+    this.#run(1, 'nft', `table inet spoil { ${chain}; }`)
+  }
+
+  /** From now on the name of the hub does not resolve. */
+  failDns(): void {
+    writeFileSync(this.#hostsFile, '')
+  }
+
+  /** Returns the function that tells how many SYNs the device has sent since, and from how many ports. */
+  countSyns(): () => { syns: number; ports: number } {
+    const set = 'set ports { type inet_service; flags dynamic; }'
+    const rule = 'tcp flags == syn counter add @ports { tcp sport }'
+    const chain = `chain output { type filter hook output priority 0; ${rule}; }`
+    this.#run(DEVICE, 'nft', `table inet count { ${set}; ${chain}; }`)
+    return () => {
+      const listing = this.#run(DEVICE, 'nft', 'list table inet count')
+      const ports = /elements = {([^}]*)}/.exec(listing)?.[1]?.split(',').length ?? 0
+      return { syns: Number(/packets (\d+)/.exec(listing)![1]), ports }
+    }
   }
 
   /**
@@ -167,6 +203,14 @@ export class RoamingDevice {
     return this.hubs[own === 0 ? 1 : 0]!
   }
 
+  #portsOfConnections(): string[] {
+    const sockets = this.#run(DEVICE, 'ss', '-tnH', 'state', 'established')
+    return sockets
+      .trim()
+      .split('\n')
+      .map((line) => /:(\d+)\s/.exec(line)![1]!)
+  }
+
   #filter(index: number, match: string): void {
     const chain = 'chain input { type filter hook input priority 0;'
     this.#run(index, 'nft', `table inet fault { ${chain} ${match} drop; }; }`)
@@ -189,6 +233,13 @@ export class RoamingDevice {
       await sleep(WRITE_EVERY_MS)
     }
   }
+}
+
+/** A wrapper that replaces /etc/hosts, in the mount namespace of `ip netns exec`. No name server answers there. */
+function withHubName(hostsFile: string, host: string): string[] {
+  writeFileSync(hostsFile, `${HUB_IPV6} ${HUB_NAME}\n${host} ${HUB_NAME}\n`)
+  const script = 'mount --bind "$0" /etc/hosts && RESOLV_MULTI=on exec "$@"'
+  return ['sh', '-c', script, hostsFile]
 }
 
 function run(network: Namespaces, index: number, ...command: string[]): string {

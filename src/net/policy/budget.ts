@@ -17,30 +17,36 @@ const PAUSE_MS_MAX = 60_000
 
 export class Budget {
   readonly #msPerSyn: number
-  readonly #pauseMsMax: number
+  readonly #backoffMaxMs: number
   /** The bucket is empty by then. */
   #drainedAt = -Infinity
-  #dialFailedAt = -Infinity
+  /** When the pause after the latest failed dial ends at the latest. -Infinity if the bucket has been empty since. */
+  #pauseEndsBy = -Infinity
   #freeBytes = FREE_HANDSHAKE_BYTES
 
   constructor({ dialBackoffMinMs, dialBackoffMaxMs }: BackoffTuning) {
     this.#msPerSyn = dialBackoffMinMs / SYNS_PER_BACKOFF_MIN
-    this.#pauseMsMax = Math.min(PAUSE_MS_MAX, dialBackoffMaxMs)
+    this.#backoffMaxMs = dialBackoffMaxMs
   }
 
   /** When the next dial may begin. */
   get dialDueAt(): number {
     const dueAt = this.#drainedAt - BURST_SYNS * this.#msPerSyn
-    return Math.min(dueAt, this.#dialFailedAt + this.#pauseMsMax)
+    return Math.min(dueAt, this.#pauseEndsBy)
   }
 
   /** Whether the bucket has not been empty since a dial failed. */
   hasDialDebt(now: number): boolean {
-    return this.#drainedAt > now && this.#dialFailedAt > -Infinity
+    return this.#drainedAt > now && this.#pauseEndsBy > -Infinity
   }
 
-  spendOnProbe(syns: number, now: number): void {
-    if (this.#drainedAt <= now) this.#dialFailedAt = -Infinity
+  /** Whether failed handshakes have used it up, as behind a captive portal that answers at every address. */
+  isSpentOnHandshakes(now: number): boolean {
+    return this.#freeBytes === 0 && now < this.dialDueAt
+  }
+
+  spend(syns: number, now: number): void {
+    if (this.#drainedAt <= now) this.#pauseEndsBy = -Infinity
     const drainedAt = Math.max(this.#drainedAt, now) + syns * this.#msPerSyn
     this.#drainedAt = Math.min(drainedAt, now + PAUSE_MS_MAX)
   }
@@ -50,13 +56,15 @@ export class Budget {
     this.#freeBytes -= freeBytes
     const costSyns = syns + (handshakeBytes - freeBytes) / SYN_BYTES
     if (costSyns === 0) return
-    this.spendOnProbe(costSyns, now)
-    this.#dialFailedAt = now
+    this.spend(costSyns, now)
+    // No probe notices the end of a failing handshake, so there the configured backoff is the longest pause.
+    this.#pauseEndsBy =
+      now + Math.min(PAUSE_MS_MAX, handshakeBytes > 0 ? this.#backoffMaxMs : Infinity)
   }
 
   /** A peer is heard, or the machine is on another network. */
   reset(): void {
-    this.#drainedAt = this.#dialFailedAt = -Infinity
+    this.#drainedAt = this.#pauseEndsBy = -Infinity
     this.#freeBytes = FREE_HANDSHAKE_BYTES
   }
 }

@@ -369,7 +369,7 @@ export class DialPolicy {
     if (probe === undefined) return
     this.#actions.push({ type: 'probe', probe })
     this.#backoff.onConnect(probe.address, now)
-    if (this.#isCutOff) this.#budget.spendOnProbe(synsWithin(probe.timeoutMs), now)
+    if (this.#isCutOff) this.#budget.spend(synsWithin(probe.timeoutMs), now)
   }
 
   /** Returns when the next check is due. */
@@ -445,7 +445,8 @@ export class DialPolicy {
       return
     }
     const missing = this.#probed.find((one) => one.address === address)
-    if (wasDown && missing !== undefined) this.#dialAtOnce(missing)
+    if (wasDown && missing !== undefined && !this.#budget.isSpentOnHandshakes(now))
+      this.#dialAtOnce(missing)
   }
 
   /** A dial from the time of the outage waits for the kernel's next SYN, so a new one takes its place. */

@@ -45,25 +45,23 @@ describe('the probes of paths', () => {
 
   it('do not take one lost SYN for an outage, if the next is answered', () => {
     const paths = watching({ address: 'hub' })
-    const lost = paths.takeProbe(500)!
-    paths.onAnswer('hub', 1_001)
+    const lost = paths.takeProbe(1_000)!
+    paths.onAnswer('hub', 1_501)
     paths.onSilence(lost)
     assert.equal(paths.stateOf('hub'), 'up')
   })
 
   it('believe a refusal that follows the answer of a distant peer', () => {
     const paths = watching({ address: 'hub', roundTripMs: 3_000 })
-    paths.takeProbe(500)
-    const refused = paths.takeProbe(2_500)!
     paths.onAnswer('hub', 3_500)
-    paths.onRefusal(refused.address)
+    paths.onRefusal('hub')
     assert.equal(paths.stateOf('hub'), 'down')
   })
 
   it('begin at once on a new network, whatever the budget', () => {
     const paths = watching({ address: 'hub', roundTripMs: 3_000 })
-    paths.takeProbe(500)
+    paths.takeProbe(1_000)
     paths.restart()
-    assert.equal(paths.takeProbe(501)?.address, 'hub')
+    assert.equal(paths.takeProbe(1_001)?.address, 'hub')
   })
 })

@@ -1,8 +1,9 @@
 /** Probes with real sockets on loopback. */
 import assert from 'node:assert/strict'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
-import type { AddressInfo, Server } from 'node:net'
+import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Resolve } from '../../../src/net/connect/lookup.ts'
 import { Prober } from '../../../src/net/dial/prober.ts'
 import { freePort } from '../../harness/free-port.ts'
@@ -29,6 +30,10 @@ describe('a probe', () => {
     port = (server.address() as AddressInfo).port
     const resolve: Resolve = (name) => {
       lookups++
+      if (name === 'both.test')
+        return Promise.resolve(
+          ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 })),
+        )
       if (name !== 'hub.test') return Promise.reject(new Error('ENOTFOUND'))
       return Promise.resolve([{ address: '127.0.0.1', family: 4 }])
     }
@@ -48,6 +53,31 @@ describe('a probe', () => {
 
   it('tells a closed port from silence', async () => {
     assert.equal(await probe(`/ip4/127.0.0.1/tcp/${await freePort()}/ws`), 'refused')
+  })
+
+  it('keeps its source port while nothing accepts it, so that a NAT needs one entry', async () => {
+    const ports: (number | undefined)[] = []
+    const onSocket = (message: unknown): void => {
+      const { socket } = message as { socket: Socket }
+      socket.on('connectionAttempt', () => queueMicrotask(() => ports.push(socket.localPort)))
+    }
+    const address = `/ip4/127.0.0.1/tcp/${await freePort()}`
+    subscribe('net.client.socket', onSocket)
+    try {
+      for (let count = 0; count < 5; count++) assert.equal(await probe(address), 'refused')
+    } finally {
+      unsubscribe('net.client.socket', onSocket)
+    }
+    assert.deepEqual(
+      ports,
+      Array.from({ length: 5 }, () => ports[0] ?? 0),
+    )
+  })
+
+  it('stays with the IP address of a name that has answered', async () => {
+    const address = `/dns/both.test/tcp/${port}`
+    const results = [await probe(address), await probe(address), await probe(address)]
+    assert.deepEqual(results, ['answered', 'answered', 'answered'])
   })
 
   it('looks a name up once for many probes, also if it does not resolve', async () => {

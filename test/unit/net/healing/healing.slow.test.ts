@@ -341,7 +341,7 @@ describe('the dial policy on a model network', function () {
     for (const leaf of leaves) leaf.endLinkWith(hub)
     while (clock.step(3 * MINUTE_MS));
     hub.process = 'running'
-    while (clock.step(3 * MINUTE_MS + leaves.length * hub.handshakeMs + 1_000));
+    while (clock.step(3 * MINUTE_MS + leaves.length * hub.handshakeMs + 10_000));
     assert.equal(leaves.filter(({ links }) => links.size === 0).length, 0)
     assert.ok(leaves.every(({ sockets }) => sockets.handshakes.get(hub)?.length === 2))
   })

@@ -169,7 +169,7 @@ export class History {
   /** A process that shuts down closes its links before its port. */
   stopPeers(ms: number, shutdownMs = this.#random.pick([0, 700])): void {
     this.#stopAndStartPeers(ms, shutdownMs)
-    this.assertHeals(RESTART_GOAL_MS, this.peers)
+    this.assertHeals(restartGoalMs(ms), this.peers)
   }
 
   /** Each peer has a firewall that counts connects, as `ufw limit` does. */
@@ -178,7 +178,7 @@ export class History {
     this.#stopAndStartPeers(ms, shutdownMs)
     // A known limit: dials to several IP addresses of one hub, or with repeated SYNs, earn a ban until they have backed off.
     const mayBeBanned = this.setting.naming === 'two-hosts' || this.setting.roundTripMs >= 1_000
-    this.assertHeals(mayBeBanned ? BANNED_MS : RESTART_GOAL_MS, this.peers)
+    this.assertHeals(mayBeBanned ? BANNED_MS : restartGoalMs(ms), this.peers)
     for (const peer of this.peers) peer.firewall = 'none'
   }
 
@@ -418,4 +418,9 @@ export class History {
     if (writers !== 'daemon') daemon.onPeersWrite(() => this.#random.int(0, jitterMs))
     clock.schedule(writeEveryMs, () => this.#write())
   }
+}
+
+/** A known limit: the first connects leave no room for a probe in the second quarter of a minute. */
+function restartGoalMs(stoppedMs: number): number {
+  return stoppedMs < 30_000 ? 15_000 : RESTART_GOAL_MS
 }

@@ -77,11 +77,14 @@ export class ModelSockets {
         clock.schedule(this.upgradeMs, () => isOpen && events.step(address, 'handshake'))
       this.#handshake(peer, (isAccepted) => {
         if (!isOpen) return
-        if (!isAccepted || !events.accept()) return onFailure(address, 'refused')
+        if (!isAccepted) return onFailure(address, 'refused')
+        if (!events.accept()) return events.end('it is linked already')
         left.length = 0
         this.#afterRoundTrips(peer, HANDSHAKE_ROUND_TRIPS - ACCEPT_ROUND_TRIPS, () => {
+          if (!isOpen) return
+          if (peer.process !== 'running' || peer.impostor !== 'none') return events.end('closed')
           this.worked.set(pathOf(address), host)
-          if (isOpen) events.end()
+          events.end()
         })
       })
     }
