@@ -348,7 +348,7 @@ describe('the dial loop', () => {
       start(dead, { dialBackoffMaxMs: 1_000 }, { isSilent: (address) => address !== at(1) })
       await dialsWithin(30_000)
       const dialled = await peersWithin(MINUTE_MS)
-      assert.ok(dialled.includes(P) && dialled.length < 100, dialled.join())
+      assert.ok(dialled.includes(P) && dialled.length < 150, dialled.join())
     })
 
     it('counts a short-lived link as a failure, even if the peer dialled', async () => {

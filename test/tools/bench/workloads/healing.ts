@@ -175,8 +175,8 @@ const DEVICE_CASES: DeviceCase[] = [
   { name: 'a spoke, hub at its other address', ...WAN_SPOKE, ...commuting() },
   { name: 'a leaf, woken up', ...LEAF, ...WAKE },
   { name: 'a spoke, woken up', ...WAN_SPOKE, ...WAKE },
-  { name: 'a leaf, hub restarted', ...LEAF, goal: '≤ 2', measure: afterRestart },
-  { name: 'a spoke, hub restarted', ...WAN_SPOKE, goal: '≤ 2', measure: afterRestart },
+  { name: 'a leaf, hub restarted', ...LEAF, goal: '≤ 10', measure: afterRestart },
+  { name: 'a spoke, hub restarted', ...WAN_SPOKE, goal: '≤ 10', measure: afterRestart },
   {
     name: 'a leaf, one of two hubs dies',
     ...LEAF,

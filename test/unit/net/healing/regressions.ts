@@ -56,7 +56,7 @@ export function regressionsOf(role: Setting['role']): Record<string, Scenario> {
     'keeps a link with a round trip of 3 s that loses its ping twice, and then the answer':
       scenario({ roundTripMs: 3_000, writeEveryMs: 3_600_000 }, [
         'losePackets',
-        { out: 2, in: 2, syn: 2 },
+        { out: 2, in: 2, syn: 6 },
       ]),
   }
 }
