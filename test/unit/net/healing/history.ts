@@ -7,8 +7,8 @@ import { ModelDaemon } from './model-daemon.ts'
 import { HANDSHAKE_ROUND_TRIPS, LOOKUP_WAIT_MS } from './model-dial.ts'
 import { HANDSHAKE_BYTES, ModelPeer, SYN_BYTES } from './model-network.ts'
 import type { ModelLine } from './model-network.ts'
-import { drawSetting } from './scenario.ts'
-import type { Scenario, Setting } from './scenario.ts'
+import { drawSetting } from './setting.ts'
+import type { Setting } from './setting.ts'
 
 const MINUTE_MS = 60_000
 const PROFILES = {
@@ -26,6 +26,21 @@ const FIRST_HANDSHAKES_BYTES = 200_000
 const RESTART_GOAL_MS = 10_000
 /** Until the pauses between dials exceed the window of a firewall. */
 const BANNED_MS = 3 * MINUTE_MS
+
+type FaultName = {
+  [Name in keyof History]: History[Name] extends (...args: never[]) => void ? Name : never
+}[keyof History]
+
+/** A method of `History` with its arguments. */
+export type Fault = { [Name in FaultName]: [Name, ...Parameters<History[Name]>] }[FaultName]
+
+/** Plain data, so a stored one keeps its meaning when the generator changes. */
+export interface Scenario {
+  /** Seeds jitter, packet loss and the length of queues. */
+  noise: number
+  setting: Setting
+  faults: Fault[]
+}
 
 export class History {
   readonly clock = new VirtualClock()

@@ -1,5 +1,6 @@
 /** Scenarios in which the dial policy once failed. A failing seed prints its scenario, to be stored here. */
-import type { Fault, Scenario, Setting } from './scenario.ts'
+import type { Fault, Scenario } from './history.ts'
+import type { Setting } from './setting.ts'
 
 const ONE_HUB: Omit<Setting, 'role'> = {
   profile: 'default',
