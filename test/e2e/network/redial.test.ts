@@ -77,6 +77,16 @@ describe('a device that dials again', () => {
     })
   }
 
+  it('replaces a stalled link with a hub that has restarted in the outage', async function () {
+    const roaming = await start(this, { role: 'spoke' })
+    const hub = roaming.hubs[0]!
+    const endOutage = roaming.dropPackets()
+    await Promise.all([hub.kill().then(() => hub.start()), sleep(BLIP_MS)])
+    endOutage()
+    await roaming.untilCrossed()
+    assert.equal((await roaming.device.client.status()).transport.dialsFailed, 0)
+  })
+
   it('connects to a stopped hub less often than a firewall allows', async function () {
     const roaming = await start(this, { role: 'leaf' })
     const hub = roaming.hubs[0]!
