@@ -5,8 +5,8 @@ import type { PathInterest, Probe } from '../../../src/net/policy/paths.ts'
 const MINUTE_MS = 60_000
 
 function watching(...interests: (Partial<PathInterest> & { address: string })[]): Paths {
-  const paths = new Paths()
-  const usual = { intervalMs: 500, isUrgent: true, roundTripMs: 1, trustedFrom: -Infinity }
+  const paths = new Paths({ probeDueAt: () => -Infinity })
+  const usual = { intervalMs: 500, isUrgent: true, roundTripMs: 1 }
   paths.watch(
     interests.map((one) => ({ ...usual, ...one })),
     0,
@@ -15,21 +15,17 @@ function watching(...interests: (Partial<PathInterest> & { address: string })[])
 }
 
 /** The probes of a minute in which nothing answers. */
-function probeInVain(paths: Paths, isRefused = false): Probe[] {
+function probeInVain(paths: Paths): Probe[] {
   const probes: Probe[] = []
   while (paths.nextProbeAt() <= MINUTE_MS) {
     const probe = paths.takeProbe(paths.nextProbeAt())!
-    paths.onNoAnswer(probe, isRefused)
+    paths.onSilence(probe)
     probes.push(probe)
   }
   return probes
 }
 
 describe('the probes of paths', () => {
-  it('go to a closed port once a second', () => {
-    assert.equal(probeInVain(watching({ address: 'hub' }), true).length, 60)
-  })
-
   it('reach a bootstrap address although former neighbours are gone for good', () => {
     const gone = ['a', 'b', 'c'].map((address) => ({ address }))
     const probes = probeInVain(watching(...gone, { address: 'hub', isUrgent: false }))
@@ -49,25 +45,23 @@ describe('the probes of paths', () => {
 
   it('do not take one lost SYN for an outage, if the next is answered', () => {
     const paths = watching({ address: 'hub' })
-    const lost = paths.takeProbe(500)!
-    paths.onAnswer('hub', 1_001)
-    paths.onNoAnswer(lost, false)
+    const lost = paths.takeProbe(1_000)!
+    paths.onAnswer('hub', 1_501)
+    paths.onSilence(lost)
     assert.equal(paths.stateOf('hub'), 'up')
   })
 
   it('believe a refusal that follows the answer of a distant peer', () => {
     const paths = watching({ address: 'hub', roundTripMs: 3_000 })
-    paths.takeProbe(500)
-    const refused = paths.takeProbe(2_500)!
     paths.onAnswer('hub', 3_500)
-    paths.onNoAnswer(refused, true)
+    paths.onRefusal('hub')
     assert.equal(paths.stateOf('hub'), 'down')
   })
 
   it('begin at once on a new network, whatever the budget', () => {
     const paths = watching({ address: 'hub', roundTripMs: 3_000 })
-    paths.takeProbe(500)
+    paths.takeProbe(1_000)
     paths.restart()
-    assert.equal(paths.takeProbe(501)?.address, 'hub')
+    assert.equal(paths.takeProbe(1_001)?.address, 'hub')
   })
 })

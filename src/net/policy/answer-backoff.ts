@@ -1,0 +1,128 @@
+/**
+ * The backoff of addresses that have answered without leading to a link: a closed port, a captive portal, a web server
+ * without its hub. Probes and dials share it, because a firewall counts both.
+ *
+ * An address stays here until a link works or the machine changes its network. Silence does not remove it: a firewall
+ * that has banned this machine may drop its packets.
+ */
+import { pathOf } from './targets.ts'
+import type { BackoffTuning, MissingPeer } from './targets.ts'
+
+/** In units of `dialBackoffMinMs`. By default connects are 2.25 s apart, then 4.5 s, and then 9 s. */
+const FIRST_PAUSE = 4.5
+const LONGEST_PAUSE = 18
+/** `ufw limit` allows five SYNs in 30 s, and counts those that it refuses. The window is in the same units, with a margin. */
+const WINDOW = 61
+const WINDOW_SYNS_MAX = 5
+/** After ten minutes the pause of probes grows with the outage, so that devices behind one NAT get below such a limit together. */
+const PROBE_PAUSE_SHARE = 1 / 70
+/** More than an address book has peers. */
+const ADDRESSES_MAX = 2_048
+
+interface Backoff {
+  since: number
+  connects: number
+  /** When the latest SYNs were sent, the last one first. */
+  synTimes: number[]
+  hasRefused: boolean
+}
+
+export class AnswerBackoff {
+  readonly #tuning: BackoffTuning
+  readonly #byPath = new Map<string, Backoff>()
+
+  constructor(tuning: BackoffTuning) {
+    this.#tuning = tuning
+  }
+
+  has(path: string): boolean {
+    return this.#byPath.has(path)
+  }
+
+  /** `beganAt`: of the probe or the dial. */
+  onAnswerWithoutLink(path: string, isRefusal: boolean, beganAt: number, now: number): void {
+    const known = this.#byPath.get(path)
+    if (known !== undefined) {
+      known.hasRefused ||= isRefusal
+      // `onConnect` has not counted a connect that began before the first answer.
+      if (beganAt < known.since) this.countSyns(path, 1, now)
+      return
+    }
+    this.#byPath.set(path, { since: now, connects: 0, synTimes: [], hasRefused: isRefusal })
+    this.onConnect(path, now)
+    const [oldest = ''] = this.#byPath.keys()
+    if (this.#byPath.size > ADDRESSES_MAX) this.#byPath.delete(oldest)
+  }
+
+  /** A probe or a dial begins. */
+  onConnect(path: string, now: number): void {
+    const backoff = this.#byPath.get(path)
+    if (backoff !== undefined) backoff.connects++
+    this.countSyns(path, 1, now)
+  }
+
+  /**
+   * A probe was accepted, and the dial after it was refused. So a firewall has counted more than this daemon,
+   * such as the connects to other addresses of the peer, and a whole window must pass without any.
+   */
+  onBanned(path: string, now: number): void {
+    this.countSyns(path, WINDOW_SYNS_MAX, now)
+  }
+
+  countSyns(path: string, count: number, now: number): void {
+    const backoff = this.#byPath.get(path)
+    if (backoff === undefined) return
+    const times = [...Array.from({ length: count }, () => now), ...backoff.synTimes]
+    backoff.synTimes = times.slice(0, WINDOW_SYNS_MAX)
+  }
+
+  /** Only a closed port holds up dials. Where the port is open nothing is probed, and the backoff of the dials is enough. */
+  dialDueAt(path: string): number {
+    const backoff = this.#byPath.get(path)
+    return backoff?.hasRefused === true ? this.#dueAt(backoff, 1) : -Infinity
+  }
+
+  /** A probe leaves room in the window for the dial that follows its answer. */
+  probeDueAt(path: string): number {
+    const backoff = this.#byPath.get(path)
+    if (backoff === undefined) return -Infinity
+    const lastAt = backoff.synTimes[0]!
+    const agedAt = lastAt + (lastAt - backoff.since) * PROBE_PAUSE_SHARE
+    return Math.max(agedAt, this.#dueAt(backoff, 2))
+  }
+
+  /** When the pause has passed, and the window has room for `syns`. */
+  #dueAt({ connects, synTimes }: Backoff, syns: number): number {
+    const { dialBackoffMinMs, dialBackoffMaxMs } = this.#tuning
+    const lastAt = synTimes[0]!
+    const pauseMs = Math.min(FIRST_PAUSE * 2 ** (connects - 1), LONGEST_PAUSE) * dialBackoffMinMs
+    const roomAt = (synTimes[WINDOW_SYNS_MAX - syns] ?? -Infinity) + WINDOW * dialBackoffMinMs
+    return Math.min(Math.max(lastAt + pauseMs, roomAt), lastAt + dialBackoffMaxMs)
+  }
+
+  /**
+   * The addresses of one peer may lead to one firewall, so of those that have answered only the first is probed. If that is
+   * the peer's preferred address, its machine is there, and its silent addresses are not probed either.
+   */
+  selectForProbing(missing: readonly MissingPeer[]): MissingPeer[] {
+    const ofAnsweringPeers = new Set<string>()
+    const ofPresentPeers = new Set<string>()
+    return missing.filter((one) => {
+      if (!this.has(one.address)) return !ofPresentPeers.has(one.address)
+      if (!one.isPreferred && ofAnsweringPeers.has(one.address)) return false
+      for (const path of one.addresses().map(pathOf)) {
+        ofAnsweringPeers.add(path)
+        if (one.isPreferred) ofPresentPeers.add(path)
+      }
+      return true
+    })
+  }
+
+  forget(path: string): void {
+    this.#byPath.delete(path)
+  }
+
+  clear(): void {
+    this.#byPath.clear()
+  }
+}

@@ -1,0 +1,46 @@
+/** What the sockets of one dial have met, and what they have cost. A name has a socket for each of its IP addresses. */
+import { isWebSocket } from '../../text/addresses.ts'
+import { synsWithin } from './paths.ts'
+import { pathOf } from './targets.ts'
+import type { DialStep } from './targets.ts'
+
+/** A connect and its failed handshake. That of a WebSocket has TLS and HTTP. */
+const HANDSHAKE_BYTES = { tcp: 2_000, webSocket: 6_000 }
+
+export class DialRecord {
+  readonly paths: readonly string[]
+  readonly beganAt: number
+  /** It began on news of the network. Until then it is not replaced when another of its addresses answers. */
+  freshUntil = -Infinity
+  /** The path whose answer to a probe has caused the dial. */
+  cause: string | undefined
+  /** The latest step on each path that has answered. */
+  readonly answers = new Map<string, Exclude<DialStep, 'silent'>>()
+  handshakeBytes = 0
+  /** The SYNs that nothing has accepted, and the resets for them. */
+  wastedPackets = 0
+
+  constructor(addresses: readonly string[], now: number) {
+    this.paths = addresses.map(pathOf)
+    this.beganAt = now
+  }
+
+  onStep(address: string, step: DialStep, tookMs: number): void {
+    if (step === 'silent') return void (this.wastedPackets += synsWithin(tookMs))
+    if (step === 'refused') this.wastedPackets += 2 * synsWithin(tookMs)
+    if (step === 'accepted')
+      this.handshakeBytes += HANDSHAKE_BYTES[isWebSocket(address) ? 'webSocket' : 'tcp']
+    const path = pathOf(address)
+    // Of the IP addresses of a name, one that accepts counts for more than one that refuses.
+    const isAccepted = (this.answers.get(path) ?? 'refused') !== 'refused'
+    if (step === 'refused' ? !isAccepted : step !== 'failed' || isAccepted)
+      this.answers.set(path, step)
+  }
+
+  /** Answers on the old network no longer count: their sockets are dead, and they may have come from a captive portal. */
+  onNetworkChanged(): void {
+    this.freshUntil = -Infinity
+    this.cause = undefined
+    this.answers.clear()
+  }
+}
