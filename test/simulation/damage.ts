@@ -170,12 +170,12 @@ export class DamageInjector {
     const from = intervals.maxCounter(node.live.replica.context.get(actor)) + 1
     node.broken = true
     this.#fleet.mutations.falsify(actor, 'bad-memory')
-    // The first dot changes the hash, so that peers pull. The hash does not follow the flip itself.
+    // The hash must differ from that of every peer, so that they pull, and must not follow the flip itself.
     const { context } = node.live.replica
-    context.add(actor, [from, from])
+    context.add(actor, [from, from + 2 ** bit - 1])
     context.hash()
     const counters = context.get(actor) as number[]
-    counters[counters.length - 1]! += 2 ** bit
+    counters[counters.length - 1]!++
     const repairFault = (): void => {
       if (!node.broken || node.gone) return
       this.#host.crash(node)
