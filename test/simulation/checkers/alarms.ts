@@ -89,7 +89,8 @@ export class AlarmChecker implements Observer {
     const { lostDisks } = this.#causes
     // A departed pod has no node, so its write is lost only with the last copy.
     const hasLostAllCopies = (): boolean =>
-      lostDisks.size > 0 && !peers.some((one) => covers(one, { actor, counter: Number(from) }))
+      lostDisks.size > 0 &&
+      peers.every((one) => lostDisks.has(one) || !covers(one, { actor, counter: Number(from) }))
     return {
       'lost-disk': writer === undefined ? hasLostAllCopies() : lostDisks.has(writer),
       'silent-member':
