@@ -17,12 +17,13 @@ type FleetName = keyof typeof FLEETS
 
 /** An operation on the live data takes at most this many times the cost of a new fleet. */
 const RATIO_MAX = 2
-/** The quick form shares its machine with other tests, so it judges CPU time only for a cliff. */
-const QUICK_CPU_RATIO_MAX = 6
-/** Idle traffic and timers make any measure this uncertain. */
-const NOISE = { bytes: 2_000, cpuMs: 50 }
-/** What a linear operation may cost for each byte that the old fleet must keep. */
-const PER_KEPT_BYTE = { bytes: 4, cpuMs: 0.01 }
+/** A periodic pull or a garbage collection of V8 can fall into any measurement. */
+const NOISE = { bytes: 16_000, cpuMs: 100 }
+/**
+ * What a linear operation may cost for each byte that the old fleet must keep. A first sync names each actor several times: it
+ * compares contexts with each of three peers, and in both directions.
+ */
+const PER_KEPT_BYTE = { bytes: 16, cpuMs: 0.05 }
 
 const options = program('npm run campaign -- age', 'Compares old fleets with new ones.')
   .option(
@@ -32,7 +33,7 @@ const options = program('npm run campaign -- age', 'Compares old fleets with new
     Object.keys(FLEETS),
   )
   .option('--days <n>', 'the age of the old fleets; by default five years', wholeNumber(2))
-  .option('--quick', 'one year, and fewer repetitions')
+  .option('--quick', 'one year, fewer repetitions, and no verdict on CPU time')
   .option('--checkout <dir>', 'run the daemons of another built checkout')
   .option('--upgrade-from <version>', 'instead, upgrade each old fleet from this release')
   .option(
@@ -98,12 +99,11 @@ async function compare(name: FleetName): Promise<boolean> {
   console.log(`\n${name}: ${days} days, and ${keptBytes} bytes to keep`)
   const rows = costs.map((old, at) => {
     const base = young.costs[at]!
-    const exceeds = (measured: 'bytes' | 'cpuMs', ratioMax: number): boolean => {
+    const exceeds = (measured: 'bytes' | 'cpuMs'): boolean => {
       const linear = old.growth === 'linear' ? PER_KEPT_BYTE[measured] * keptBytes : 0
-      return old[measured] > ratioMax * base[measured] + linear + NOISE[measured]
+      return old[measured] > RATIO_MAX * base[measured] + linear + NOISE[measured]
     }
-    const isOver =
-      exceeds('bytes', RATIO_MAX) || exceeds('cpuMs', quick ? QUICK_CPU_RATIO_MAX : RATIO_MAX)
+    const isOver = exceeds('bytes') || (!quick && exceeds('cpuMs'))
     const show = (measured: 'bytes' | 'cpuMs'): string =>
       `${Math.round(base[measured])} -> ${Math.round(old[measured])}`.padStart(20) +
       (base[measured] > 0 ? ` (${(old[measured] / base[measured]).toFixed(1)})` : '').padEnd(9)

@@ -98,8 +98,9 @@ export class Operations {
   async #measure(
     name: string,
     run: () => Promise<unknown>,
-    { subject = this.#fleet.writer, growth = 'constant' as Cost['growth'] } = {},
+    options: { subject?: TestDaemon; growth?: Cost['growth'] } = {},
   ): Promise<void> {
+    const { subject = this.#fleet.writer, growth = 'constant' } = options
     const daemons = [...new Set([...this.#all, subject])]
     const cpuMs = (): number =>
       daemons.reduce((sum, one) => sum + (one.running ? cpuMsOf(one) : 0), 0)
