@@ -214,6 +214,24 @@ describe('a counter of a daemon that starts often (K23)', () => {
     assert.equal(visitsIn(history.replica), 350)
   })
 
+  it('reads no tombstone for an increment after a reset, and repeats no reset in later items', () => {
+    const history = newHistory(70)
+    const device = history.newPeerHash()
+    const startAndIncrement = (): number => {
+      history.wall += DAY_MS / 10
+      const { deltas } = history.write(history.start(device), (txn) => increment(txn, 'visits', 1n))
+      return counterStateOfItem(deltas[0]!.item!).minus.size
+    }
+    for (let start = 0; start < 300; start++) startAndIncrement()
+    history.write(history.start(), (txn) => removeKey(txn, 'visits'))
+    assert.deepEqual(
+      Array.from({ length: 20 }, startAndIncrement),
+      Array.from({ length: 20 }, () => 0),
+    )
+    assert.equal(history.replica.counters.get('visits')!.listedCount, 0)
+    assert.equal(visitsIn(history.replica, history.wall), 20)
+  })
+
   it('is rolled up once a week, so it keeps the shards of three weeks at most', () => {
     const history = newHistory(70)
     const sizes = startAndCount(history, 700, DAY_MS / 10)

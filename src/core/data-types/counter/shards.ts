@@ -228,17 +228,20 @@ export function shardTimesOf(shards: CounterShards): ShardTimes {
 
 /**
  * Those of `resets` that an item with the shards `plus` must repeat (K3 repeat-resets): the resets of
- * these shards, all resets of a daemon whose rollup it has, and any reset rollup of their daemons.
+ * these shards, all resets of a daemon whose rollup it has, and a reset rollup that covers one of them.
  */
 export function resetsAffecting(plus: CounterShards, resets: CounterShards): CounterShards {
   if (resets.size === 0) return resets
-  const peers = contributingPeers({ plus, minus: NO_SHARDS })
-  const isAffecting = ([id, shard]: [string, CounterShard]): boolean => {
+  const affecting = new Map<string, CounterShard>()
+  for (const [id, shard] of plus) {
     const peer = peerHashOfActor(shard.actor)
-    if (!peers.has(peer)) return false
-    return plus.has(id) || isRollupOfOldShards(shard) || !!findRollupOfOldShards(plus, peer)
+    const rollup = findRollupOfOldShards(resets, peer)
+    const found = isRollupOfOldShards(shard)
+      ? shardsOfPeer(resets, peer).values()
+      : [resets.get(id), rollup !== undefined && shard.ms < rollup.at ? rollup : undefined]
+    for (const reset of found) if (reset !== undefined) affecting.set(shardId(reset), reset)
   }
-  return new Map([...resets].filter(isAffecting))
+  return affecting
 }
 
 /**

@@ -4,8 +4,8 @@
  *
  * The items that name a daemon's shards are that daemon's *share*. Shards of different daemons
  * never affect each other in a merge, so each share is classified by itself:
- * - `summed`: its items are live, and no item repeats or covers a shard of another. Their values
- *   simply add up, and the summary keeps one total for each key incarnation.
+ * - `summed`: no live item repeats or covers a shard of another, and each repeats what the share's
+ *   tombstones reset of it. Their values simply add up, and the summary keeps one total for each key incarnation.
  * - `cancelled`: it has only tombstones, which add nothing.
  * - `listed`: any other share, and the items without shards. Readers merge these items.
  *
@@ -20,8 +20,16 @@ import { ItemSet } from '../../map/item-identity.ts'
 import type { SiblingEdits } from '../../map/sibling-edits.ts'
 import { negateDecimal, sumOfDecimals } from './decimals.ts'
 import { counterStateOfItem, isTombstone, peersOfItem } from './item-state.ts'
-import { counterFloatPart, counterValue, mergeCounterStates, shardTimesOf } from './shards.ts'
-import type { ShardTimes } from './shards.ts'
+import {
+  counterFloatPart,
+  counterValue,
+  includesAllIncrements,
+  mergeCounterStates,
+  NO_SHARDS,
+  resetsAffecting,
+  shardTimesOf,
+} from './shards.ts'
+import type { CounterShards, ShardTimes } from './shards.ts'
 import { SumItem } from './sum-item.ts'
 
 /** The share of the items that have no shards. No daemon has this hash. */
@@ -30,18 +38,22 @@ const NO_PEER = ''
 const COMPARED_REMOVALS_MAX = 64
 
 /** A reference to a stored item. The item itself would keep its slab in memory. */
-interface Entry extends Dot, Stamp {}
+interface Entry extends Dot, Stamp {
+  readonly isTombstone: boolean
+}
 
 /** The shards of several summed items of one daemon. After a removal the times are only bounds. */
 interface ShardIndex extends ShardTimes {
   readonly ids: Set<string>
+  /** What the share's tombstones have reset. */
+  resets: CounterShards
 }
 
 interface Share {
   /** The oldest first. */
   entries: Entry[]
   kind: 'summed' | 'cancelled' | 'listed'
-  /** Absent unless several items were summed. */
+  /** Absent unless the share was summed with several items. */
   shards: ShardIndex | undefined
 }
 
@@ -103,7 +115,7 @@ export class CounterSummary {
   insert(item: Item): void {
     this.encodedBytes += encodedCounterBytes(item)
     const { actor, counter, ms, tick } = item
-    const entry = { actor, counter, ms, tick }
+    const entry = { actor, counter, ms, tick, isTombstone: isPureTombstone(item) }
     for (const peer of sharesOf(item)) {
       const share = this.#shares.get(peer)
       if (share === undefined) {
@@ -125,8 +137,11 @@ export class CounterSummary {
     for (const peer of sharesOf(item)) {
       const share = this.#shares.get(peer)!
       removeSorted(share.entries, item)
-      if (share.kind === 'summed') this.#removeFromGroup(item)
-      if (share.shards !== undefined) for (const id of shardIdsOf(item)) share.shards.ids.delete(id)
+      const { shards } = share
+      if (!isPureTombstone(item)) {
+        if (share.kind === 'summed') this.#removeFromGroup(item)
+        if (shards !== undefined) for (const id of shardIdsOf(item)) shards.ids.delete(id)
+      } else if (shards !== undefined && share.entries.every(isLive)) shards.resets = NO_SHARDS
       if (share.kind === 'listed') this.#unclassified.add(share)
       if (share.entries.length > 0) continue
       this.#shares.delete(peer)
@@ -142,7 +157,7 @@ export class CounterSummary {
 
   #list(share: Share): void {
     if (share.kind === 'summed')
-      for (const entry of share.entries) this.#removeFromGroup(this.#findItem(entry))
+      for (const entry of share.entries.filter(isLive)) this.#removeFromGroup(this.#findItem(entry))
     share.kind = 'listed'
     share.shards = undefined
     this.#listed.add(share)
@@ -150,15 +165,18 @@ export class CounterSummary {
   }
 
   #classify(share: Share): void {
-    const items = share.entries.map(this.#findItem)
-    if (items.every(isPureTombstone)) share.kind = 'cancelled'
+    const live = share.entries.filter(isLive)
+    const items = live.map(this.#findItem)
+    if (items.length === 0) share.kind = 'cancelled'
     else if (items.every(isSummable)) {
-      if (items.length > 1) {
-        share.shards = indexShardsIfDisjoint(items)
+      if (share.entries.length > 1) {
+        const tombstones = share.entries.filter((entry) => entry.isTombstone).map(this.#findItem)
+        const { minus } = mergeCounterStates(tombstones.map(counterStateOfItem))
+        share.shards = indexShardsIfDisjoint(items, minus)
         if (share.shards === undefined) return
       }
       share.kind = 'summed'
-      items.forEach((item, at) => this.#addToGroup(item, share.entries[at]!))
+      items.forEach((item, at) => this.#addToGroup(item, live[at]!))
     } else return
     this.#listed.delete(share)
   }
@@ -195,8 +213,7 @@ export class CounterSummary {
     const share = peer === undefined ? undefined : this.#shares.get(peer)
     if (share !== undefined) listed.add(share)
     const unsummed = new ItemSet()
-    for (const item of edits?.removed ?? [])
-      if (this.#shares.get(sharesOf(item)[0]!)!.kind === 'summed') unsummed.add(item)
+    for (const item of edits?.removed ?? []) if (this.#isSummed(item)) unsummed.add(item)
     for (const item of edits?.added ?? []) {
       for (const one of sharesOf(item).map((hash) => this.#shares.get(hash)))
         if (one !== undefined && !isIndependentOf(one, item, edits!)) listed.add(one)
@@ -204,11 +221,15 @@ export class CounterSummary {
     const items: Item[] = []
     for (const entry of this.#entriesOf(listed)) {
       const item = this.#findItem(entry)
-      if (this.#shares.get(sharesOf(item)[0]!)!.kind === 'summed') unsummed.add(item)
+      if (this.#isSummed(item)) unsummed.add(item)
       items.push(item)
     }
     const sums = this.#sumsWithout(unsummed)
     return (edits?.applyTo(items) ?? items).concat(sums).sort(compareWinnerFirst)
+  }
+
+  #isSummed(stored: Item): boolean {
+    return this.#shares.get(sharesOf(stored)[0]!)!.kind === 'summed' && !isPureTombstone(stored)
   }
 
   /** Like `condense`, but leaves out the sums of other key incarnations. */
@@ -264,9 +285,10 @@ export class CounterSummary {
    */
   headOf(peer: string, edits?: SiblingEdits): { latest: Item; times: ShardTimes } | undefined {
     const share = this.#shares.get(peer)
-    if (share?.shards === undefined) return undefined
+    const head = share?.shards && share.entries.findLast(isLive)
+    if (share?.shards === undefined || head === undefined) return undefined
     const added = [...(edits?.added ?? [])].filter((item) => sharesOf(item).includes(peer))
-    const stored = this.#findItem(share.entries.at(-1)!)
+    const stored = this.#findItem(head)
     const candidates = edits?.removed.has(stored) === true ? added : [stored, ...added]
     const [latest] = candidates.sort(compareWinnerFirst)
     if (latest === undefined || added.length > 1) return undefined
@@ -291,6 +313,10 @@ export function encodedCounterBytes({ kind, envelopeBytes }: Item): number {
 export function sharesOf(item: Item): readonly string[] {
   const peers = peersOfItem(item)
   return peers.length === 0 ? [NO_PEER] : peers
+}
+
+function isLive(entry: Entry): boolean {
+  return !entry.isTombstone
 }
 
 function isSummable(item: Item): boolean {
@@ -330,22 +356,29 @@ function addShards(index: ShardIndex, item: Item): void {
   index.oldestMs = Math.min(index.oldestMs, oldestMs)
 }
 
-function indexShardsIfDisjoint(items: readonly Item[]): ShardIndex | undefined {
-  const index = { ids: new Set<string>(), rollupAt: 0, oldestMs: Infinity }
+function indexShardsIfDisjoint(
+  items: readonly Item[],
+  resets: CounterShards,
+): ShardIndex | undefined {
+  const index = { ids: new Set<string>(), resets, rollupAt: 0, oldestMs: Infinity }
   for (const item of items) {
     if (!isDisjoint(index, item)) return undefined
     addShards(index, item)
   }
+  // The next shard must not be older than a rollup that was reset.
+  index.rollupAt = Math.max(index.rollupAt, shardTimesOf(resets).rollupAt)
   return index
 }
 
 /**
- * Whether an item has none of the indexed shards, except those in `freed`, and no rollup of either
- * side covers a shard of the other.
+ * Whether an item has none of the indexed shards, except those in `freed`, no rollup of either side
+ * covers a shard of the other, and the item needs no tombstone (K3 repeat-resets).
  */
 function isDisjoint(index: ShardIndex, item: Item, freed?: ReadonlySet<string>): boolean {
   const { rollupAt, oldestMs } = timesOfItem(item)
+  const { plus, minus } = counterStateOfItem(item)
   return (
+    includesAllIncrements(minus, resetsAffecting(plus, index.resets)) &&
     oldestMs >= index.rollupAt &&
     rollupAt <= index.oldestMs &&
     shardIdsOf(item).every((id) => !index.ids.has(id) || freed?.has(id) === true)
@@ -359,7 +392,7 @@ function isIndependentOf({ shards }: Share, added: Item, { removed }: SiblingEdi
   return isDisjoint(shards, added, new Set([...removed].flatMap(shardIdsOf)))
 }
 
-function positionOf(entries: readonly Entry[], entry: Entry): number {
+function positionOf(entries: readonly Entry[], entry: Dot & Stamp): number {
   let [low, high] = [0, entries.length]
   while (low < high) {
     const middle = (low + high) >>> 1
@@ -373,6 +406,6 @@ function insertSorted(entries: Entry[], entry: Entry): void {
   entries.splice(positionOf(entries, entry), 0, entry)
 }
 
-function removeSorted(entries: Entry[], entry: Entry): void {
+function removeSorted(entries: Entry[], entry: Dot & Stamp): void {
   entries.splice(positionOf(entries, entry), 1)
 }
