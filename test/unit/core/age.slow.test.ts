@@ -106,7 +106,7 @@ describe('a counter of many departed daemons', () => {
 
   for (const release of ['this release', 'an older release']) {
     it(`takes ${release} a first sync that grows linearly`, () => {
-      const [bytes, doubled] = [500, 1_000].map((pods) => {
+      for (const pods of [500, 4_200]) {
         const fleet = fleetWith(afterPods(pods), {}, 1)
         for (const node of fleet.nodes) node.pullsInParts = release === 'an older release'
         const sent = countBytes(fleet, () => {
@@ -114,10 +114,8 @@ describe('a counter of many departed daemons', () => {
           fleet.agree()
         })
         assert.equal(visitsIn(fleet.nodes[1]!.live.replica), pods)
-        return sent
-      })
-      assert.ok(bytes! < 500_000, `${bytes} bytes`)
-      assert.ok(doubled! < 2.3 * bytes!, `${bytes} bytes, and then ${doubled}`)
+        assert.ok(sent < 700 * pods, `${sent} bytes for ${pods} pods with two items each`)
+      }
     })
   }
 
