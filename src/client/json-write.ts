@@ -31,6 +31,11 @@ export async function textOfUpdate(
     const differsAt = findDifference(result, output)
     if (differsAt !== undefined) throw refusal(key, differsAt, DIFFERS)
     if (unstableAt !== undefined) throw refusal(key, unstableAt, UNSTABLE)
+    // A hidden field must stay hidden, also in another branch of a union.
+    const stored: unknown = JSON.parse(text)
+    const added = findAddedFields(JSON.parse(formatJson(result)), output)
+    const revealedAt = added.find((path) => partAt(stored, path) !== undefined)
+    if (revealedAt !== undefined) throw refusal(key, revealedAt, DIFFERS)
     // A removed field may come back as a default, but not from a hidden field.
     const returned = removed.filter((path) => partAt(output, path) !== undefined)
     const json: unknown = returned.length > 0 && JSON.parse(complete)

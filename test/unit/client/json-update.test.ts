@@ -112,6 +112,14 @@ describe('a typed update', () => {
     await assert.rejects(reprice(LONG), { code: 'INVALID_VALUE', message: /id is a long number/ })
   })
 
+  it('does not show a stripped field when another branch of a union takes it', async () => {
+    const schema = z.discriminatedUnion('t', [
+      z.object({ t: z.literal('a') }),
+      z.object({ t: z.literal('b'), y: z.number().default(0) }),
+    ])
+    assert.equal(await update(schema, ['{"t":"a","y":7}'], () => ({ t: 'b' })), '{"t":"b","y":0}')
+  })
+
   it('does not let a removed field come back from a stripped one', async () => {
     const schema = z
       .object({ name: z.string().optional() })
