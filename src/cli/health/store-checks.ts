@@ -104,5 +104,5 @@ export const space: Check = {
     )
   },
   fine: ({ store: { freeBytes, roomBytes } }) =>
-    `${formatByteSize(freeBytes)} free${roomBytes === undefined ? '' : `, of which the maps may take ${formatByteSize(Math.min(roomBytes, freeBytes))}`}`,
+    `${formatByteSize(freeBytes)} free${roomBytes === undefined ? '' : `, of which the maps may take ${formatByteSize(Math.min(roomBytes, freeBytes))} more`}`,
 }
