@@ -67,7 +67,8 @@ function randomContext(random: Seeded): Map<string, Intervals> {
   return context
 }
 
-function dotsOf(chunk: Chunk): { told: string[]; carried: Set<string> } {
+/** @param sentAlone the single values so far, which the state of a logged removal may repeat */
+function dotsOf(chunk: Chunk, sentAlone: Set<string>): { told: string[]; carried: Set<string> } {
   const actors = decodeActors(chunk.actors)!
   const told: string[] = []
   for (const { actor, from, to } of decodeRanges(chunk.ranges, actors)!) {
@@ -77,7 +78,9 @@ function dotsOf(chunk: Chunk): { told: string[]; carried: Set<string> } {
   const states = [...lone, ...chunk.keys.map((state) => decodeKeyState(state, actors, hash)!)]
   const carried = new Set(states.flatMap(({ items }) => items.map(dotToLookupKey)))
   // An item proves its own dot, so a sibling that is sent ahead is in no range.
-  return { told: [...told, ...[...carried].filter((text) => !told.includes(text))], carried }
+  const ahead = [...carried].filter((text) => !told.includes(text) && !sentAlone.has(text))
+  for (const { items } of lone) sentAlone.add(dotToLookupKey(items[0]!))
+  return { told: [...told, ...ahead], carried }
 }
 
 describe('core: pull responses', () => {
@@ -93,9 +96,9 @@ describe('core: pull responses', () => {
         new Map(),
         drawSizes(random),
       )
-      const told = new Set<string>()
+      const [told, sentAlone] = [new Set<string>(), new Set<string>()]
       while (!pull.isDone) {
-        const chunk = dotsOf(pull.nextChunk())
+        const chunk = dotsOf(pull.nextChunk(), sentAlone)
         assert.ok(
           chunk.told.length > 0 || pull.isDone,
           `seed ${seed}: a chunk that tells of nothing`,
@@ -125,7 +128,7 @@ describe('core: pull responses', () => {
       const scope = { theirs, buckets: undefined }
       const pull = new PullResponder(replica, removed, scope, new Map(), drawSizes(random))
       const gone = new Set<string>()
-      const told = new Set<string>()
+      const [told, sentAlone] = [new Set<string>(), new Set<string>()]
       while (!pull.isDone) {
         const held = [...replica.fromDot('', 0)]
         for (const one of random.some(held, random.int(0, Math.min(3, held.length)))) {
@@ -133,7 +136,7 @@ describe('core: pull responses', () => {
           removed.recordCommit([one])
           gone.add(dotToLookupKey(one))
         }
-        for (const text of dotsOf(pull.nextChunk()).told) {
+        for (const text of dotsOf(pull.nextChunk(), sentAlone).told) {
           assert.ok(!told.has(text), `seed ${seed}: ${text} is told twice`)
           assert.ok(!gone.has(text), `seed ${seed}: ${text} is told, and was removed meanwhile`)
           told.add(text)
