@@ -59,9 +59,11 @@ export class Lua {
     // Each script has a seed of its own. Otherwise one call of `math.randomseed` would make all later scripts draw alike on every daemon.
     const seed = randomInt(2 ** 48 - 1)
     const words = [...keys, ...args, source, runs ? 'run' : 'compile', `${bytesMax}`, `${seed}`]
+    if (budget.usedMs > budget.ms) tick()
     const tokens = engine.run(ENTRY, words, keys.length, { call, log, tick })
     this.#engine = engine
-    tick()
+    // A script that has ended is kept, however long its last command took: to discard it would save no time.
+    budget.usedMs = nowMs() - began
     if (tokens[0] === 'too large') throw new Stopped(TOO_LARGE)
     return tokens
   }

@@ -3,6 +3,7 @@
  * `test/compat/redis/scripts.test.ts` has the rest.
  */
 import assert from 'node:assert/strict'
+import { Lua } from '../../../src/redis/scripts/lua.ts'
 import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
 import { encodeCommand } from '../../harness/redis.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
@@ -140,6 +141,16 @@ describe('a Lua script', () => {
       redis.log.take('warn', /refused the Redis command EVAL: /)
     })
   }
+
+  it('is kept if its time ends during its last command, and the next one is stopped', () => {
+    const budget = { ms: WAIT_MS, usedMs: 0 }
+    const call = (): number => (budget.ms = 0)
+    const job = { source: "redis.call('del', 'k')", keys: [], args: [], runs: true, bytesMax: 1e6 }
+    const lua = new Lua()
+    const run = () => lua.run(job, budget, { call, log: () => undefined })
+    assert.notEqual(run()[0], 'failed')
+    assert.throws(run, /ran for more than 0 ms/)
+  })
 
   it('that times out aborts its transaction, and an immediate second call is rejected', async () => {
     const client = redis.client()

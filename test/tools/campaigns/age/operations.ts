@@ -94,6 +94,16 @@ export class Operations {
     return (await promisify(execFile)(process.execPath, command, { maxBuffer: 2 ** 26 })).stdout
   }
 
+  /** On a busy machine it can find a peer that is slow to answer, and exits with 1. */
+  #doctor(daemon: TestDaemon): Promise<string> {
+    return this.#type(daemon, '--map', this.#fleet.map, 'doctor').catch(
+      ({ code, stdout }: { code: number; stdout: string }) => {
+        assert.ok(code === 1 && stdout.includes('counters'), `doctor failed: ${stdout}`)
+        return stdout
+      },
+    )
+  }
+
   /** Counts the CPU time of all daemons, and the traffic of `subject`, which may start during `run`. */
   async #measure(
     name: string,
@@ -225,7 +235,7 @@ export class Operations {
     const forward = () => inMap('forward', 'out/', '--once', '--', 'wc', '-l')
     await this.#measure('forward', forward, { subject: member })
     assert.equal((await this.#client(member).count({ prefix: bytes('out/') })).count, 0)
-    await this.#measure('doctor', () => inMap('doctor'), { subject: member })
+    await this.#measure('doctor', () => this.#doctor(member), { subject: member })
     const backup = path.join(member.dir, 'backup')
     await this.#measure('backup', () => this.#type(member, 'backup', backup), {
       subject: member,
@@ -253,7 +263,7 @@ export class Operations {
 
   /** Runs each command that `doctor` advises for a large counter. Returns how many there were. */
   async shrinkCounters(): Promise<number> {
-    const { writer, map } = this.#fleet
+    const { writer } = this.#fleet
     const redis = new WireClient(redisSocketOf(writer))
     const readAll = async () => [
       await redis.say('GET energy'),
@@ -262,7 +272,7 @@ export class Operations {
     ]
     const before = await readAll()
     for (let count = 0; ; count++) {
-      const advice = /redis-cli .*/.exec(await this.#type(writer, '--map', map, 'doctor'))?.[0]
+      const advice = /redis-cli .*/.exec(await this.#doctor(writer))?.[0]
       if (advice === undefined) {
         redis.end()
         return count
