@@ -160,6 +160,13 @@ export class Change {
       : [...kept, ...added].sort(compareWinnerFirst)
   }
 
+  /** @internal The siblings that may have replaced an item. */
+  possibleSuccessorsOf(item: Item): Item[] {
+    return (
+      this.replica.counters.get(item.key)?.possibleSuccessorsOf(item) ?? this.siblings(item.key)
+    )
+  }
+
   /**
    * Like `Replica.condensedSiblings`, after this change.
    * @internal

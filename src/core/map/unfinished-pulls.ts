@@ -38,7 +38,7 @@ const NO_BYTES = new Uint8Array(0)
 
 /** The members of `Change` that are read here. */
 interface PendingChange {
-  siblings(key: string): Item[]
+  possibleSuccessorsOf(item: Item): Item[]
   findUnseenDots(actor: ActorId, dots: Intervals): Intervals
 }
 
@@ -179,7 +179,10 @@ export class UnfinishedPulls {
       if (pull === source) continue
       const { key } = item
       const wasSeen = pull.all.seen.covers(item.actor, item.counter)
-      if (wasSeen && (pull.all.removedKeys.has(key) || change.siblings(key).some(pull.isWitness)))
+      if (
+        wasSeen &&
+        (pull.all.removedKeys.has(key) || change.possibleSuccessorsOf(item).some(pull.isWitness))
+      )
         return true
       if (pull.isWitness(item)) pull.exclude(item)
     }

@@ -119,6 +119,28 @@ describe('a counter of many departed daemons', () => {
     })
   }
 
+  it('takes a first sync that breaks off no more work than twice a whole one', () => {
+    const [whole, broken] = [false, true].map((breaksOff) => {
+      const fleet = fleetWith(afterPods(1_000), {}, 1)
+      const [source, joiner] = fleet.nodes as [SimNode, SimNode]
+      fleet.start(source)
+      fleet.restart(joiner)
+      fleet.observers.length = 0
+      return countUnpackedItems(() => {
+        fleet.until(() => joiner.live.replica.size > 0, DAY_MS)
+        assert.ok(joiner.live.replica.size < 2_000)
+        if (breaksOff) {
+          fleet.split([joiner])
+          fleet.pass(60_000)
+          fleet.network.heal()
+        }
+        fleet.until(() => joiner.live.replica.size === 2_000, DAY_MS)
+        assert.equal(visitsIn(joiner.live.replica), 1_000)
+      })
+    })
+    assert.ok(broken! < 2 * whole!, `${broken} items, and ${whole} for a whole one`)
+  })
+
   it('is repaired without a list of its items, or of all actors of a bucket', () => {
     const fleet = fleetWith(afterPods(4_200), {})
     const [writer, away] = fleet.nodes as [SimNode, SimNode]

@@ -279,6 +279,14 @@ export class CounterSummary {
     return edits?.applyTo(stored, (item) => sharesOf(item).includes(peer)) ?? stored
   }
 
+  /** An item with shards is replaced only by one of the same shares, or by a put. Undefined for any other item. */
+  possibleSuccessorsOf(item: Item): Item[] | undefined {
+    const peers = peersOfItem(item)
+    return peers.length === 0
+      ? undefined
+      : [...peers, NO_PEER].flatMap((peer) => this.itemsOf(peer))
+  }
+
   /**
    * The latest item of a summed share with several items, and the times of all its shards. That is
    * all that an increment needs. Undefined for any other share.
