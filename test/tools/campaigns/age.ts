@@ -19,6 +19,8 @@ type FleetName = keyof typeof FLEETS
 const RATIO_MAX = 2
 /** A periodic pull or a garbage collection of V8 can fall into any measurement. */
 const NOISE = { bytes: 16_000, cpuMs: 100 }
+/** In a map of more than 256 actors, a pull begins with the hashes of their buckets. */
+const PER_PULL = { bytes: 4_000, cpuMs: 10 }
 /**
  * What a linear operation may cost for each byte that the old fleet must keep. A first sync names each actor several times: it
  * compares contexts with each of three peers, and in both directions.
@@ -101,7 +103,8 @@ async function compare(name: FleetName): Promise<boolean> {
     const base = young.costs[at]!
     const exceeds = (measured: 'bytes' | 'cpuMs'): boolean => {
       const linear = old.growth === 'linear' ? PER_KEPT_BYTE[measured] * keptBytes : 0
-      return old[measured] > RATIO_MAX * base[measured] + linear + NOISE[measured]
+      const ofPulls = (old.pulls ?? 0) * PER_PULL[measured]
+      return old[measured] > RATIO_MAX * base[measured] + linear + ofPulls + NOISE[measured]
     }
     const isOver = exceeds('bytes') || (!quick && exceeds('cpuMs'))
     const show = (measured: 'bytes' | 'cpuMs'): string =>

@@ -44,6 +44,8 @@ export interface Cost {
   cpuMs: number
   /** On the wire, between daemons. */
   bytes: number
+  /** How many pulls the operation may need. */
+  pulls?: number
 }
 
 /** Of all threads that still run. */
@@ -171,6 +173,8 @@ export class Operations {
       assert.ok(session.token.length < TOKEN_LENGTH_MAX)
     }
     await this.#measure('session', () => this.#repeat(moveBetweenDaemons, this.#repeats / 10))
+    // A move that overtakes gossip pulls, and so may the peer in turn.
+    this.costs.at(-1)!.pulls = (2 * this.#repeats) / 10
   }
 
   async watch(): Promise<void> {
