@@ -128,7 +128,9 @@ export class Run extends Simulation {
       const item = history.write(history.start(), (txn) => increment(txn, PODS_KEY, 1n)).deltas[0]!
         .item!
       change.add(item)
-      this.checks.facts.executed(Object.assign(this.checks.facts.add(item), { item }))
+      this.checks.facts.executed(
+        Object.assign(this.checks.facts.add(item), { item, acknowledged: true }),
+      )
     }
     const batch = encodeBatch(change, { completeAsOf: 1, clock: 0, lossAt: 0 }, quickHash)
     for (const node of nodes) {

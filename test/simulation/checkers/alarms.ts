@@ -86,13 +86,8 @@ export class AlarmChecker implements Observer {
     const writer = peers.find((one) => String(hex).endsWith(toHex(this.#fleet.peerHashOf(one))))
     const actor = this.#actorOf(hex)
     const named = mutations.of(actor).slice(Number(from), Number(to) + 1)
-    const { lostDisks } = this.#causes
-    // A departed pod has no node, so its write is lost only with the last copy.
-    const hasLostAllCopies = (): boolean =>
-      lostDisks.size > 0 &&
-      peers.every((one) => lostDisks.has(one) || !covers(one, { actor, counter: Number(from) }))
     return {
-      'lost-disk': writer === undefined ? hasLostAllCopies() : lostDisks.has(writer),
+      'lost-disk': writer !== undefined && this.#causes.lostDisks.has(writer),
       'silent-member':
         writer !== undefined && writer !== node && this.#timeouts.hasGivenUp(node, writer),
       ...mutations.excusesOfActor(actor),

@@ -111,7 +111,10 @@ export function drawWorld(seed: number): World {
     ...(has('short logs') && { logBytes: random.pick([0, 1_000, 4_000]) }),
     skewMs: has('skew') ? random.pick([2_000, 60_000, 600_000]) : 0,
     closedActors: drawClosedActors(random, isHeavy),
-    ...(fleet.format === 'format 2' && !isHeavy && drawDepartedPods(stream('pods'))),
+    ...(fleet.format === 'format 2' &&
+      !isHeavy &&
+      !has(...FAULTS_WITHOUT_PODS) &&
+      drawDepartedPods(stream('pods'))),
     endMs: isHeavy ? 10_000 : random.pick(durations),
   }
 }
@@ -208,6 +211,17 @@ function isPossible(kind: FaultKind, world: FleetPart & WorkloadPart): boolean {
 function drawForgetAfter(random: Seeded): Pick<World, 'forgetAfterMs'> {
   return random.chance(0.1) ? { forgetAfterMs: random.pick([10_000, 30_000]) } : {}
 }
+
+/**
+ * The checkers explain a loss by the node that made the write, and a departed pod has none. The history also has no known order, so an
+ * empty joiner would raise the false alarm of docs/reference/known-limits.md#the-order-of-old-data-is-unknown.
+ */
+// prettier-ignore
+const FAULTS_WITHOUT_PODS: readonly FaultKind[] = [
+  'disk gone', 'disk rolled back', 'disk cloned', 'fleet restored', 'record lost', 'record flipped', 'process put back',
+  'flipped bit in memory', 'items lost in memory', 'reader loses items', 'resync', 'never returns', 'member forgotten',
+  'full map', 'full with a fast clock', 'small new member', 'joins empty', 'mass join',
+]
 
 function drawDepartedPods(random: Seeded): Pick<World, 'departedPods'> {
   return random.chance(0.04) ? { departedPods: random.pick([5, 30, 300]) } : {}
