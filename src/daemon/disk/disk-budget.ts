@@ -339,12 +339,13 @@ async function measureStore(tenant: Tenant, listsFiles: boolean): Promise<void> 
   tenant.measuredAt = performance.now()
   tenant.unmeasuredBytes = 0
   const store = user.store()
+  const { growthBytes } = account
   try {
     if (store?.space === undefined) return
     const settledBytes = await store.space.settledBytes()
     const metadataBytes = await store.space.metadataBytes()
     const fileBytes = listsFiles ? (await store.sizeBytes()) - metadataBytes : settledBytes
-    account.onMeasured(settledBytes, Math.max(0, fileBytes))
+    account.onMeasured(settledBytes, Math.max(0, fileBytes), growthBytes)
     account.metadataBytes = metadataBytes
   } catch {}
 }

@@ -70,8 +70,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   /** By how much the live data may grow. Negative beyond the bound. */
   #roomBytes = Infinity
   /**
-   * What the stores may keep: all that the plan allows, or the least that they have had since they are beyond that.
-   * They are swollen if overwrites that compress worse have taken them well above it.
+   * What the stores may keep: all that the plan allows, or the least that they have had since they are beyond that,
+   * plus the live data that they were allowed to add. They are swollen if overwrites that compress worse have taken them well above it.
    */
   #keptBytesMax = Infinity
   #isSwollen = false
@@ -98,7 +98,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     invariant(!Number.isNaN(allowedBytes), 'D1 disk-bound', 'the bound is not a number')
     this.#plan = plan
     this.#roomBytes = allowedBytes - keptBytes
-    this.#keptBytesMax = Math.max(allowedBytes, Math.min(this.#keptBytesMax, keptBytes))
+    const explainedBytes = this.#keptBytesMax + this.#sum((account) => account.takeMeasuredGrowth())
+    this.#keptBytesMax = Math.max(allowedBytes, Math.min(explainedBytes, keptBytes))
     this.#isSwollen &&= this.#isFarAboveRoom(keptBytes)
   }
 
@@ -242,8 +243,11 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   onSwept(store: S): void {
     store.account.onSwept()
     store.failedSweep = undefined
-    // Only a sweep tells garbage from values that compress worse.
-    const keptBytesMin = this.#sum((account) => account.settledBytes - account.garbageBytesMax)
+    // Only a sweep tells garbage from values that compress worse, and no value exceeds its own size.
+    const keptBytesMin = this.#sum(
+      ({ settledBytes, garbageBytesMax, liveBytes, growthBytes }) =>
+        Math.min(settledBytes - garbageBytesMax, liveBytes) - growthBytes,
+    )
     this.#isSwollen ||= this.#isFarAboveRoom(keptBytesMin)
   }
 

@@ -41,6 +41,10 @@ export class StoreAccount {
   fileBytes = 0
   /** LevelDB's `LOG` and `MANIFEST`. No sweep frees them, so they are not part of the usable space. */
   metadataBytes = 0
+  /** What commits have added to the live data, and the policy has not yet seen on the disk. */
+  growthBytes: number
+  /** The part of that which was written before the latest measurement began. */
+  #measuredGrowthBytes = 0
   #liveBytes: number
   /** The most that `#liveBytes` has been since the latest sweep. */
   #peakLiveBytes: number
@@ -55,19 +59,29 @@ export class StoreAccount {
   #wastefulSince = Infinity
 
   constructor(liveBytes: number, now: number) {
-    this.#liveBytes = this.#peakLiveBytes = liveBytes
+    this.#liveBytes = this.#peakLiveBytes = this.growthBytes = liveBytes
     this.#churn = { at: now, bytes: 0 }
   }
 
-  onMeasured(settledBytes: number, fileBytes: number): void {
+  /** @param growthBytes its value when the measurement began */
+  onMeasured(settledBytes: number, fileBytes: number, growthBytes = this.growthBytes): void {
+    this.#measuredGrowthBytes = Math.min(growthBytes, this.growthBytes)
     this.settledBytes = settledBytes
     this.fileBytes = fileBytes
     if (this.#obsoleteBytes === Infinity) this.#obsoleteBytes = this.#assumedBytes = settledBytes
   }
 
+  takeMeasuredGrowth(): number {
+    const bytes = this.#measuredGrowthBytes
+    this.#measuredGrowthBytes = 0
+    this.growthBytes -= bytes
+    return bytes
+  }
+
   onCommitted(writtenBytes: number, liveBytes: number, now: number): void {
     const obsolete = Math.max(0, writtenBytes - (liveBytes - this.#liveBytes))
     this.#obsoleteBytes += obsolete
+    this.growthBytes += Math.max(0, liveBytes - this.#liveBytes)
     this.#liveBytes = liveBytes
     this.#peakLiveBytes = Math.max(this.#peakLiveBytes, liveBytes)
     this.#churn.bytes += obsolete

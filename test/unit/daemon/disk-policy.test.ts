@@ -197,12 +197,32 @@ describe('the policy of a disk', () => {
     const disk = new Disk(64)
     const daemon = new Daemon(disk).fill()
     const bound = daemon.fileBytes
+    // The values take half of their size.
+    daemon.commit(0, bound)
+    daemon.sweep(bound)
     disk.foreignBytes = 10 * MiB
-    daemon.sweep()
+    daemon.sweep(bound)
     assert.equal(daemon.limits.isSwollen, false)
     daemon.sweep(bound + 5 * MiB)
     assert.equal(daemon.limits.isSwollen, true)
     daemon.sweep(bound / 2)
+    assert.equal(daemon.limits.isSwollen, false)
+  })
+
+  it('does not take a write that was admitted before others filled the disk for worse compression', () => {
+    const disk = new Disk(64)
+    const daemon = new Daemon(disk)
+    daemon.commit(10 * MiB)
+    disk.foreignBytes = 40 * MiB
+    daemon.measure()
+    daemon.commit(4 * MiB)
+    daemon.sweep()
+    assert.equal(daemon.limits.isSwollen, false)
+  })
+
+  it('does not take what a sweep has left beside the items for worse compression', () => {
+    const daemon = new Daemon(new Disk(64)).fill()
+    daemon.sweep(daemon.liveBytes + 4 * MiB)
     assert.equal(daemon.limits.isSwollen, false)
   })
 })
