@@ -17,7 +17,6 @@ const rosterFullError = (why: string): HearsayError =>
 export function assertRosterCanGrow(roster: Roster, adds: RosterAdditions = {}): void {
   const { maps: table } = roster
   const members = roster.members().length + Number(adds.member === true)
-  const maps = table.sizeLimitsByMap.size + Number(adds.map === true)
   if (adds.member === true && members > MEMBERS_MAX)
     throw rosterFullError(`it has at most ${MEMBERS_MAX} members`)
   if (adds.leaf === true && table.leafCount >= LEAVES_MAX)
@@ -27,23 +26,10 @@ export function assertRosterCanGrow(roster: Roster, adds: RosterAdditions = {}):
       `it has at most ${GRANTS_MAX} grants; one grant for a prefix serves many leaves`,
     )
   const mapsMax = Math.floor(MAP_LINKS_MAX / Math.max(1, members - 1))
-  if ((adds.member === true || adds.map === true) && maps > mapsMax)
-    throw rosterFullError(
-      `a fleet of ${members} members has at most ${mapsMax} named maps${describeMapsOfRemovedLeaves(roster)}`,
-    )
+  const addsLinks = adds.member === true || adds.map === true
+  if (addsLinks && table.mapsInUse + Number(adds.map === true) > mapsMax)
+    throw rosterFullError(`a fleet of ${members} members has at most ${mapsMax} named maps`)
   assertRosterBytesBelow(roster, ROSTER_BYTES_MAX.invite)
-}
-
-/** An own map outlives its leaf, and every member keeps it open until it is dropped. */
-function describeMapsOfRemovedLeaves(roster: Roster): string {
-  const { maps } = roster
-  const removed = [...roster.removals.values()].map(({ name }) => name)
-  const unwritten = new Set(
-    removed.filter((name) => maps.sizeLimitsByMap.has(name) && maps.writersOf(name).length === 0),
-  )
-  const [first] = unwritten
-  if (first === undefined) return ''
-  return `. Revoked devices have left ${unwritten.size} of them, which "hearsay map drop ${first}" and so on delete`
 }
 
 /** For many records at once, which must leave the room for removals free. Throws ROSTER_FULL. */

@@ -24,6 +24,8 @@ export class MapAccessTable {
   /** The named maps, without the dropped ones. */
   readonly #sizes = new Map<string, number>()
   readonly #dropped = new Set<string>()
+  /** The maps that were made as the own map of a leaf. */
+  readonly #ownMaps = new Set<string>()
   readonly #resyncs = new Map<string, number>()
   /** The grants in force, by the hash of their records. */
   readonly #grants = new Map<string, Grant>()
@@ -69,6 +71,13 @@ export class MapAccessTable {
 
   get leafCount(): number {
     return this.#leaves.size
+  }
+
+  /** The number of named maps, without the own maps of removed leaves that no other leaf may write. */
+  get mapsInUse(): number {
+    const isLeftOver = (map: string): boolean =>
+      this.#ownMaps.has(map) && this.writersOf(map).length === 0
+    return [...this.#sizes.keys()].filter((map) => !isLeftOver(map)).length
   }
 
   has(map: string): boolean {
@@ -137,7 +146,8 @@ export class MapAccessTable {
       yield { type: 'leaf', peer, name, ...(ownMap && { ownMapBytes: this.#sizes.get(name)! }) }
       if (ownMap) unowned.delete(name)
     }
-    for (const [map, bytesMax] of unowned) yield { type: 'map', map, bytesMax }
+    for (const [map, bytesMax] of unowned)
+      yield { type: 'map', map, bytesMax, ...(this.#ownMaps.has(map) && { wasOwn: true }) }
     for (const map of this.#dropped) yield { type: 'drop', map }
     for (const grant of this.grants()) yield { type: 'grant', ...grant }
     // A reader remembers how many it has obeyed.
@@ -154,7 +164,7 @@ export class MapAccessTable {
       case 'leaf':
         return this.#addLeaf(statement)
       case 'map':
-        return this.#addMap(statement.map, statement.bytesMax)
+        return this.#addMap(statement.map, statement.bytesMax, statement.wasOwn === true)
       case 'drop':
         return this.#dropMap(statement.map)
       case 'resync':
@@ -183,7 +193,7 @@ export class MapAccessTable {
   }
 
   #addLeaf({ peer, name, ticket, ownMapBytes }: StatementOf<'leaf'>): void {
-    if (ownMapBytes !== undefined) this.#addMap(name, ownMapBytes)
+    if (ownMapBytes !== undefined) this.#addMap(name, ownMapBytes, true)
     const leaf = this.#leaves.get(peer) ?? { name, hasOwnMap: false, joined: false }
     // Two admin machines may have named the peer at the same time. It has only the map of the name that counts.
     if (name < leaf.name) Object.assign(leaf, { name, hasOwnMap: false })
@@ -192,7 +202,8 @@ export class MapAccessTable {
     this.#leaves.set(peer, leaf)
   }
 
-  #addMap(map: string, bytesMax: number): void {
+  #addMap(map: string, bytesMax: number, isOwn: boolean): void {
+    if (isOwn) this.#ownMaps.add(map)
     if (!this.#dropped.has(map)) this.#sizes.set(map, Math.max(bytesMax, this.#sizes.get(map) ?? 0))
   }
 

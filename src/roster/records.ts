@@ -56,7 +56,13 @@ const MapStatement = z.discriminatedUnion('type', [
   Grant.extend({ type: z.literal('grant'), id: Hash.optional() }).refine(isGrantable),
   /** Undoes one record, so a grant that its signer has not seen stays. A successor has one with the id of each undone grant. */
   z.object({ type: z.literal('ungrant'), grant: Hash }),
-  z.object({ type: z.literal('map'), map: NamedMap, bytesMax: Count }),
+  /** `wasOwn`: an earlier roster made it for a leaf that is removed. Releases up to 0.8.0 ignore that. */
+  z.object({
+    type: z.literal('map'),
+    map: NamedMap,
+    bytesMax: Count,
+    wasOwn: z.boolean().optional(),
+  }),
   z.object({ type: z.literal('drop'), map: NamedMap }),
   z.object({ type: z.literal('resync'), map: AnyMap }),
 ])

@@ -145,7 +145,7 @@ function* listingsAndMaps(before: Roster, plan: SuccessorPlan): Generator<Statem
     if (one.type === 'leaf' && leaves.has(one.peer))
       for (const ticket of ticketsOf(one.peer)) yield { ...one, ticket }
     else if (one.type === 'leaf' && one.ownMapBytes !== undefined)
-      yield { type: 'map', map: one.name, bytesMax: one.ownMapBytes }
+      yield { type: 'map', map: one.name, bytesMax: one.ownMapBytes, wasOwn: true }
     else if (one.type !== 'leaf' && one.type !== 'grant') yield one
   }
   const kept = new Set(plan.grants.map(describeGrant))

@@ -260,6 +260,26 @@ describe('the signed membership roster', () => {
     await first.ticket('shop', LEAF)
   })
 
+  it('does not count the own maps of removed leaves towards that limit, also under a new admin key', async () => {
+    for (const name of ['second', 'third']) await first.add(name)
+    const pumps = Array.from({ length: 2_000 }, (_, at) => {
+      const leaf = { peer: String(at).padEnd(52, 'p'), name: `pump-${at}` }
+      return [
+        unsigned({ type: 'leaf', ...leaf, ownMapBytes: 2 ** 20 }),
+        unsigned({ type: 'remove', ...leaf, at }),
+      ]
+    })
+    const load = (records: Signed[]) =>
+      new Roster(first.admin.publicKey, { records: [...members, ...records], receipts: [] })
+    const members = allOf(first)
+    const reissued = [...load(pumps.flat()).maps.statements()].map((one) => unsigned(one))
+    for (const records of [pumps.flat(), reissued]) {
+      first.state.roster = load(records)
+      assert.equal(first.state.roster.maps.sizeLimitsByMap.size, 2_000)
+      await first.ticket('pump', OWN)
+    }
+  })
+
   it('uses the prefix hearsay2- for join tickets that specify a role, and rejects them with the prefix hearsay1- (L3)', () => {
     const hexes = { id: '01'.repeat(8), secret: '02'.repeat(32), cluster: '03'.repeat(16) }
     const rest = { admin: '04'.repeat(8), peer: first.peer, addresses: ['/ip4/127.0.0.1/tcp/1'] }
