@@ -1,6 +1,7 @@
 /** The fleet of a scenario, with its clients, its fault injector and every checker. */
 import { check } from '../harness/checks/check-failure.ts'
 import type { OrderOracle } from '../harness/checks/order.ts'
+import { ShownValues } from '../harness/checks/shown-values.ts'
 import { FleetChecks } from '../harness/fleet-checks.ts'
 import { RedisFleet } from '../harness/redis-fleet.ts'
 import type { SimNode } from '../harness/sim-node.ts'
@@ -66,6 +67,7 @@ export class Simulation {
       new AlarmChecker(fleet, this.causes, timeouts),
       new CatchingUpChecker(fleet, this.causes, world),
       this.completeness,
+      new ShownValues(fleet),
       new ReaderChecker(fleet),
       new FastClockChecker(fleet, this.causes),
       releaseChecker(fleet, timeouts),

@@ -37,7 +37,7 @@ export interface RemovalChecks {
    * Whether the responder has removed this item, as opposed to never having seen it. Called only
    * for local items that the responder does not store.
    */
-  isDead(dot: Dot): boolean
+  isDead(item: Item, state: KeyState): boolean
   /**
    * Decides whether to remove `items`, which the responder reports as removed without naming a
    * delete or a newer value. A faulty responder may simply have lost them (R13 removal-guard).
@@ -51,8 +51,8 @@ export interface RemovalChecks {
   isPeerCatchingUp: boolean
   /** Whether the responder may have purged an item as expired. */
   mayHavePurged(item: Item): boolean
-  /** The pull in whose chunk the key came, if any. */
-  pull?: UnfinishedPull
+  /** The pulls that record the message with the key. */
+  pulls?: readonly UnfinishedPull[]
 }
 
 export interface KeyMergeResult {
@@ -104,15 +104,15 @@ export function applyKeyState(
   const findReplaced = (): Item[] => (unheld ??= findUnheldSiblings(change, state))
   for (const item of state.items) {
     const isUnseen = !change.covers(item.actor, item.counter)
-    if (isUnseen && change.takeIfReplaced(item, checks.pull)) result.itemsReplaced++
+    if (isUnseen && change.takeIfReplaced(item, checks.pulls)) result.itemsReplaced++
     else applyItem(change, item, findReplaced, result)
   }
   result.missingDots = state.held.filter((dot) => !change.covers(dot.actor, dot.counter))
   if (state.shares !== undefined || (result.missingDots.length > 0 && state.held.length > 1))
-    for (const dot of state.held) checks.pull?.exclude(dot)
+    for (const pull of checks.pulls ?? []) for (const dot of state.held) pull.exclude(dot)
   if (result.missingDots.length > 0 || state.key === '') return result
   const removedAtPeer = findUnheldSiblings(change, state).filter(
-    (own) => checks.isDead(own) && !change.replica.kept.has(own),
+    (own) => checks.isDead(own, state) && !change.replica.kept.has(own),
   )
   if (removedAtPeer.length === 0) return result
   const commonSiblings = findItemsByDots(change, state.held).filter(({ key }) => key === state.key)

@@ -24,7 +24,14 @@ import type { ActorId } from '../dots/bytes.ts'
 import { decodeDots } from '../dots/codec.ts'
 import type { ActorTable } from '../dots/codec.ts'
 import { PEER_HASH_BYTES } from '../dots/dot.ts'
-import { decodeItem, INTERNAL_KEY_BYTES_MAX, readInt32BE, writeInt32BE } from '../map/item.ts'
+import {
+  decodeItem,
+  INTERNAL_KEY_BYTES_MAX,
+  KIND_COUNTER,
+  readInt32BE,
+  VALUE_BYTES_MAX,
+  writeInt32BE,
+} from '../map/item.ts'
 import type { Dot, Hash, Item } from '../map/item.ts'
 import type { Arena } from '../wire/arena.ts'
 import type { KeyState as WireKeyState } from '../wire/messages.ts'
@@ -73,8 +80,23 @@ export const CHECKSUM_BYTES = 4
 const STATE_BYTES = 24
 const DOT_BYTES = 9
 const ITEM_BYTES = 6 + CHECKSUM_BYTES
+/** The most concurrent values that a key has in a named map. */
+const WHOLE_KEY_ITEMS_MAX = 4096
 /** One shared empty list, because most lists of most keys are empty. */
 export const EMPTY_LIST: readonly never[] = []
+
+/**
+ * Whether the missing items of a key travel in one state, whatever the size of a message. Only then
+ * can the initiator remove what they have replaced (R5 atomic-replacement). Together they may be as
+ * large as one value.
+ */
+export function travelsWhole(missing: readonly Item[]): boolean {
+  return (
+    missing.length <= WHOLE_KEY_ITEMS_MAX &&
+    missing.some(({ kind }) => kind !== KIND_COUNTER) &&
+    missing.reduce((sum, item) => sum + item.envelopeBytes, 0) <= VALUE_BYTES_MAX
+  )
+}
 
 /** Encodes one key's dots and items for the wire. Optional fields are omitted if empty. */
 export function encodeKeyState(fields: KeyStateFields, table: ActorTable): WireKeyState {

@@ -18,6 +18,7 @@ import type { PullRequest } from '../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
 import { encodeWithProofs } from './pull/far-counters.ts'
 import { BUCKET_SUMMARY_BYTES, BucketComparison } from './pull/bucket-comparison.ts'
+import { encodeKeyContexts } from './pull/key-contexts.ts'
 import { countChunkKeys } from './pull/single-value-keys.ts'
 import { PullResponder } from './pull/pull-responder.ts'
 import { respondToRanges } from './ranges/range-reconciliation.ts'
@@ -263,7 +264,8 @@ export class Responder {
     const scope = { ...(compared?.addPage(theirs, buckets!) ?? page), skipped, takesShares }
     if (wire.hasMorePages === true && compared?.hasRoomForPage(replica) === true) {
       const context = encodeWithProofs(replica.context, compared.answerPage(page), theirs)
-      return void this.#host.send('pullOpen', { session, context, awaitsNextPage: true })
+      const answer = { session, context, awaitsNextPage: true, keyContexts: [] }
+      return void this.#host.send('pullOpen', answer)
     }
     this.#bucketComparison = undefined
     this.#skipped = { session, dots: skipped }
@@ -284,6 +286,7 @@ export class Responder {
     this.#host.send('pullOpen', {
       session,
       context: encodeWithProofs(replica.context, context, initiator?.context ?? scope.theirs),
+      keyContexts: encodeKeyContexts(replica, sending.dots),
       ...(order && { order }),
     })
     this.#endPullIfDone()
@@ -396,6 +399,7 @@ export class Responder {
       isReader: this.#host.isReader === true,
       withholdsLastValues: hidesDeletes || this.#host.mayLackReplacements(),
       bytesMax: sizes.resolvedBytes,
+      actorsChangedSincePull: asOfPull ? undefined : removalTracker?.changedActors,
     })
     if (response === undefined) return this.#host.violation('resolve')
     const watermarkUpdate = asOfPull

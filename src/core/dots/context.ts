@@ -135,7 +135,7 @@ export abstract class CausalContextView implements Iterable<[ActorId, Intervals]
   /** Whether this context has every dot of another one. */
   includes(other: CausalContextView | DotsByActor): boolean {
     for (const [actor, seen] of other) {
-      if (intervals.subtract(seen, this.get(actor)).length > 0) return false
+      if (!intervals.includes(this.get(actor), seen)) return false
     }
     return true
   }

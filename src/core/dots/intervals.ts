@@ -56,6 +56,15 @@ export function covers(set: Intervals, n: number): boolean {
   return at < set.length && set[at]! <= n
 }
 
+/** Whether `set` has every integer of `part`. It takes O(log n) for each interval of `part`. */
+export function includes(set: Intervals, part: Intervals): boolean {
+  for (let i = 0; i < part.length; i += 2) {
+    const at = 2 * lowerBoundByEnd(set, part[i + 1]!)
+    if (at >= set.length || set[at]! > part[i]!) return false
+  }
+  return true
+}
+
 /** The highest counter in the set; 0 if the set is empty. */
 export function maxCounter(set: Intervals): number {
   return set.length === 0 ? 0 : set[set.length - 1]!

@@ -405,8 +405,8 @@ export class Change {
    * (`unfinished-pulls.ts`). Returns whether it did.
    * @internal
    */
-  takeIfReplaced(item: Item, source?: UnfinishedPull): boolean {
-    if (!this.replica.unfinishedPulls.isReplaced(this, item, source)) return false
+  takeIfReplaced(item: Item, sources?: readonly UnfinishedPull[]): boolean {
+    if (!this.replica.unfinishedPulls.isReplaced(this, item, sources)) return false
     this.markDeadSecondHand(item.actor, [item.counter, item.counter])
     return true
   }

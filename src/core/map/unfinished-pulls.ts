@@ -7,7 +7,8 @@
  * later, and the responder's context covers its dot, it was replaced by what has been here.
  *
  * A delivered key is recognized by a *witness*: a stored item that came with the pull. When a
- * witness is removed, its key is remembered instead.
+ * witness is removed, its key is remembered instead. A peer that pulls such a key gets the record
+ * too (`pull/key-contexts.ts`).
  *
  * Each commit appends one record for each pull that it changes. The records of a pull are deleted
  * when the context covers the responder's.
@@ -17,8 +18,8 @@
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeContext, encodeContext } from '../dots/codec.ts'
-import { ACTOR_ENTRY_BYTES, INTERVAL_BYTES } from '../dots/context.ts'
-import type { DotsByActor } from '../dots/context.ts'
+import { ACTOR_ENTRY_BYTES, INTERVAL_BYTES, intervalsOfActor } from '../dots/context.ts'
+import type { CausalContextView, DotsByActor } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { MutableDotSet } from '../dots/mutable-sets.ts'
@@ -30,8 +31,9 @@ import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 /** The record numbers, between those of the tentative removals and those of the removed items. */
 const FIRST_RECORD_NUMBER = 2 ** 31 + 2 ** 30
 const RECORD_NUMBERS = 2 ** 29
-/** Each item that arrives or is removed is looked up in every pull. Beyond this many, two are merged. */
-const PULLS_MAX = 64
+/** Beyond this many records some are merged. The lower number holds when their memory is short. */
+export const PULLS_MAX = 512
+const PULLS_MAX_WHEN_SHORT = 64
 /** The memory of a remembered key beyond its bytes, and of a record. */
 const ENTRY_BYTES = 64
 const NO_BYTES = new Uint8Array(0)
@@ -40,6 +42,12 @@ const NO_BYTES = new Uint8Array(0)
 interface PendingChange {
   possibleSuccessorsOf(item: Item): Item[]
   findUnseenDots(actor: ActorId, dots: Intervals): Intervals
+}
+
+/** The members of `Replica` that are read here. */
+interface StoredItems {
+  siblings(key: string): Item[]
+  heldOf(dots: DotsByActor): Iterable<Item>
 }
 
 /** All parts only grow, so the records of a pull can be merged in any order. */
@@ -53,9 +61,8 @@ class Evidence {
   /** The keys whose witness was removed. */
   readonly removedKeys = new Set<string>()
 
-  merge(more: Evidence): void {
-    for (const part of DOT_PARTS)
-      for (const [actor, dots] of more[part]) this[part].add(actor, dots)
+  merge(more: Evidence, parts: readonly (typeof DOT_PARTS)[number][] = DOT_PARTS): void {
+    for (const part of parts) for (const [actor, dots] of more[part]) this[part].add(actor, dots)
     for (const key of more.removedKeys) this.removedKeys.add(key)
   }
 
@@ -82,17 +89,26 @@ class Evidence {
 const DOT_PARTS = ['seen', 'delivered', 'excluded'] as const
 
 export class UnfinishedPull {
-  readonly all = new Evidence()
+  all = new Evidence()
   /** The part of `all` that the store lacks. */
   unsaved: Evidence | undefined
   /** The numbers of its records. The first identifies the pull in the store. */
-  readonly records: number[] = []
+  records: number[] = []
+  /** False if each delivered dot is that of an item, so that no other item can pass for a witness. */
+  hasDeadDots = true
   /** An upper bound of its memory. */
   bytes = 0
 
   addDots(part: (typeof DOT_PARTS)[number], actor: ActorId, dots: Intervals): void {
     if (dots.length === 0) return
     for (const one of [this.all, (this.unsaved ??= new Evidence())]) one[part].add(actor, dots)
+  }
+
+  /** Forgets the delivered keys, which another record has now. The pull itself may go on. */
+  forgetKeys(): void {
+    const { seen } = this.all
+    Object.assign(this, { all: new Evidence(), unsaved: undefined, records: [], bytes: 0 })
+    for (const [actor, dots] of seen) this.addDots('seen', actor, dots)
   }
 
   exclude({ actor, counter }: Dot): void {
@@ -107,19 +123,41 @@ export class UnfinishedPull {
     this.all.delivered.covers(actor, counter) && !this.all.excluded.covers(actor, counter)
 }
 
-/**
- * Joins the keys of two pulls, with the dots that both responders had seen. That forgets only the
- * values that one of the two had not seen.
- */
-function mergePulls(a: UnfinishedPull, b: UnfinishedPull): UnfinishedPull {
+/** Some pulls whose keys are to share one record, and the dots that all their responders had seen. */
+interface MergeGroup {
+  pulls: UnfinishedPull[]
+  seen: Map<ActorId, Intervals>
+}
+
+/** The number of dots that only one of two groups has. Their merge forgets those. */
+function countUnsharedDots(a: MergeGroup, b: MergeGroup): number {
+  let count = 0
+  for (const [one, other] of [
+    [a, b],
+    [b, a],
+  ] as const)
+    for (const [actor, dots] of one.seen)
+      count += intervals.countMissing(dots, intervalsOfActor(other.seen, actor))
+  return count
+}
+
+/** Merges the two most similar neighbours in the older half. */
+function mergeTwoGroups(groups: MergeGroup[]): void {
+  const older = groups.slice(0, Math.max(2, groups.length / 2))
+  const losses = older.slice(1).map((group, at) => countUnsharedDots(older[at]!, group))
+  const at = losses.indexOf(Math.min(...losses))
+  const [a, b] = [groups[at]!, groups[at + 1]!]
+  const seen = new Map<ActorId, Intervals>()
+  for (const [actor, dots] of a.seen)
+    seen.set(actor, intervals.intersect(dots, intervalsOfActor(b.seen, actor)))
+  groups.splice(at, 2, { pulls: [...a.pulls, ...b.pulls], seen })
+}
+
+function recordOfGroup({ pulls, seen }: MergeGroup): UnfinishedPull {
   const merged = new UnfinishedPull()
-  for (const [actor, dots] of a.all.seen)
-    merged.addDots(
-      'seen',
-      actor,
-      intervals.subtract(dots, b.all.seen.countersNotInSet(actor, dots)),
-    )
-  for (const { all } of [a, b]) {
+  merged.hasDeadDots = pulls.some(({ hasDeadDots }) => hasDeadDots)
+  for (const [actor, dots] of seen) merged.addDots('seen', actor, dots)
+  for (const { all } of pulls) {
     for (const [actor, dots] of all.delivered)
       merged.addDots('delivered', actor, all.excluded.countersNotInSet(actor, dots))
     for (const key of all.removedKeys) merged.rememberKey(key)
@@ -128,28 +166,19 @@ function mergePulls(a: UnfinishedPull, b: UnfinishedPull): UnfinishedPull {
   return merged
 }
 
-/** The number of dots that only one of the two responders had seen. */
-function countUnsharedDots(a: UnfinishedPull, b: UnfinishedPull): number {
-  let count = 0
-  for (const [one, other] of [
-    [a, b],
-    [b, a],
-  ] as const)
-    for (const [actor, dots] of one.all.seen)
-      count += intervals.count(other.all.seen.countersNotInSet(actor, dots))
-  return count
-}
-
 export class UnfinishedPulls {
   /** The pull with the latest chunk is last. */
   readonly #pulls = new Set<UnfinishedPull>()
   /** A pull that was dropped has missed arrivals since, so it must not return. */
   readonly #dropped = new WeakSet<UnfinishedPull>()
+  #cachedUnion: Evidence | undefined
   #obsoleteRecords: number[] = []
   #nextRecord = FIRST_RECORD_NUMBER
+  readonly #context: CausalContextView
   readonly #bytesMax: () => number
 
-  constructor(bytesMax: () => number) {
+  constructor(context: CausalContextView, bytesMax: () => number) {
+    this.#context = context
     this.#bytesMax = bytesMax
   }
 
@@ -157,36 +186,60 @@ export class UnfinishedPulls {
     return this.#pulls.size
   }
 
+  /**
+   * Call it before the first `addChunk` for a message. The pulls of a full replica may change
+   * nothing, so that no commit enforces the limits.
+   */
+  makeRoom(): void {
+    if (this.#pulls.size > PULLS_MAX) this.#enforceLimits()
+  }
+
   /** Call it before the items of a chunk are added. */
   addChunk(change: PendingChange, pull: UnfinishedPull, ranges: DotsByActor): void {
     if (this.#dropped.has(pull)) return
-    // The pulls of a full replica may change nothing, so that no commit enforces the limits.
-    if (this.#pulls.size > PULLS_MAX && !this.#pulls.has(pull)) this.#enforceLimits()
     this.#pulls.delete(pull)
     this.#pulls.add(pull)
-    for (const [actor, dots] of ranges)
-      pull.addDots('delivered', actor, change.findUnseenDots(actor, dots))
+    for (const [actor, dots] of ranges) {
+      const unseen = change.findUnseenDots(actor, dots)
+      pull.addDots('delivered', actor, unseen)
+      this.#cachedUnion?.delivered.add(actor, unseen)
+    }
   }
 
   /**
    * Whether a pull has shown that an unseen item was replaced by one that has been here. Call it for
    * every unseen item of a peer, because one that is stored must not become a witness.
    *
-   * @param source the pull whose chunk has the item, if any
+   * @param sources the pulls that record the message with the item
    */
-  isReplaced(change: PendingChange, item: Item, source?: UnfinishedPull): boolean {
-    for (const pull of this.#pulls) {
-      if (pull === source) continue
-      const { key } = item
-      const wasSeen = pull.all.seen.covers(item.actor, item.counter)
-      if (
-        wasSeen &&
-        (pull.all.removedKeys.has(key) || change.possibleSuccessorsOf(item).some(pull.isWitness))
-      )
-        return true
-      if (pull.isWitness(item)) pull.exclude(item)
+  isReplaced(change: PendingChange, item: Item, sources: readonly UnfinishedPull[] = []): boolean {
+    const pulls = this.#pulls
+    if (pulls.size === 0 || (pulls.size === 1 && sources.some((one) => pulls.has(one))))
+      return false
+    const { key } = item
+    const witnesses = change.possibleSuccessorsOf(item).filter(this.#mayBeWitness)
+    if (witnesses.length > 0 || this.#union.removedKeys.has(key)) {
+      for (const pull of pulls) {
+        if (!pull.all.seen.covers(item.actor, item.counter) || sources.includes(pull)) continue
+        if (pull.all.removedKeys.has(key) || witnesses.some(pull.isWitness)) return true
+      }
+    }
+    if (this.#mayBeWitness(item)) {
+      for (const pull of pulls)
+        if (pull.hasDeadDots && pull.isWitness(item) && !sources.includes(pull)) pull.exclude(item)
     }
     return false
+  }
+
+  readonly #mayBeWitness = ({ actor, counter }: Dot): boolean =>
+    this.#union.delivered.covers(actor, counter)
+
+  /** The delivered dots and the removed keys of all pulls, so that most items need no lookup in each. */
+  get #union(): Evidence {
+    if (this.#cachedUnion !== undefined) return this.#cachedUnion
+    const union = new Evidence()
+    for (const { all } of this.#pulls) union.merge(all, ['delivered'])
+    return (this.#cachedUnion = union)
   }
 
   /** Whether the item with this dot would be taken as replaced, and its key has lost the witness. */
@@ -196,8 +249,39 @@ export class UnfinishedPulls {
     return false
   }
 
+  /**
+   * Yields each record that holds for the key of a stored item among `dots`: its context, without the
+   * actors that the replica has seen as far, and dots that identify those keys.
+   */
+  *findKeyContexts(
+    replica: StoredItems,
+    dots: DotsByActor,
+  ): Generator<{ seen: DotsByActor; witnesses: DotsByActor }> {
+    for (const { all } of dots.size === 0 ? [] : this.#pulls) {
+      const seen = this.#withoutCoveredActors(all.seen)
+      if (seen.length === 0) continue
+      const witnesses = new MutableDotSet()
+      for (const [actor, some] of dots) {
+        const delivered = intervals.subtract(some, all.delivered.countersNotInSet(actor, some))
+        witnesses.add(actor, all.excluded.countersNotInSet(actor, delivered))
+      }
+      for (const { actor, counter } of findItemsOfKeys(replica, all.removedKeys, dots))
+        witnesses.addRange(actor, counter, counter)
+      if (witnesses.actorCount > 0) yield { seen: new Map(seen), witnesses: new Map(witnesses) }
+    }
+  }
+
+  #withoutCoveredActors(seen: MutableDotSet): [ActorId, Intervals][] {
+    return [...seen].filter(([actor, dots]) => !intervals.includes(this.#context.get(actor), dots))
+  }
+
   onRemoved(item: Item): void {
-    for (const pull of this.#pulls) if (pull.isWitness(item)) pull.rememberKey(item.key)
+    if (this.#pulls.size > 1 && !this.#mayBeWitness(item)) return
+    for (const pull of this.#pulls) {
+      if (!pull.isWitness(item)) continue
+      pull.rememberKey(item.key)
+      this.#cachedUnion?.removedKeys.add(item.key)
+    }
   }
 
   /** Drops the pulls of which no dot is missing any more. */
@@ -215,6 +299,7 @@ export class UnfinishedPulls {
   #drop(pull: UnfinishedPull): void {
     this.#pulls.delete(pull)
     this.#dropped.add(pull)
+    this.#cachedUnion = undefined
     this.#obsoleteRecords = this.#obsoleteRecords.concat(pull.records)
   }
 
@@ -232,25 +317,42 @@ export class UnfinishedPulls {
       deletes.push(encodeAuxiliaryRecord(number, NO_BYTES).key)
   }
 
-  /** Merges the two most similar neighbours in the older half, where no pull is likely to go on. */
-  #mergeTwoPulls(): void {
-    const pulls = [...this.#pulls]
-    const older = pulls.slice(0, Math.max(2, pulls.length / 2))
-    const losses = older.slice(1).map((pull, at) => countUnsharedDots(older[at]!, pull))
-    const at = losses.indexOf(Math.min(...losses))
-    const [a, b] = pulls.splice(at, 2, mergePulls(pulls[at]!, pulls[at + 1]!))
-    this.#drop(a!)
-    this.#drop(b!)
+  /**
+   * Merges the records that have the same context, which forgets nothing. If too many remain, it
+   * merges further ones, and keeps the dots that they share.
+   */
+  #mergePulls(countMax: number): void {
+    const byContext = new Map<string, MergeGroup>()
+    for (const pull of this.#pulls) {
+      const seen = this.#withoutCoveredActors(pull.all.seen).sort(([a], [b]) => (a < b ? -1 : 1))
+      const id = seen.join(' ')
+      const group = byContext.get(id) ?? { pulls: [], seen: new Map(seen) }
+      byContext.set(id, group)
+      group.pulls.push(pull)
+    }
+    const groups = [...byContext.values()]
+    while (groups.length > countMax) mergeTwoGroups(groups)
     this.#pulls.clear()
-    for (const pull of pulls) this.#pulls.add(pull)
+    for (const group of groups) {
+      const { pulls } = group
+      this.#pulls.add(pulls.length === 1 ? pulls[0]! : recordOfGroup(group))
+      for (const pull of pulls.length === 1 ? [] : pulls) {
+        this.#obsoleteRecords = this.#obsoleteRecords.concat(pull.records)
+        pull.forgetKeys()
+      }
+    }
   }
 
   /** If memory is short, the pull that has shown the least goes first. */
   #enforceLimits(): void {
     if (this.#pulls.size === 0) return
-    while (this.#pulls.size > PULLS_MAX) this.#mergeTwoPulls()
-    const largestFirst = [...this.#pulls].sort((a, b) => b.bytes - a.bytes)
     let room = this.#bytesMax()
+    let bytes = 0
+    for (const pull of this.#pulls) bytes += pull.bytes
+    const countMax = bytes > room ? PULLS_MAX_WHEN_SHORT : PULLS_MAX
+    if (this.#pulls.size > countMax) this.#mergePulls(countMax)
+    if (bytes <= room) return
+    const largestFirst = [...this.#pulls].sort((a, b) => b.bytes - a.bytes)
     for (const pull of largestFirst) {
       if (pull.bytes > room) this.#drop(pull)
       else room -= pull.bytes
@@ -288,6 +390,16 @@ export class UnfinishedPulls {
     }
     return true
   }
+}
+
+/** The stored items among `dots` that have one of `keys`. It searches the smaller of the two sets. */
+function findItemsOfKeys(replica: StoredItems, keys: Set<string>, dots: DotsByActor): Item[] {
+  let dotCount = 0
+  for (const some of dots.values()) dotCount += intervals.count(some)
+  if (dotCount < keys.size) return [...replica.heldOf(dots)].filter(({ key }) => keys.has(key))
+  return [...keys]
+    .flatMap((key) => replica.siblings(key))
+    .filter(({ actor, counter }) => intervals.covers(intervalsOfActor(dots, actor), counter))
 }
 
 function recordNumberAfter(number: number): number {

@@ -12,7 +12,7 @@
  *
  * Once one write is applied out of order, later writes of the same actor do not wait either. The
  * queue still remembers these writes, so that the `applied` watermark can advance over them when
- * the gap closes.
+ * the gap closes. A put that might stand beside an older value keeps waiting (O12 exact-replacement).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -28,6 +28,7 @@ import { applyDelta, applyDeltas, findItemsByDots } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import { isActorInOrder } from '../map/watermarks/watermarks.ts'
 import type { WriteSpan } from '../map/watermarks/watermarks.ts'
+import { admitOutOfOrderWrite } from './out-of-order-puts.ts'
 
 /**
  * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is
@@ -133,16 +134,31 @@ export class HoldBackQueue {
       const { write: span, dot } = delta
       if (span === undefined) watermarks.markWriteOrderUnknown()
       if (span === undefined || !watermarks.isWriteOrderKnown || this.#isApplied(change, dot)) {
-        applyDelta(change, delta)
+        if (this.#admitOutOfOrder(change, author, [delta])) applyDelta(change, delta)
+        else this.#deps.pullMissingWrites(author)
         continue
       }
       const isAlone = span.first === span.last && delta.announcedBytes === 0
-      if (isAlone && isNextInOrder(change, span, [delta]))
+      if (isAlone && this.#mayApplyInOrder(change, author, span, [delta]))
         this.#applyWrite(change, span, [delta], true)
       else this.#holdBackDelta(change, author, delta, span)
     }
     this.recordPeerAlive(author)
     this.#releaseWrites(change)
+  }
+
+  #mayApplyInOrder(
+    change: Change,
+    author: string,
+    span: WriteSpan,
+    deltas: readonly Delta[],
+  ): boolean {
+    if (!isNextInOrder(change, span, deltas)) return false
+    return hasWholePast(change, deltas) || this.#admitOutOfOrder(change, author, deltas)
+  }
+
+  #admitOutOfOrder(change: Change, author: string, deltas: readonly Delta[]): boolean {
+    return admitOutOfOrderWrite(change, deltas, author, this.#engine.peers.values())
   }
 
   #isApplied(change: Change, { actor, counter }: Dot): boolean {
@@ -218,6 +234,9 @@ export class HoldBackQueue {
   }
 
   #releaseWrites(change: Change): void {
+    // A resync drops the writes that the members lack, and one that still waits may be among them.
+    if (change.isContextReset)
+      for (const [actor, queue] of this.#queues) this.#closeQueue(actor, queue)
     // Repeat until nothing changes, because a write can wait for a write of another actor.
     for (let hasMoved = this.#queues.size > 0; hasMoved;) {
       hasMoved = false
@@ -239,8 +258,8 @@ export class HoldBackQueue {
     for (let next = applied + 1; ;) {
       const write = queue.writes.get(next)
       const deltas = write !== undefined && hasAllDeltas(write) ? deltasInOrder(write) : undefined
-      if (write === undefined || deltas === undefined || !isNextInOrder(change, write.span, deltas))
-        break
+      if (write === undefined || deltas === undefined) break
+      if (!this.#mayApplyInOrder(change, queue.author, write.span, deltas)) break
       this.#removeWrite(queue, write)
       if (!this.#admitDeletes(change, deltas)) break
       this.#applyWrite(change, write.span, deltas, true)
@@ -264,6 +283,7 @@ export class HoldBackQueue {
     hidden.clear()
     for (const write of writes) {
       const deltas = deltasInOrder(write)
+      if (!this.#admitOutOfOrder(change, queue.author, deltas)) continue
       const isApplied =
         this.#admitDeletes(change, deltas) && this.#applyWrite(change, write.span, deltas, false)
       // The items that a full map has skipped would take the memory that it lacks.
@@ -471,4 +491,18 @@ function isNextInOrder(
   const isReady = (gone: Dot): boolean =>
     gone.actor === dot.actor || watermarks.mayApplyWriteAfter(gone)
   return deltas.every(({ supersedes }) => supersedes.every(isReady))
+}
+
+/**
+ * Whether a write that is next in order waits for no actor that is out of order: neither for an
+ * earlier run of its daemon, nor for a dot that it supersedes.
+ */
+function hasWholePast({ watermarks }: Change, deltas: readonly Delta[]): boolean {
+  const { actor } = deltas[0]!.dot
+  const isApplied = (gone: Dot): boolean =>
+    gone.actor === actor || gone.counter <= watermarks.forActor(gone.actor).applied
+  return (
+    !watermarks.hasOtherRunOutOfOrder(actor) &&
+    deltas.every(({ supersedes }) => supersedes.every(isApplied))
+  )
 }

@@ -89,6 +89,8 @@ export type LinkMessage = { [T in LinkType]: { type: T; body: LinkBodies[T] } }[
 
 /** The maximum number of entries in a repeated field. Real messages have a few thousand at most. */
 const ENTRIES_MAX = 65_536
+/** Twice the records of pulls that a replica keeps. */
+const KEY_CONTEXTS_MAX = 1024
 
 const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } } = {
   hello: { byte: 1, codec: messages.Hello.codec() },
@@ -146,6 +148,8 @@ const DECODE_LIMITS: object = {
   subHashes: ENTRIES_MAX,
   participants: ENTRIES_MAX,
   keys$: { items: ENTRIES_MAX },
+  keyContexts: KEY_CONTEXTS_MAX,
+  keyContexts$: { seen: ENTRIES_MAX, witnesses: ENTRIES_MAX },
 }
 
 export function encodeLinkMessage<T extends LinkType>(type: T, body: LinkBodies[T]): Uint8Array {

@@ -72,9 +72,9 @@ export const EXCUSES = {
     mutant: 'R14',
   },
   'lost-disk': {
-    checkers: [...HAS_ALL, 'confirmations', 'alarms', 'recovery'],
+    checkers: [...HAS_ALL, 'confirmations', 'alarms', 'commits', 'recovery'],
     covers:
-      'a write of a node that has lost its disk, while the node under check lacks it; the alarm for a dot of whose two contents that disk had one',
+      'a write of a node that has lost its disk, while the node under check lacks it; a removal that a damaged store has forgotten; the alarm for a dot of whose two contents that disk had one',
     limit: 'a-disk-is-lost-before-its-writes-have-spread',
     mutant: 'R8',
   },

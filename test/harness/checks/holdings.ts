@@ -4,7 +4,7 @@ import { isExpiryRecordSubkey } from '../../../src/core/data-types/keys/subkeys.
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
-import { dotToLookupKey } from '../../../src/core/map/item.ts'
+import { dotToLookupKey, KIND_COUNTER } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
 import { Loader } from '../../../src/core/map/records/loader.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
@@ -79,7 +79,7 @@ export function checkHasAll(
   audit.weaken(ofPair)
   const fail = (excuses: Excuses, writes: readonly Dot[], what: string): void =>
     check(
-      audit.excuses({ ...excuses, ...ofPair }) ||
+      [excuses, ofPair].some((some) => audit.excuses(some)) ||
         writes.some((dot) => had(dot) && audit.excuses(ofWrite(dot))),
       property,
       () => `${node.id} ${what}, unlike ${source.node.id} at ${source.at}`,
@@ -113,12 +113,17 @@ export function checkHasAll(
   const { wall } = fleet.now(node)
   const isFreedByFastClock = (item: Item): boolean =>
     hasExpired(item, source.wall) && !hasExpired(item, START_WALL_MS + fleet.time)
+  const wasHeld = (dot: Dot): boolean => source.held.has(dotToLookupKey(dot))
   for (const item of replica.fromDot('', 0)) {
-    if (!had(item) || source.held.has(dotToLookupKey(item)) || hasExpired(item, wall)) continue
+    if (!had(item) || hasExpired(item, wall)) continue
     const mutation = mutations.get(item)
+    const successors = mutation && item.kind !== KIND_COUNTER ? withSuccessors(mutation) : []
+    // A value that the source stored beside its successor was not current there.
+    if (wasHeld(item) && !successors.slice(1).some(wasHeld)) continue
     const ofRemoval = mutations.excusesOfRemoval(item)
     const excuses: Excuses = {
       ...ofRemoval,
+      ...(wasHeld(item) && mutations.excusesOfReturn(mutation!)),
       'freed-early': ofRemoval['freed-early'] === true || isFreedByFastClock(item),
       'reader-retains': mayBeRetained(node, item),
     }
@@ -138,8 +143,8 @@ export function valuesShownBy(fleet: SimCluster, node: SimNode): Mutation[] {
 }
 
 /**
- * The node shows no value that one of `read` has replaced, however indirectly. `checkHasAll` judges the values whose dots the source
- * had. It cannot judge the others: a replica that is catching up has values without the dots of their predecessors.
+ * The node shows no value that one of `read` has replaced, however indirectly. `checkHasAll` cannot tell: a replica that is catching
+ * up can lack the dots of such values, or store them beside their successor.
  */
 export function checkShowsNoPredecessor(
   fleet: SimCluster,
@@ -149,13 +154,11 @@ export function checkShowsNoPredecessor(
 ): void {
   const { audit, mutations } = fleet
   for (const shown of valuesShownBy(fleet, node)) {
-    if (intervals.covers(source.context.get(shown.actor) ?? intervals.EMPTY, shown.counter))
-      continue
     const later = withSuccessors(shown).find((one) => read.has(one) && covers(node, one))
     if (later === undefined || later === shown) continue
     const isExcused = audit.excuses({
-      ...mutations.excusesOfMissing(shown),
-      'lost-disk': Math.max(node.lostDataAt, source.node.lostDataAt) >= source.at,
+      ...mutations.excusesOfReturn(shown),
+      ...(Math.max(node.lostDataAt, source.node.lostDataAt) >= source.at && { 'lost-disk': true }),
       'reader-retains': mayBeRetained(node, shown.item!),
     })
     check(isExcused, 'session reads an older value', () => {

@@ -43,6 +43,8 @@ export class Mutations implements Observer {
   readonly #lostInMemory = new Set<Mutation>()
   /** The values whose dots an older release has taken for dead without a replacement. */
   readonly #takenEarly = new Set<Mutation>()
+  /** The values that were removed when a store was damaged. Its node no longer knows that (R8). */
+  readonly #removedBeforeDamage = new Set<Mutation>()
   readonly #falseActors = new Map<ActorId, 'bad-memory' | 'reused-dots'>()
   /** By how much the clock of each node has been ahead at most, and any clock behind. */
   readonly #aheadMs = new Map<SimNode, number>()
@@ -119,6 +121,15 @@ export class Mutations implements Observer {
       if (one.item !== undefined && !withSuccessors(one).slice(1).some(isSeen))
         this.#takenEarly.add(one)
     }
+  }
+
+  damaged(): void {
+    for (const one of this.all) if (one.supersededBy.length > 0) this.#removedBeforeDamage.add(one)
+  }
+
+  /** Why a replica may have a value again beside or after its successor. */
+  excusesOfReturn(old: Mutation): Excuses {
+    return { ...this.excusesOfMissing(old), 'lost-disk': this.#removedBeforeDamage.has(old) }
   }
 
   /** A replica has lost these items from its memory, and kept their dots. */

@@ -341,6 +341,22 @@ function backlog(d: Draw, catchUpMs: number): void {
     timeline.add(visitAt, { do: 'session', session: 10 + i, node: writer })
     timeline.add(visitAt + 1, { do: 'session', session: 10 + i, node })
   }
+  // Keys that changed during the absence are written and deleted while their old values are stale.
+  const overwritten = BACKLOG_KEY + 2 * count
+  for (const after of [0, 3_500]) write(after, [put(overwritten, 4)])
+  write(4_200, [put(overwritten + 1, 4)])
+  for (let i = 0; random.chance(0.85) && i < 12; i++) {
+    const key = random.pick([BACKLOG_KEY + 1, overwritten, overwritten + 1])
+    const putAt = 8_000 + random.int(0, catchUpMs)
+    const deleter = node < d.world.nodes ? random.pick([node, writer]) : writer
+    write(putAt, [put(key, 4)])
+    if (random.chance(0.6))
+      timeline.add(at + putAt + random.int(1, 15_000), {
+        do: 'write',
+        node: deleter,
+        ops: [remove(key)],
+      })
+  }
   timeline.extendTo(at + 30_000 + catchUpMs)
 }
 
@@ -367,15 +383,23 @@ function brokenPull(d: Draw): void {
   timeline.add(at + 5_000, { do: 'only', online: [writer, node] })
   const breakAt = at + random.int(15_000, 45_000)
   const aloneMs = random.pick([0, 2_000])
+  const ops = [remove(BACKLOG_KEY + 6), remove(BACKLOG_KEY + 7)]
   if (aloneMs > 0) {
     timeline.add(breakAt, { do: 'only', online: [node] })
-    const ops = [remove(BACKLOG_KEY + 6), remove(BACKLOG_KEY + 7)]
     timeline.add(breakAt + 50, { do: 'session', session: 0, node })
     timeline.add(breakAt + 1_000, { do: 'write', node, ops })
     for (const after of [1_500, 2_100, 12_000, 60_000])
       timeline.add(breakAt + after, { do: 'session', session: 0, node: d.node() })
   }
-  timeline.add(breakAt + aloneMs, { do: 'only', online: d.all.filter((one) => one !== writer) })
+  // A third node may get the new values from the first, and delete them before it meets the others.
+  const third = d.peer(node)
+  const relayMs = aloneMs === 0 && third !== writer && random.chance(0.7) ? 40_000 : 0
+  if (relayMs > 0) {
+    timeline.add(breakAt, { do: 'only', online: [node, third] })
+    timeline.add(breakAt + relayMs - 1_000, { do: 'write', node: third, ops })
+  }
+  const online = d.all.filter((one) => one !== writer)
+  timeline.add(breakAt + aloneMs + relayMs, { do: 'only', online })
   const mayLeave = world.topology === 'full' && !world.kinds.includes('hidden addresses')
   if (mayLeave && random.chance(0.4)) timeline.add(breakAt, { do: 'leave', node: writer })
   if (random.chance(0.3)) timeline.add(breakAt + 100, { do: 'crash', node, downMs: d.downMs() })

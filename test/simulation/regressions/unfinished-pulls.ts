@@ -44,6 +44,8 @@ export const UNFINISHED_PULLS: readonly Story[] = [
       'split 2 | put 0 1 1 4 | pass 500 | only 1 | put 1 1 1 8000 | room 2 2000 | only 1 2 | pass 10000 | only 0 2 | pass 30000',
   },
   ...deletesAfterBrokenPull(),
+  ...deletesDuringCatchUp(),
+  ...deletesOnThirdNode(),
   {
     name: 'a session waits on a member that has the dot of its delete, but still the key (S1)',
     nodes: 2,
@@ -115,4 +117,41 @@ function deletesAfterBrokenPull(): Story[] {
     world: { sizes: { ...SIZES, actorsInline: 0, actorsPerPull: 1 } },
   }
   return [...stories, inPages]
+}
+
+/** Node 1 pulls 240 kB from node 0 for 40 s. After `order.wait` it takes gossip out of order. */
+function deletesDuringCatchUp(): Story[] {
+  const behind = (missed: string): string =>
+    `put 0 1 1 4 | pass 500 | split 1 | put 0 100 30 8000 | pass 50 | ${missed} | pass 50 | heal | pass 20000`
+  const deleted =
+    'put 0 1 1 6 | pass 6000 | session 1 | del 0 1 1 | pass 1000 | session 1 | pass 30000'
+  const lost = (step: string): string => `gossip 1 | ${step} | pass 50 | gossip 0`
+  return Object.entries({
+    'was overwritten twice': `${behind('put 0 1 1 5')} | ${deleted}`,
+    'was deleted and written again': `${behind('del 0 1 1')} | ${deleted}`,
+    'was deleted, and written again after a restart': `${behind('del 0 1 1 | pass 50 | stop 0 | start 0')} | ${deleted}`,
+    'is in a planned chunk, and was overwritten twice': `${behind('del 0 1 1 | pass 50 | put 0 2 1 5')} | ${lost('put 0 2 1 7')} | put 0 2 1 6 | pass 6000 | del 0 2 1 | pass 30000`,
+    'is in a planned chunk, and was deleted and written again': `${behind('put 0 2 1 5')} | ${lost('del 0 2 1')} | put 0 2 1 6 | pass 6000 | del 0 2 1 | pass 30000`,
+  }).map(([how, steps]) => ({
+    name: `a delete during a catch-up uncovers no old value that ${how} (O12)`,
+    nodes: 2,
+    repair: { bytesPerSecond: 6000 },
+    steps,
+  }))
+}
+
+/** Node 3 gets the new value of key 1 from node 2, whose pull from node 1 broke off. Node 0 has the old one. */
+function deletesOnThirdNode(): Story[] {
+  const relayed = (between: string): string =>
+    `only 0 1 | put 1 1 1 4 | pass 500 | only 1 | put 1 1 1 5 | pass 50 | put 1 100 30 8000 | pass 500 | line 2 6000 | only 1 2 | pass 25000 | only 2 | line 2 1000000 | ${between} | only 2 3 | pass 20000 | only 3 | session 3`
+  const deleted = 'del 3 1 1 | pass 50 | only 0 3 | pass 20000 | session 3'
+  return Object.entries({
+    'that a stale peer has': `${relayed('pass 50')} | ${deleted}`,
+    'after an overwrite on the way': `${relayed('put 2 1 1 6 | pass 50')} | ${deleted}`,
+    'after its crash': `${relayed('pass 50')} | crash 3 | start 3 | ${deleted}`,
+  }).map(([which, steps]) => ({
+    name: `a delete on a third node covers the old value ${which} (R3)`,
+    nodes: 4,
+    steps,
+  }))
 }

@@ -194,6 +194,20 @@ const MUTATIONS: readonly Mutation[] = [
     replace: `if (false)`,
   },
   {
+    name: 'O12',
+    what: 'gossip puts a value beside a stale one',
+    file: 'order/out-of-order-puts.js',
+    find: `puts.every(createExactReplacementTest(change, deltas))`,
+    replace: `true`,
+  },
+  {
+    name: 'O12 overtaken',
+    what: 'a chunk brings an older value of a key that gossip has written since',
+    file: 'anti-entropy/pull/hinted-keys.js',
+    find: `if (this.#overtaken.size === 0)`,
+    replace: `if (true)`,
+  },
+  {
     name: 'O11',
     features: ['older release'],
     what: 'order is not off beside an older release',

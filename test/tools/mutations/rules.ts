@@ -95,8 +95,15 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R3 replaced',
     what: 'an old value is stored although its replacement has been here',
     file: 'map/unfinished-pulls.js',
-    find: `if (pull === source)`,
-    replace: `if (true)`,
+    find: `if (pull.all.removedKeys.has(key) || witnesses.some(pull.isWitness))`,
+    replace: `if (false)`,
+  },
+  {
+    name: 'R3 relayed',
+    what: 'the record of an unfinished pull does not travel with its values',
+    file: 'anti-entropy/pull/pull-evidence.js',
+    find: `this.#inherited = inherited;`,
+    replace: `;`,
   },
   {
     name: 'R3 stored',
@@ -140,8 +147,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R4 initiator',
     what: 'what the list lacks is removed, whether or not the responder has seen it',
     file: 'anti-entropy/pull/pull-phase.js',
-    find: `(dot) => pull.responderCovers(dot)`,
-    replace: `() => true`,
+    find: `pull.responderCovers(dot) || recorded.showsReplaced(dot, state)`,
+    replace: `true`,
   },
   {
     name: 'R5',

@@ -49,7 +49,6 @@ export const LOW_VALUES: Readonly<Record<string, number>> = {
   'map/second-hand-removals.ts ACTORS_MAX': 1,
   'map/second-hand-removals.ts INTERVALS_MAX': 1,
   'map/skipped-items.ts GROUP_BYTES_MIN': 1,
-  'map/unfinished-pulls.ts PULLS_MAX': 4,
   'map/watermarks/superseded-log.ts INTERVALS_MAX': 2,
   'map/watermarks/watermarks.ts WATERMARK_ENTRIES_MAX': 4,
   'members/advertised-links.ts REDUNDANT_LINKS_MAX': 1,

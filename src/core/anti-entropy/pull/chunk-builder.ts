@@ -19,7 +19,12 @@ import { ItemSet } from '../../map/item-identity.ts'
 import type { Removal } from '../../map/removal-log.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { Chunk, KeyState as WireKeyState } from '../../wire/messages.ts'
-import { encodeKeyState, estimateKeyStateBytes, estimateSingleValueKeyBytes } from '../key-state.ts'
+import {
+  encodeKeyState,
+  estimateKeyStateBytes,
+  estimateSingleValueKeyBytes,
+  travelsWhole,
+} from '../key-state.ts'
 import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
 import { packSingleValueKeys } from './single-value-keys.ts'
 
@@ -65,7 +70,7 @@ export class ChunkBuilder {
   readonly #keys = new Map<string, ChunkKey>()
   readonly #shares = new Map<string, ChunkShares>()
   /** The items of `#keys` and `#shares`. */
-  readonly #carried = new ItemSet()
+  readonly carried = new ItemSet()
   /** The dot of the first item or removal that was added to the chunk. */
   #firstDot: Dot | undefined
   #bytes = 0
@@ -98,7 +103,7 @@ export class ChunkBuilder {
    * initiator then knows as delivered (`unfinished-pulls.ts`).
    */
   close(): void {
-    for (const { actor, counter } of this.#carried)
+    for (const { actor, counter } of this.carried)
       this.#source.sentAhead.addRange(actor, counter, counter)
   }
 
@@ -112,6 +117,7 @@ export class ChunkBuilder {
       keys,
       ...packSingleValueKeys(this.#singleValueItems, this.#table),
       actors: this.#table.actors,
+      keyContexts: [],
     }
   }
 
@@ -152,7 +158,7 @@ export class ChunkBuilder {
       this.#singleValueItems.push(itemOrRemoval)
       return true
     }
-    if (isItem && this.#carried.has(itemOrRemoval)) return true
+    if (isItem && this.carried.has(itemOrRemoval)) return true
     const entry = this.#keys.get(key) ?? this.#convertSingleValueToKeyState(key, itemOrRemoval)
     // The entry has all siblings that fit, so another item must wait for the next chunk.
     if (entry !== undefined && isItem) return false
@@ -179,7 +185,7 @@ export class ChunkBuilder {
   }
 
   #recordCarried(items: readonly Item[]): void {
-    for (const item of items) this.#carried.add(item)
+    for (const item of items) this.carried.add(item)
   }
 
   /** Returns whether there was room, or undefined if the item needs the state of its whole key. */
@@ -237,14 +243,20 @@ export class ChunkBuilder {
   #takeItemsThatFit(held: readonly Dot[], first?: Item): Item[] {
     const { sentAhead } = this.#source
     const items = first === undefined ? [] : [first]
+    const others = held
+      .filter(
+        (dot) =>
+          (first === undefined || compareDots(dot, first) !== 0) &&
+          this.#source.isMissingAtInitiator(dot) &&
+          !sentAhead.covers(dot.actor, dot.counter),
+      )
+      .map((dot) => (dot instanceof Item ? dot : this.#replica.held(dot.actor, dot.counter)!))
+      .filter((item) => !this.carried.has(item))
+    if (travelsWhole([...items, ...others])) return [...items, ...others]
     let room = this.#sizes.chunkBytes + (held.length - 1) * ITEM_BYTES_PER_LISTED_DOT
     room -= first?.envelopeBytes ?? 0
-    for (const dot of held) {
-      if (first !== undefined && compareDots(dot, first) === 0) continue
-      if (!this.#source.isMissingAtInitiator(dot) || sentAhead.covers(dot.actor, dot.counter))
-        continue
-      const item = dot instanceof Item ? dot : this.#replica.held(dot.actor, dot.counter)!
-      if (item.envelopeBytes > room || this.#carried.has(item)) continue
+    for (const item of others) {
+      if (item.envelopeBytes > room) continue
       room -= item.envelopeBytes
       items.push(item)
     }

@@ -16,8 +16,7 @@ import type { DotRange } from '../../dots/codec.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
-import type { Item } from '../../map/item.ts'
-import { UnfinishedPull } from '../../map/unfinished-pulls.ts'
+import type { Dot, Item } from '../../map/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
 import type { RepairChannel } from '../repair-channel.ts'
@@ -26,6 +25,11 @@ import type { KeyState } from '../key-state.ts'
 import { unpackSingleValueKeys } from './single-value-keys.ts'
 import type { PeerView } from '../peer-view.ts'
 import { DeadDots } from './dead-dots.ts'
+import { HintedKeys } from './hinted-keys.ts'
+import { decodeKeyContexts } from './key-contexts.ts'
+import type { KeyContext } from './key-contexts.ts'
+import { PullEvidence } from './pull-evidence.ts'
+import type { RecordedMessage } from './pull-evidence.ts'
 import { PullInitiator } from './pull-initiator.ts'
 import type { RepairProgress } from '../repair-progress.ts'
 import { PeerWatermarks } from './peer-watermarks.ts'
@@ -37,6 +41,7 @@ import type { PullOptions } from './pull-initiator.ts'
 interface ReceivedChunk {
   states: readonly KeyState[]
   ranges: readonly DotRange[]
+  contexts: readonly KeyContext[]
   bytes: number
   /** Monotonic time of its arrival. */
   at: number
@@ -83,9 +88,9 @@ export class PullPhase {
   readonly missingDots = new Map<ActorId, Intervals>()
   readonly #deadDots: DeadDots
   /** What stays known of the delivered keys if the dead dots are not taken. */
-  readonly #evidence = new UnfinishedPull()
-  /** The responder's dots that `#evidence` gets with the next chunk: it changes only within a commit. */
-  readonly #unrecordedContext = new Map<ActorId, Intervals>()
+  readonly evidence: PullEvidence
+  readonly hints: HintedKeys
+  #hasChunk = false
   /**
    * The chunks that wait to be committed together. `bytes` is their memory use; the times are
    * monotonic.
@@ -107,6 +112,14 @@ export class PullPhase {
     this.startedAt = channel.host.mono()
     this.#onDone = onDone
     this.#deadDots = new DeadDots(peerView)
+    this.evidence = new PullEvidence(peerView)
+    this.hints = new HintedKeys(channel, {
+      responderCovers: (dot) => this.#pull!.responderCovers(dot),
+      merge: (change, states, contexts) => {
+        const recorded = this.evidence.recordResponse(change, states, contexts)
+        this.#mergeStates(change, this.#pull!, states, recorded)
+      },
+    })
   }
 
   get isInProgress(): boolean {
@@ -146,7 +159,11 @@ export class PullPhase {
     else if (message.type === 'chunk' && pull.hasResponderContext)
       this.#onChunk(pull, message.body, bytes)
     else if (message.type === 'pullEnd' && pull.hasResponderContext)
-      this.#onPullEnd(pull, message.body.complete)
+      this.hints.finish(() => this.#onPullEnd(pull, message.body.complete))
+    else if (message.type === 'resolved') {
+      this.peerWatermarks?.tryUpdateExposedWatermarks(message.body.exposure)
+      this.hints.onResponse(message.body)
+    }
   }
 
   #onDifferingActorBuckets(pull: PullInitiator, wire: PullBuckets): void {
@@ -163,16 +180,20 @@ export class PullPhase {
   #onResponderContext(pull: PullInitiator, wire: PullOpen): void {
     const { host } = this.#channel
     const peerContext = pull.readResponderContext(wire)
-    if (peerContext === 'malformed') return this.#channel.abortAsMalformed('opening')
+    const keyContexts = decodeKeyContexts(wire.keyContexts)
+    if (peerContext === 'malformed' || keyContexts === undefined)
+      return this.#channel.abortAsMalformed('opening')
     if (peerContext === 'next page')
       return this.#channel.sendRequest('pullRequest', pull.buildNextPage(this.#pulledBuckets))
+    const ahead: [ActorId, Intervals][] = []
     for (const [actor, theirs] of peerContext) {
       this.#peerView.recordSeenCounters(actor, theirs, pull.provenActors.has(actor))
       const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
       if (lacking.length === 0) continue
       this.missingDots.set(actor, lacking)
-      this.#unrecordedContext.set(actor, theirs)
+      ahead.push([actor, theirs])
     }
+    this.evidence.onPullOpened(ahead, keyContexts)
     host.onMissingDotsKnown(new Map(this.missingDots), !pull.hasMoreBuckets)
     if (this.#options.isPaused) {
       if (!host.mayResumePull())
@@ -261,15 +282,20 @@ export class PullPhase {
     if (!ranges.every((range) => pull.isRangeInResponderContext(range)))
       return this.#channel.abortAsMalformed('chunk')
     const states = unpackSingleValueKeys(wire, actors, host.hash)
-    if (states === undefined) return this.#channel.abortAsMalformed('chunk')
+    const contexts = decodeKeyContexts(wire.keyContexts)
+    if (states === undefined || contexts === undefined)
+      return this.#channel.abortAsMalformed('chunk')
     for (const key of wire.keys) {
       const state = decodeKeyState(key, actors, host.hash)
       if (state === undefined) return this.#channel.abortAsMalformed('chunk')
       states.push(state)
     }
     this.peerWatermarks?.tryUpdateExposedWatermarks(wire.exposure)
+    if (!this.#hasChunk) this.hints.start()
+    this.#hasChunk = true
+    this.hints.requestIfDue()
     this.commitBufferedChunksIfOverLimit()
-    const chunk = { states, ranges, bytes, at: host.mono() }
+    const chunk = { states, ranges, contexts, bytes, at: host.mono() }
     const credit = (): void => this.#channel.send('credit', { session: id, bytes })
     if (this.#buffered === undefined) {
       return this.#channel.commit(bytes, (change) => this.#applyChunk(change, pull, chunk), credit)
@@ -281,37 +307,34 @@ export class PullPhase {
     credit()
   }
 
-  #applyChunk(change: Change, pull: PullInitiator, { states, ranges }: ReceivedChunk): void {
-    this.#exposePeerWrites(change)
-    if (states.length > 0) this.#progress.receivedChanges = true
-    if (states.some(({ items }) => items.length > 0)) this.#recordEvidence(change, ranges)
-    const checks = this.#progress.addDotPlausibilityCheck(change, {
-      pull: this.#evidence,
-      isDead: (dot) => pull.responderCovers(dot),
-      checkMassDeletionGuard: () => 'ask',
-      isPeerCatchingUp: false,
-      mayHavePurged: (item) => this.#peerView.mayHavePurged(item),
-    })
-    const undelivered = states.flatMap((state) =>
-      this.#progress.mergePeerKeyState(change, state, checks),
-    )
-    this.#deadDots.addRanges(ranges, groupRangesByActor(undelivered.map(dotToRange)))
+  #applyChunk(change: Change, pull: PullInitiator, chunk: ReceivedChunk): void {
+    const states = this.hints.withoutOvertakenItems(chunk.states)
+    const recorded = this.evidence.recordChunk(change, states, chunk.ranges, chunk.contexts)
+    const undelivered = this.#mergeStates(change, pull, states, recorded)
+    this.#deadDots.addRanges(chunk.ranges, groupRangesByActor(undelivered.map(dotToRange)))
     for (const one of states.flatMap((state) => state.logged)) {
       if (pull.responderCovers(one.mutation) && pull.responderCovers(one.removed))
         this.#deadDots.takeLoggedDelete(change, one)
     }
   }
 
-  #recordEvidence(change: Change, ranges: readonly DotRange[]): void {
-    for (const [actor, seen] of this.#unrecordedContext) {
-      // A corrupt counter would make values look replaced that the peer never had (R15 far-range).
-      if (!this.#peerView.isMaxCounterNear(change, actor)) continue
-      this.#evidence.addDots('seen', actor, seen)
-      this.#unrecordedContext.delete(actor)
-    }
-    const recorded = ranges.filter(({ actor }) => !this.#unrecordedContext.has(actor))
-    if (recorded.length > 0)
-      change.replica.unfinishedPulls.addChunk(change, this.#evidence, groupRangesByActor(recorded))
+  /** Returns the dots of the responder's items that are still missing here. */
+  #mergeStates(
+    change: Change,
+    pull: PullInitiator,
+    states: readonly KeyState[],
+    recorded: RecordedMessage,
+  ): Dot[] {
+    this.#exposePeerWrites(change)
+    if (states.length > 0) this.#progress.receivedChanges = true
+    const checks = this.#progress.addDotPlausibilityCheck(change, {
+      pulls: recorded.pulls,
+      isDead: (dot, state) => pull.responderCovers(dot) || recorded.showsReplaced(dot, state),
+      checkMassDeletionGuard: () => 'ask',
+      isPeerCatchingUp: false,
+      mayHavePurged: (item) => this.#peerView.mayHavePurged(item),
+    })
+    return states.flatMap((state) => this.#progress.mergePeerKeyState(change, state, checks))
   }
 
   /** Whatever is taken from the peer may be the effect of any of its writes (O6 exact-watermarks). */

@@ -32,11 +32,12 @@ import { MutableDotSet } from '../../dots/mutable-sets.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
 import type { DotsByActor } from '../../dots/context.ts'
 import type { Replica } from '../../map/replica.ts'
-import { groupRangesByActor } from '../../dots/codec.ts'
+import { dotToRange, groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import type { Chunk, OrderAnswer } from '../../wire/messages.ts'
 import { ChunkBuilder } from './chunk-builder.ts'
 import type { ChunkSource } from './chunk-builder.ts'
+import { encodeKeyContexts } from './key-contexts.ts'
 import type { RepairRemovalTracker } from './repair-removal-tracker.ts'
 import type { RepairSizes } from '../../contract/repair-sizes.ts'
 import { ATOMIC, LARGE_CHUNK_FACTOR } from '../../contract/repair-sizes.ts'
@@ -160,11 +161,17 @@ export class PullResponder {
     const planned = this.#plannedChunks.pop()
     if (planned !== undefined) return planned.build(this.session)
     const { chunkBytes } = this.#sizes
-    const chunk = this.#planChunk(isLarge ? LARGE_CHUNK_FACTOR * chunkBytes : chunkBytes).build(
-      this.session,
+    const chunk = this.#planChunk(isLarge ? LARGE_CHUNK_FACTOR * chunkBytes : chunkBytes)
+    const later = [...chunk.carried].filter(
+      ({ actor, counter }) =>
+        !intervals.covers(intervalsOfActor(this.differingContext, actor), counter),
     )
+    const { changedActors } = this.#removalTracker
+    const laterDots = groupRangesByActor(later.map(dotToRange))
     return {
-      ...chunk,
+      ...chunk.build(this.session),
+      keyContexts:
+        later.length > 0 ? encodeKeyContexts(this.#replica, laterDots, changedActors) : [],
       ...this.#removalTracker.takeExposedWatermarkChanges(this.#replica.watermarks),
     }
   }

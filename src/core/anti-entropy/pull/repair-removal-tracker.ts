@@ -31,6 +31,8 @@ export class RepairRemovalTracker {
   contextOfParts: CausalContextSnapshot | undefined
   readonly #removedDots = new MutableDotSet()
   readonly #advancedActors = new Set<ActorId>()
+  /** The actors whose dots or watermarks have changed since the session began. */
+  readonly changedActors = new Set<ActorId>()
 
   constructor(session: number, isOrdered = false) {
     this.session = session
@@ -41,7 +43,10 @@ export class RepairRemovalTracker {
   recordCommit(removedDots: Iterable<Dot>, advancedActors: Iterable<ActorId> = []): void {
     for (const { actor, counter } of removedDots)
       this.#removedDots.addRange(actor, counter, counter)
-    if (this.isOrdered) for (const actor of advancedActors) this.#advancedActors.add(actor)
+    for (const actor of advancedActors) {
+      this.changedActors.add(actor)
+      if (this.isOrdered) this.#advancedActors.add(actor)
+    }
   }
 
   wasRemoved({ actor, counter }: Dot): boolean {

@@ -4,18 +4,17 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
-import { decodeActors } from '../../dots/codec.ts'
 import type { Change } from '../../map/change.ts'
 import { dotToLookupKey } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Resolved } from '../../wire/messages.ts'
 import type { RepairChannel } from '../repair-channel.ts'
-import { decodeKeyState } from '../key-state.ts'
 import type { KeyState } from '../key-state.ts'
 import type { PeerView } from '../peer-view.ts'
-import { encodeKeyStateRequest } from './key-reconciliation.ts'
+import { decodeKeyStateResponse, encodeKeyStateRequest } from './key-reconciliation.ts'
 import type { RepairProgress } from '../repair-progress.ts'
+import type { KeyContext } from '../pull/key-contexts.ts'
 import type { PeerWatermarks } from '../pull/peer-watermarks.ts'
 import type { PullPhase } from '../pull/pull-phase.ts'
 
@@ -65,15 +64,9 @@ export class KeyReconciliationPhase {
   #onKeyStateResponse(wire: Resolved): void {
     const requested = this.#requested
     if (requested.keys.length + requested.dots.length === 0) return
-    const actors = decodeActors(wire.actors)
-    if (actors === undefined || wire.answered === 0)
-      return this.#channel.abortAsMalformed('resolved')
-    const states: KeyState[] = []
-    for (const key of wire.keys) {
-      const state = decodeKeyState(key, actors, this.#channel.host.hash)
-      if (state === undefined) return this.#channel.abortAsMalformed('resolved')
-      states.push(state)
-    }
+    const response = decodeKeyStateResponse(wire, this.#channel.host.hash)
+    if (response === undefined) return this.#channel.abortAsMalformed('resolved')
+    const { states, contexts } = response
     this.#requested = { keys: [], dots: [] }
     const { candidates } = this.#progress
     for (const key of requested.keys.slice(0, wire.answered)) candidates.keys.delete(key)
@@ -91,7 +84,7 @@ export class KeyReconciliationPhase {
         : states
     this.#channel.commit(0, (change) => {
       const before = this.#progress.changedItemCount
-      this.#mergeKeyStates(change, accepted, wire.catchingUp)
+      this.#mergeKeyStates(change, accepted, contexts, wire.catchingUp)
       if (this.#progress.changedItemCount === before) return
       if (peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
       else peerWatermarks.markPeerWritesVisible(change)
@@ -121,17 +114,25 @@ export class KeyReconciliationPhase {
     ]
   }
 
-  #mergeKeyStates(change: Change, states: readonly KeyState[], isPeerCatchingUp: boolean): void {
+  #mergeKeyStates(
+    change: Change,
+    states: readonly KeyState[],
+    contexts: readonly KeyContext[],
+    isPeerCatchingUp: boolean,
+  ): void {
     const { keys } = this.#progress.candidates
     const queuedBeforeMerge = new Set(keys)
     const possibleDeletes = this.#pull?.countPossibleDeletes(change) ?? 0
+    const recorded = this.#pull?.evidence.recordResponse(change, states, contexts)
     for (const state of states) {
       const removed = new Set(state.removed.map(dotToLookupKey))
       if (state.hearsay.some((dot) => !removed.has(dotToLookupKey(dot))))
         this.#progress.hasUnresolvedDifference = true
       const checks = this.#progress.addDotPlausibilityCheck(change, {
+        pulls: recorded?.pulls ?? [],
         isDead: (dot) =>
-          removed.has(dotToLookupKey(dot)) && this.#peerView.wasDotInFetchedContext(dot),
+          (removed.has(dotToLookupKey(dot)) && this.#peerView.wasDotInFetchedContext(dot)) ||
+          recorded?.showsReplaced(dot, state) === true,
         checkMassDeletionGuard: (items, isFirstHand) =>
           this.#channel.host.judgeUnprovenRemovals({ change, items, isFirstHand, possibleDeletes }),
         isPeerCatchingUp,

@@ -37,13 +37,26 @@ import {
   INTERNAL_KEY_BYTES_MAX,
 } from '../../map/item.ts'
 import type { ActorId } from '../../dots/bytes.ts'
-import type { Dot, Item } from '../../map/item.ts'
+import type { Dot, Hash, Item } from '../../map/item.ts'
 import { isSameItem } from '../../map/item-identity.ts'
 import type { Replica } from '../../map/replica.ts'
-import { ActorTable, decodeActors, decodeDots } from '../../dots/codec.ts'
+import {
+  ActorTable,
+  decodeActors,
+  decodeDots,
+  dotToRange,
+  groupRangesByActor,
+} from '../../dots/codec.ts'
 import type { KeyState as WireKeyState, Resolve, Resolved } from '../../wire/messages.ts'
-import { encodeKeyState, estimateKeyStateBytes } from '../key-state.ts'
-import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
+import {
+  decodeKeyState,
+  encodeKeyState,
+  estimateKeyStateBytes,
+  travelsWhole,
+} from '../key-state.ts'
+import type { KeyState, KeyStateFields, LoggedRemoval } from '../key-state.ts'
+import { decodeKeyContexts, encodeKeyContexts } from '../pull/key-contexts.ts'
+import type { KeyContext } from '../pull/key-contexts.ts'
 
 /** The maximum number of keys and dots in a request. A larger request is rejected. */
 const CANDIDATES_MAX = 1024
@@ -98,6 +111,8 @@ export interface KeyStateResponseOptions {
   isReader?: boolean
   /** Soft size limit of the response: it ends with the key that exceeds the limit. */
   bytesMax: number
+  /** If present, the response has the contexts of its keys (`key-contexts.ts`). */
+  actorsChangedSincePull?: ReadonlySet<ActorId> | undefined
 }
 
 /**
@@ -128,6 +143,18 @@ export function buildKeyStateResponse(
   return response.build(wire.session)
 }
 
+/** Returns undefined if the response is malformed. */
+export function decodeKeyStateResponse(
+  wire: Resolved,
+  hash: Hash,
+): { states: KeyState[]; contexts: KeyContext[] } | undefined {
+  const actors = decodeActors(wire.actors)
+  const contexts = decodeKeyContexts(wire.keyContexts)
+  if (actors === undefined || contexts === undefined || wire.answered === 0) return undefined
+  const states = wire.keys.map((key) => decodeKeyState(key, actors, hash))
+  return states.every((state) => state !== undefined) ? { states, contexts } : undefined
+}
+
 interface HashedDot extends Dot {
   hash: string
 }
@@ -150,6 +177,7 @@ class KeyStateResponseBuilder {
   readonly #options: KeyStateResponseOptions
   readonly #table = new ActorTable()
   readonly #keys: WireKeyState[] = []
+  readonly #sentItems: Item[] = []
   #bytes = 0
   #answeredCount = 0
   #unseenDotCount = 0
@@ -223,7 +251,15 @@ class KeyStateResponseBuilder {
       wanted: this.#unseenDotCount,
       answered: this.#answeredCount,
       catchingUp: this.#options.withholdsLastValues,
+      keyContexts: this.#encodeKeyContexts(),
     }
+  }
+
+  #encodeKeyContexts(): Resolved['keyContexts'] {
+    const { actorsChangedSincePull: actors } = this.#options
+    if (actors === undefined) return []
+    const sent = groupRangesByActor(this.#sentItems.map(dotToRange))
+    return encodeKeyContexts(this.#replica, sent, actors)
   }
 
   #addItem(item: Item): void {
@@ -235,6 +271,7 @@ class KeyStateResponseBuilder {
   #appendKeyState(fields: KeyStateFields): void {
     this.#bytes += estimateKeyStateBytes(fields)
     this.#keys.push(encodeKeyState(fields, this.#table))
+    for (const item of fields.items) this.#sentItems.push(item)
   }
 
   /**
@@ -247,6 +284,7 @@ class KeyStateResponseBuilder {
     const wanted = items.filter(
       ({ actor, counter }) => !covers(intervalsOfActor(skippedDots, actor), counter),
     )
+    if (travelsWhole(wanted)) return wanted
     return wanted.filter((item, index) => {
       if (index > 0 && bytes + item.envelopeBytes > this.#options.bytesMax) return false
       bytes += item.envelopeBytes

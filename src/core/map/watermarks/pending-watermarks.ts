@@ -17,6 +17,7 @@ import type { ActorId } from '../../dots/bytes.ts'
 import { groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import type { DotsByActor } from '../../dots/context.ts'
+import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Dot } from '../../dots/dot.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
@@ -118,6 +119,17 @@ export class PendingWatermarks {
   mayApplyWriteAfter({ actor, counter }: Dot): boolean {
     const mark = this.forActor(actor)
     return !this.#isWriteOrderKnown || counter <= mark.applied || !isActorInOrder(mark)
+  }
+
+  /** Whether another run of an actor's daemon is out of order. */
+  hasOtherRunOutOfOrder(actor: ActorId): boolean {
+    const isSuch = (other: ActorId): boolean =>
+      other !== actor &&
+      peerHashOfActor(other) === peerHashOfActor(actor) &&
+      !isActorInOrder(this.forActor(other))
+    if (this.#before.outOfOrderActors.some(isSuch)) return true
+    for (const other of this.#changedWatermarks.keys()) if (isSuch(other)) return true
+    return false
   }
 
   /** Records a write of this daemon as applied in order, and remembers its actor for `lastDot`. */

@@ -10,7 +10,7 @@ import {
   encodeReplica,
 } from '../../../../src/core/map/records/records.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
-import { UnfinishedPull } from '../../../../src/core/map/unfinished-pulls.ts'
+import { PULLS_MAX, UnfinishedPull } from '../../../../src/core/map/unfinished-pulls.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { SimDisk } from '../../../harness/sim-disk.ts'
 import { MAP } from '../../../harness/sim-shell.ts'
@@ -108,13 +108,13 @@ describe('what an unfinished pull has shown', () => {
     )
   })
 
-  it('is merged into 64 records, which still know the key of every pull', () => {
+  it('is merged into at most 512 records, which still know the key of every pull', () => {
     pull(1, item(5, 'a'))
     remove(item(5, 'a'))
-    const counters = Array.from({ length: 190 }, (_, at) => 10 + at)
+    const counters = Array.from({ length: PULLS_MAX + 100 }, (_, at) => 10 + at)
     for (const counter of counters) pull(counter, item(counter, `key ${counter}`))
     restart()
-    assert.equal(replica.unfinishedPulls.size, 64)
+    assert.ok(replica.unfinishedPulls.size <= PULLS_MAX)
     assert.equal(isStored(item(1, 'a')), false)
     assert.deepEqual(
       counters.filter((one) => isStored(item(1_000 + one, `key ${one}`))),
@@ -130,9 +130,9 @@ describe('what an unfinished pull has shown', () => {
       const delivered = new Map([[actor, [SEEN + 1, SEEN + 9]]])
       replica.unfinishedPulls.addChunk(change, evidence, delivered)
     })
-    for (let counter = 10; counter < 74; counter++) {
+    for (let counter = 10; counter < 10 + PULLS_MAX; counter++) {
       const other = new UnfinishedPull()
-      other.addDots('seen', actor, [1, counter % 2 === 0 ? SEEN : 10])
+      other.addDots('seen', actor, [1, counter + (counter % 2 === 0 ? SEEN : 0)])
       other.addDots('seen', actor.replace(/^./s, '?'), [1, counter % 2 === 0 ? 1 : 10 * SEEN])
       commit((change) => replica.unfinishedPulls.addChunk(change, other, new Map()))
     }
@@ -140,9 +140,11 @@ describe('what an unfinished pull has shown', () => {
   })
 
   it('does not pile up while no pull leads to a commit', () => {
-    for (let pulls = 0; pulls < 200; pulls++)
+    for (let pulls = 0; pulls < 2 * PULLS_MAX; pulls++) {
+      replica.unfinishedPulls.makeRoom()
       replica.unfinishedPulls.addChunk(new Change(replica), new UnfinishedPull(), new Map())
-    assert.ok(replica.unfinishedPulls.size <= 65)
+    }
+    assert.ok(replica.unfinishedPulls.size <= PULLS_MAX + 1)
   })
 
   it('is given up when the deleted keys outgrow its memory', () => {

@@ -52,7 +52,7 @@ function offer(
   const { session } = digest
   world.say('digestAnswer', { ...digest, dots: digest.dots + 1 })
   const context = new Map(ranges.map(({ actor, from, to }) => [actor, [from, to]]))
-  world.say('pullOpen', { session, context: encodeContext(context) })
+  world.say('pullOpen', { session, keyContexts: [], context: encodeContext(context) })
   return (some, items = [], logged = []) => {
     const table = new ActorTable()
     const keys = items.map((item) =>
@@ -61,7 +61,7 @@ function offer(
     if (logged.length > 0)
       keys.push(encodeKeyState({ key: 'k', held: [], items: [], logged }, table))
     const parts = { ranges: encodeRanges(some, table), keys, ...packSingleValueKeys([], table) }
-    world.say('chunk', { session, ...parts, actors: table.actors })
+    world.say('chunk', { session, keyContexts: [], ...parts, actors: table.actors })
   }
 }
 

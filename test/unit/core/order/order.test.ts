@@ -5,8 +5,9 @@ import type { LocalMutation } from '../../../../src/core/data-types/write/put-de
 import type { CoreEffect } from '../../../../src/core/contract/events.ts'
 import { WATERMARK_ENTRIES_MAX } from '../../../../src/core/map/watermarks/watermarks.ts'
 import { ORDER_WAIT_MS } from '../../../../src/core/contract/settings.ts'
+import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { OrderOracle } from '../../../harness/checks/order.ts'
-import { SimCluster } from '../../../harness/fleet.ts'
+import { SETTINGS, SimCluster } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 
 const MINUTE_MS = 60_000
@@ -256,6 +257,74 @@ describe('causal write order:', () => {
         assert.deepEqual([world.keys(world.b), world.order(world.b).state], [[], 'kept'])
       })
     }
+  })
+
+  describe('during a catch-up of two minutes, a fresh write (O12)', () => {
+    const values = ({ live }: SimNode, key: string): number[] =>
+      live.replica.siblings(key).map((item) => item.value().length)
+
+    /** The receiver has a stale value of one byte, and takes gossip out of order. */
+    function catchingUp(...missed: LocalMutation[]): OrderCluster {
+      const repair = { ...SETTINGS.repair, bytesPerSecond: 8_000 }
+      const world = new OrderCluster({ settings: { ...SETTINGS, repair } })
+      const { a, b } = world
+      world.do(a, put('busy'))
+      world.partition(a, b)
+      for (let at = 0; at < 120; at++) world.do(a, put(`fill${at}`, 8_000))
+      world.do(a, ...missed)
+      world.heal()
+      world.connect(a, b)
+      assert.ok(world.until(() => world.order(b).state === 'catching-up', MINUTE_MS))
+      return world
+    }
+
+    function showsAheadOfBacklog(world: OrderCluster, key: string, bytes: number): void {
+      assert.ok(world.until(() => values(world.b, key).includes(bytes), MINUTE_MS))
+      assert.deepEqual(values(world.b, key), [bytes])
+      assert.deepEqual(values(world.b, 'fill119'), [])
+    }
+
+    for (const [what, missed] of [
+      ['overwritten', put('busy', 2)],
+      ['deleted', del('busy')],
+    ] as const) {
+      it(`replaces a stale value that was ${what} in between, ahead of the backlog`, () => {
+        const world = catchingUp(missed)
+        world.do(world.a, put('busy', 3))
+        showsAheadOfBacklog(world, 'busy', 3)
+        world.returnsToOrder(world.b, 5 * MINUTE_MS)
+        assert.equal(world.b.live.replica.unfinishedPulls.size, 0)
+      })
+    }
+
+    it('needs no request if its key is new, or has the value that it replaces', () => {
+      const world = catchingUp(put('busy', 2))
+      let requests = 0
+      world.observers.push({
+        before: (_node, event) => {
+          const message = event.type === 'message' ? decodeLinkMessage(event.bytes) : 'unknown'
+          if (typeof message === 'object' && message.type === 'resolve') requests++
+        },
+      })
+      for (const bytes of [3, 4]) {
+        world.do(world.a, put('new', bytes))
+        showsAheadOfBacklog(world, 'new', bytes)
+      }
+      assert.equal(requests, 0)
+    })
+
+    it('arrives also when the pull has no room to remember more new keys', () => {
+      const world = catchingUp(put('busy', 2))
+      world.b.live.replica.memory.heapShareBytes = 1_000
+      world.drop(world.a, world.b)
+      world.pass(5_000)
+      const keys = Array.from({ length: 20 }, (_, at) => `new${at}`)
+      for (const key of keys) {
+        world.do(world.a, put(key, 3))
+        world.pass(500)
+      }
+      for (const key of keys) showsAheadOfBacklog(world, key, 3)
+    })
   })
 
   describe('while a large write crosses a slow link,', () => {

@@ -1,0 +1,68 @@
+/**
+ * Decides whether a write from gossip may be applied although earlier writes are missing
+ * (O12 exact-replacement).
+ *
+ * A delta names only the values that it replaces directly. If the replica lacks one of those, or stores
+ * another value of the key, an older value may be here or still arrive. A delete of the new value would
+ * then uncover it. Such a put is only a hint, for which the running pulls fetch the key (`hinted-keys.ts`).
+ *
+ * Rules: docs/internals/order.md#the-rules
+ */
+import type { HintedKeys } from '../anti-entropy/pull/hinted-keys.ts'
+import type { Change } from '../map/change.ts'
+import type { Delta } from '../map/delta.ts'
+import { dotToLookupKey, KIND_COUNTER } from '../map/item.ts'
+import type { Dot, Item } from '../map/item.ts'
+import type { Peer } from '../peers/peer.ts'
+
+type Put = Delta & { item: Item }
+
+/** Returns whether the write may be applied now. If not, its keys are hinted. */
+export function admitOutOfOrderWrite(
+  change: Change,
+  deltas: readonly Delta[],
+  author: string,
+  peers: Iterable<Peer>,
+): boolean {
+  const puts = deltas.filter(
+    (one): one is Put => one.item !== undefined && !change.covers(one.dot.actor, one.dot.counter),
+  )
+  if (puts.length === 0) return true
+  const pulls: HintedKeys[] = []
+  for (const { id, isLeaf, session } of peers) {
+    // A leaf gets the writes of others from this daemon, so it need not be asked for them.
+    const hints = isLeaf && id !== author ? undefined : session?.activePull?.hints
+    if (hints !== undefined) pulls.push(hints)
+  }
+  const isNewKey = ({ item, supersedes }: Put): boolean =>
+    supersedes.length === 0 && item.kind !== KIND_COUNTER
+  const isAdmitted =
+    puts.every(createExactReplacementTest(change, deltas)) &&
+    puts.filter(isNewKey).every(({ item }) => pulls.every((one) => one.tryMarkOvertaken(item.key)))
+  if (!isAdmitted) for (const hints of pulls) hints.add(puts)
+  return isAdmitted
+}
+
+/** Returns a test of whether a put of this write replaces exactly the values that its key has here. */
+function createExactReplacementTest(
+  change: Change,
+  write: readonly Delta[],
+): (put: Put) => boolean {
+  const first = write[0]!.dot
+  const isStored = ({ actor, counter }: Dot): boolean =>
+    (actor === first.actor && counter >= first.counter) ||
+    change.findItemByDot(actor, counter) !== undefined
+  const superseded = new Set(write.flatMap(({ supersedes }) => supersedes.map(dotToLookupKey)))
+  return ({ item, supersedes }) => {
+    const stored = change.condensedSiblings(item.key)
+    // A counter takes the latest state of each shard, so an old item beside a new one changes nothing.
+    if (stored.length > 0 && [item, ...stored].every(({ kind }) => kind === KIND_COUNTER))
+      return true
+    return (
+      supersedes.every(isStored) &&
+      change
+        .siblings(item.key)
+        .every((one) => superseded.has(dotToLookupKey(one)) || change.replica.kept.has(one))
+    )
+  }
+}
