@@ -165,9 +165,9 @@ function formatValueCount(values: number, { map }: Source): string {
   return formatCount(values, 'value') + hint
 }
 
-/** Under a steady load Node 24 grows the young generation to 128 MiB, nearly all of it garbage. */
+/** Under a steady load Node 24 and 26 grow the young generation to 128 and 64 MiB, nearly all of it garbage. */
 function limitYoungGeneration(): void {
-  if (process.versions.v8.startsWith('13.')) setFlagsFromString('--semi-space-growth-factor=1')
+  if (/^1[34]\./.test(process.versions.v8)) setFlagsFromString('--semi-space-growth-factor=1')
 }
 
 async function dryRun(outbox: Outbox, source: Source): Promise<void> {

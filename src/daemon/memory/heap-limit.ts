@@ -6,8 +6,13 @@ import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 
 const MiB = 1024 * 1024
-/** With at most this much memory, V8 takes the smallest semi-space. */
+/** With at most this much memory, V8 up to 13 takes the smallest semi-space. */
 const LOW_MEMORY_BYTES = 512 * MiB
+
+/** Node 20, 22, 24 and 26 have V8 11, 12, 13 and 14. */
+export const V8_MAJOR = Number.parseInt(process.versions.v8, 10)
+/** Whether the heap sizes and the options of this V8 are known. */
+export const IS_KNOWN_V8 = V8_MAJOR <= 14
 
 /** V8 chooses it at the start. Asking again would read the files of the cgroup every second. */
 let defaultSemiSpace: number | undefined
@@ -29,10 +34,12 @@ export function machineOrCgroupMemoryBytes(): number {
 
 function defaultSemiSpaceBytes(): number {
   const memory = machineOrCgroupMemoryBytes()
+  const largestKnown = Math.min(memory / 64, 64 * MiB)
+  // The daemon takes too little for its maps if this is too large, and runs out of heap if it is too small.
+  if (!IS_KNOWN_V8) return 2 * largestKnown
+  if (V8_MAJOR === 14) return Math.min(memory / 128, 32 * MiB)
   if (memory <= LOW_MEMORY_BYTES) return MiB
-  // V8 13 came with Node 24.
-  const isLarge = Number.parseInt(process.versions.v8, 10) >= 13
-  return isLarge ? Math.min(memory / 64, 64 * MiB) : Math.min(memory / 256, 16 * MiB)
+  return V8_MAJOR === 13 ? largestKnown : Math.min(memory / 256, 16 * MiB)
 }
 
 /** The value of a size option of Node, in bytes. The last one counts, and 0 means the default. */

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
+import { IS_KNOWN_V8 } from '../../../src/daemon/memory/heap-limit.ts'
 
 const MiB = 1024 * 1024
+/** The daemon sets no option of a V8 that it does not know, so that one must only run. */
+const SLACK = IS_KNOWN_V8 ? 1 : Infinity
 const moduleUrl = (file: string): string =>
   JSON.stringify(new URL(`../../../src/${file}`, import.meta.url))
 
@@ -41,7 +44,7 @@ describe('the V8 old generation of a daemon', () => {
   it('stays below three times its live objects', async () => {
     const args = ['--expose-gc', '--single-threaded-gc', '--input-type=module', '--eval', CHURN]
     const { stdout } = await promisify(execFile)(process.execPath, args)
-    assert.ok(parseFloat(stdout) > 1 && parseFloat(stdout) < 3, stdout)
+    assert.ok(parseFloat(stdout) > 1 && parseFloat(stdout) < 3 * SLACK, stdout)
   })
 })
 
@@ -49,6 +52,6 @@ describe('the V8 young generation of a daemon', () => {
   it('stays at 32 MiB through a load, and while the heap grows steadily', async () => {
     const args = ['--input-type=module', '--eval', PROGRAM]
     const { stdout } = await promisify(execFile)(process.execPath, args)
-    assert.ok(Number(stdout) > 0 && Number(stdout) <= 33 * MiB, stdout)
+    assert.ok(Number(stdout) > 0 && Number(stdout) <= 33 * MiB * SLACK, stdout)
   })
 })

@@ -1,6 +1,7 @@
 /** The limit of the old generation, in real processes of the Node that runs the tests. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { IS_KNOWN_V8 } from '../../../src/daemon/memory/heap-limit.ts'
 
 const MODULE = new URL('../../../src/daemon/memory/heap-limit.js', import.meta.url).href
 
@@ -22,9 +23,16 @@ describe("the heap limit of V8's old generation", () => {
   for (const flags of [[], ['--max-semi-space-size=100']]) {
     it(`equals Node's default when run with ${flags.join(' ') || 'no flags'}`, () => {
       const [computed, byDefault] = limits(flags)
-      assert.ok(Math.abs(computed - byDefault) <= 1, `${computed} and ${byDefault} MiB`)
+      const least = IS_KNOWN_V8 ? byDefault - 1 : byDefault / 3
+      assert.ok(computed >= least && computed <= byDefault + 1, `${computed} and ${byDefault} MiB`)
     })
   }
+
+  it('is no more than the default under a V8 that is not known yet', () => {
+    const later = 'data:text/javascript,Object.defineProperty(process.versions,"v8",{value:"99.0"})'
+    const [computed, byDefault] = limits(['--import', later])
+    assert.ok(computed > byDefault / 3 && computed < byDefault, `${computed} and ${byDefault} MiB`)
+  })
 
   it('comes from NODE_OPTIONS, unless the command line overrides it', () => {
     assert.equal(limits([], '--no-warnings --max_old_space_size=48')[0], 48)
