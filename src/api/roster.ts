@@ -99,6 +99,7 @@ export const Refusal = z.strictObject({
   kind: z.enum(['peer', 'ticket']),
   id: text.describe('Its peer id, or the public id of its ticket.'),
   name: text.describe('The name of the ticket, if the roster has it.').exactOptional(),
+  reason: text.describe('Why this member cannot redeem it, if it is open.').exactOptional(),
 })
 export type Refusal = z.infer<typeof Refusal>
 

@@ -116,7 +116,8 @@ export class FleetRoster implements RosterAdmin {
       onReport: (changes, reporter) => this.#maintainer.noteReport(changes, reporter),
       onStranger: (id) => this.#refusals.note(this.#activeRoster()!, { kind: 'peer', id }),
       inviter: createInviter(this.#maintainer, {
-        onTicket: (id) => this.#refusals.note(this.#activeRoster()!, { kind: 'ticket', id }),
+        onRefused: (id, reason) =>
+          this.#refusals.note(this.#activeRoster()!, { kind: 'ticket', id, reason }),
         networkKeyFile: config.networkKey,
         runExclusiveChange: (task) => this.#runExclusiveChange(task),
         fleet: () => this.#fleet,

@@ -6,7 +6,7 @@ import type { RosterFleet } from './host.ts'
 import type { Inviter, Welcome } from './join-protocol.ts'
 import type { RosterMaintainer } from './roster-maintainer.ts'
 import { assertNotSuspended } from './standing.ts'
-import { admitPeerWithTicket } from './tickets.ts'
+import { redeemTicket, secretToRedeem } from './tickets.ts'
 import type { JoinRequest } from './tickets.ts'
 
 interface InviterParts {
@@ -15,8 +15,8 @@ interface InviterParts {
   runExclusiveChange<T>(task: () => Promise<T>): Promise<T>
   /** Undefined at first: the transport listens a moment before the roster starts. */
   fleet(): RosterFleet | undefined
-  /** A device asks with this ticket. Nothing is proved yet. */
-  onTicket(ticket: string): void
+  /** A device has asked with this ticket in vain. It may have proved nothing. */
+  onRefused(ticket: string, reason?: string): void
   log: Log
 }
 
@@ -36,18 +36,22 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
         await fleet.createMap?.(name)
       },
     }
-    await admitPeerWithTicket(roster, host, request, Date.now())
+    await redeemTicket(maintainer.state!, maintainer.self, host, request, Date.now())
     const isMember = roster.membershipOf(request.peer) === 'member'
     return { keyFile: isMember ? formatNetworkKey(key) : formatLeafKey(key), roster }
   }
 
   return {
     /** A removed daemon gets no records, so its own roster still names it as the redeemer. */
-    secretOf(ticket) {
+    async secretOf(ticket) {
       const { state, self } = maintainer
-      parts.onTicket(ticket)
-      const isRedeemer = state?.roster.mayRedeem(self, ticket) === true && state.wasRemoved !== true
-      return isRedeemer ? state.secrets.get(ticket) : undefined
+      if (state === undefined || state.wasRemoved === true) return undefined
+      let reason: string | undefined
+      const secret = await secretToRedeem(state, self, maintainer, ticket).catch(
+        (error: unknown) => void (reason = (error as Error).message),
+      )
+      if (secret === undefined) parts.onRefused(ticket, reason)
+      return secret
     },
 
     async redeem(request) {
@@ -60,7 +64,9 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
         log.info({ peer, [roster.membershipOf(peer)]: roster.nameOf(peer) }, 'ticket redeemed')
         return welcome
       } catch (error) {
-        log.warn({ peer, reason: (error as Error).message }, 'ticket not redeemed')
+        const reason = (error as Error).message
+        log.warn({ peer, reason }, 'ticket not redeemed')
+        parts.onRefused(request.ticket, reason)
         throw error
       }
     },

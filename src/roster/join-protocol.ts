@@ -7,7 +7,7 @@
  * 3. The inviter sends a refusal, or the key file and the admin public key. A leaf gets a key file without secrets.
  *    Then both run `exchange.ts`, compressed if both offer that. It goes on where an earlier attempt broke off (`partial-roster.ts`).
  * 4. Every device of a batch knows the secret. So the new daemon accepts the answer only if the
- *    roster of the ticket's admin key, or a successor, names the other side as the redeemer, and lists the daemon.
+ *    roster of the ticket's admin key, or a successor, names the other side as a redeemer, and lists the daemon.
  */
 import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
@@ -78,7 +78,7 @@ export interface Joined extends Welcome {
 export class TransientJoinError extends HearsayError {}
 
 export interface Inviter {
-  secretOf(ticket: string): string | undefined
+  secretOf(ticket: string): Promise<string | undefined> | string | undefined
   /** Resolves when the new member or leaf is on disk. The peer is shown the message of a `HearsayError`. */
   redeem(request: JoinRequest): Promise<Welcome>
 }
@@ -112,7 +112,7 @@ export function createJoinEncrypter(
   const inbound: Side = async (connection, options) => {
     const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
     const { ticket, adopts, compresses = false } = decodeRequest(await plain.receive())
-    const secret = inviter.secretOf(ticket)
+    const secret = await inviter.secretOf(ticket)
     plain.send({ isKnown: secret !== undefined })
     if (secret === undefined) return plain.waitForPeerClose()
     plain.detachFromStream()
@@ -194,7 +194,7 @@ async function sendJoinRequest(
   if (lineage.admin !== answer.admin || !lineage.hasKey(ticket.admin)) throw new Error(FOREIGN)
   await lineage.verify()
   const isListed = roster.membershipOf(components.peerId.toString()) === (ticket.role ?? 'member')
-  if (!isListed || !roster.mayRedeem(peer, ticket.id)) throw new Error(NO_REDEEMER)
+  if (!isListed || !roster.isOrWasRedeemer(peer, ticket.id)) throw new Error(NO_REDEEMER)
   return { keyFile: answer.keyFile, roster, redeemer: peer }
 }
 

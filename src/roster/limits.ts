@@ -43,6 +43,9 @@ export const ROUNDS_MAX = 512
 /** The deadline of each message of a member, so a whole exchange on a slow link may take long. A peer that may be no member has the deadline of the handshake. */
 export const MESSAGE_MS = 60_000
 
+/** A device that asks again uses nothing up, so it gets a ticket taken over only below this epoch. Otherwise it could fill the roster. */
+export const HANDOVERS_MAX = { atFirst: 16, perUse: 2 }
+
 /** Tickets that a daemon remembers. Closed ones are dropped first. */
 export const TICKETS_MAX = 1024
 

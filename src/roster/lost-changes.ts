@@ -126,6 +126,8 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
     if (change.kind === 'revocation' && !isSettled(roster, change))
       late.push(...(roster.tickets.get(change.ticket)?.usedSinceChangeBy ?? []))
   for (const peer of late) if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer) }
+  for (const peer of roster.surplusJoins())
+    if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer), isSurplus: true }
   // A grant that was accepted again has two records, and its undoing may have named only one.
   for (const id of roster.maps.undoneGrants.keys())
     if (roster.maps.grantsById().has(id)) yield { kind: 'ungrant', id, from: ANY_ROSTER }

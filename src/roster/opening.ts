@@ -292,7 +292,7 @@ async function joinFleetWithTicket(
       await roster.mergeRemovalReceipt(signed)
     state.secrets = before.secrets
     // A removed redeemer leaves its own removal out.
-    if (!roster.mayRedeem(redeemer, ticket.id))
+    if (!roster.isOrWasRedeemer(redeemer, ticket.id))
       throw new HearsayError('TICKET_REFUSED', `${redeemer} may no longer redeem the ticket`)
   } else if (before?.roster.lineage.origin === roster.lineage.origin)
     state.lostChanges = changesLostTo(before, roster, peerIdOf(options.data))

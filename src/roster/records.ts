@@ -107,8 +107,14 @@ export function parseRecord(signed: Signed): RosterRecord {
 }
 
 const Loss = z.discriminatedUnion('kind', [
-  /** `lateJoin`: the machine has joined with a ticket that was revoked elsewhere. */
-  z.object({ kind: z.enum(['removal', 'lateJoin']), peer: Peer, name: Name }),
+  z.object({
+    /** `lateJoin`: the machine has joined with a ticket that was revoked elsewhere. */
+    kind: z.enum(['removal', 'lateJoin']),
+    peer: Peer,
+    name: Name,
+    /** For a late join: the ticket was used up elsewhere instead. */
+    isSurplus: z.boolean().optional(),
+  }),
   z.object({ kind: z.literal('revocation'), ticket: TicketId }),
   z.object({ kind: z.literal('ungrant'), id: Hash }),
   z.object({ kind: z.literal('drop'), map: NamedMap }),

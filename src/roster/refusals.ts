@@ -1,6 +1,6 @@
 /**
  * The devices that this member has refused, and that have proved nothing: a peer of an earlier admin key that showed no record, and a
- * ticket that nobody redeems (A13 no-silent-lockout). Anybody can cause an entry, so there are few, and only in memory.
+ * ticket that this member cannot redeem (A13 no-silent-lockout). Anybody can cause an entry, so there are few, and only in memory.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import type { InviteRequest } from '../api/requests.ts'
@@ -13,9 +13,14 @@ import type { Reviewer } from './review.ts'
 import type { Roster } from './roster.ts'
 import { looksLikeTicket, parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
-import { admitPeerWithTicket, issueTicket, renewTicket } from './tickets.ts'
+import { admitPeerWithTicket, issueTicket, redeemableTickets, renewTicket } from './tickets.ts'
 
-type Entry = Pick<Refusal, 'kind' | 'id'>
+interface Entry extends Pick<Refusal, 'kind' | 'id'> {
+  /** Why this member has not redeemed a ticket that it knows. */
+  reason?: string | undefined
+  /** How often the ticket was used until then. */
+  used?: number | undefined
+}
 
 export class Refusals {
   /** By id, the oldest first. */
@@ -27,16 +32,16 @@ export class Refusals {
     this.#log = log
   }
 
-  note(roster: Roster, entry: Entry): void {
-    if (!isStranded(roster, entry) || this.#entries.has(entry.id)) return
+  note(roster: Roster, refusal: Omit<Entry, 'used'>): void {
+    const entry = { ...refusal, used: roster.tickets.get(refusal.id)?.usedBy.size }
+    if (!isStranded(roster, entry) && !isWaiting(roster, entry)) return
+    const isKnown = this.#entries.has(entry.id)
     this.#entries.set(entry.id, entry)
+    if (isKnown) return
     if (this.#entries.size > REFUSALS_MAX) this.#entries.delete(this.#entries.keys().next().value!)
     // A stranger must not fill the log.
     const level = ++this.#logged > REFUSALS_MAX ? 'debug' : 'warn'
-    this.#log[level](
-      entry,
-      'a device was refused that the roster does not know: see "hearsay doctor"',
-    )
+    this.#log[level](refusal, 'a device was refused: see "hearsay doctor"')
   }
 
   /** Lets in the device that `request.refused` names, on the terms of the request. The caller saves the state. Throws BAD_ARGUMENT, BAD_TICKET, ROSTER_FULL. */
@@ -64,12 +69,13 @@ export class Refusals {
 
   /** The refusals that would be repeated now. */
   list(roster: Roster): Refusal[] {
-    return [...this.#entries.values()]
-      .filter((entry) => isStranded(roster, entry))
-      .map((entry) => {
-        const name = roster.tickets.get(entry.id)?.invite?.name
-        return { ...entry, ...(name !== undefined && { name }) }
-      })
+    return [...this.#entries.values()].flatMap((entry) => {
+      const { kind, id, reason } = entry
+      const name = roster.tickets.get(id)?.invite?.name
+      const refusal = { kind, id, ...(name !== undefined && { name }) }
+      if (isWaiting(roster, entry)) return [{ ...refusal, reason: reason! }]
+      return isStranded(roster, entry) ? [refusal] : []
+    })
   }
 }
 
@@ -88,6 +94,13 @@ function parseRenewable(text: string, roster: Roster, request: InviteRequest): T
   return ticket
 }
 
+const isOpen = (roster: Roster, id: string): boolean =>
+  redeemableTickets(roster, Date.now()).some(({ ticket }) => ticket === id)
+
+/** After a later use, the device may have joined at another member. If it has not, it asks again. */
+const isWaiting = (roster: Roster, { id, reason, used }: Entry): boolean =>
+  reason !== undefined && roster.tickets.get(id)?.usedBy.size === used && isOpen(roster, id)
+
 /** A revoked ticket and a removed peer are refused on purpose. */
 function isStranded(roster: Roster, { kind, id }: Entry): boolean {
   if (kind === 'peer') return roster.membershipOf(id) === 'unlisted'
@@ -97,6 +110,6 @@ function isStranded(roster: Roster, { kind, id }: Entry): boolean {
   const redeemer = ticket.redeemer?.peer
   return (
     ticket.invite === undefined ||
-    (redeemer !== undefined && roster.membershipOf(redeemer) === 'removed')
+    (redeemer !== undefined && roster.membershipOf(redeemer) === 'removed' && !isOpen(roster, id))
   )
 }

@@ -5,7 +5,13 @@ import { HearsayError } from '../errors.ts'
 import type { RosterState } from './files.ts'
 import { assertRemovalFitsRoster } from './capacity.ts'
 import type { Roster } from './roster.ts'
-import { redeemableTickets, takeOverJoinTickets, openTicketsWithRedeemer } from './tickets.ts'
+import {
+  handoverTo,
+  redeemableTickets,
+  takeOverJoinTickets,
+  ticketsTakenFrom,
+  openTicketsWithRedeemer,
+} from './tickets.ts'
 import type { Admin, OpenTicket } from './tickets.ts'
 import { findPeerByNameOrId, matchesNameOrId } from './views.ts'
 
@@ -73,6 +79,10 @@ export async function signRemoval(
   const { peer, name } = removed
   const terms = { peer, name, at: now, ...(keepTickets && { keepsTicket: true }) }
   if (member !== undefined) await roster.append(admin.key, { type: 'remove', ...terms })
+  // A machine that may be stolen has the secrets of these, so they end like those that it still redeems.
+  if (member !== undefined && !keepTickets)
+    for (const { ticket } of ticketsTakenFrom(roster, peer, now))
+      await roster.append(admin.key, handoverTo(roster, peer, ticket))
   const orphans = openTicketsWithRedeemer(roster, peer, now)
   const ticketsTakenOver = keepTickets ? await takeOverJoinTickets(state, admin, orphans) : 0
   const ticketsOrphaned = orphans.length - ticketsTakenOver

@@ -48,7 +48,8 @@ function describe(roster: Roster, loss: Loss): Pick<LostChangeView, 'name' | 'te
     case 'removal':
     case 'lateJoin': {
       const name = roster.nameOf(loss.peer) ?? loss.name
-      const why = loss.kind === 'lateJoin' ? ', which has joined with a revoked ticket' : ''
+      const ticket = loss.isSurplus === true ? 'used-up' : 'revoked'
+      const why = loss.kind === 'lateJoin' ? `, which has joined with a ${ticket} ticket` : ''
       return { name, text: `the removal of ${name}${why}` }
     }
     case 'revocation': {

@@ -29,8 +29,12 @@ export interface TicketState {
   usedBy: Set<PeerId>
   /** Those of `usedBy` that have joined since this admin key was made. */
   usedSinceChangeBy: Set<PeerId>
-  /** The one member that may redeem it. Undefined for a ticket of 0.4.0 without a handover. */
+  /** The most uses that any of its invitations gives. A renewal may have named fewer. */
+  usesMax: number
+  /** The member that redeems it now. Undefined for a ticket of 0.4.0 without a handover. */
   redeemer: { peer: PeerId; epoch: number } | undefined
+  /** The inviter, and every member that has taken it over. Each has its secret. */
+  redeemers: Set<PeerId>
 }
 
 interface Digests {
@@ -64,6 +68,8 @@ export class Roster {
   /** Each record comes after its predecessors. */
   readonly #records = new Map<string, RosterRecord>()
   readonly #heads = new Set<string>()
+  /** The length of the longest chain of predecessors of each record: its Lamport clock. */
+  readonly #depths = new Map<string, number>()
   /** The peers that a record lists as a member, and none as a leaf. */
   readonly #names = new Map<PeerId, string>()
   /** The peers that a record lists as a leaf, also the removed ones. */
@@ -165,6 +171,23 @@ export class Roster {
     return this.#lateJoins
   }
 
+  /** The peers that have used a ticket beyond its count, at members that did not hear of each other. The latest uses count as surplus (F6). */
+  surplusJoins(): PeerId[] {
+    return [...this.#tickets].flatMap(([ticket, { invite, usedBy, usesMax }]) => {
+      if (invite === undefined || usedBy.size <= usesMax) return []
+      const depthOf = (peer: PeerId): number => {
+        const records = this.#uses.get(peer)!.get(ticket)!
+        return Math.min(...records.map((hash) => this.#depths.get(hash)!))
+      }
+      return [...usedBy].sort((a, b) => depthOf(a) - depthOf(b) || (a < b ? -1 : 1)).slice(usesMax)
+    })
+  }
+
+  /** Whether the peer was removed without `--keep-tickets`, so that it may be in other hands. */
+  distrusts(peer: PeerId): boolean {
+    return this.#distrusted.has(peer)
+  }
+
   /** The ids of the lost changes that the operator has decided against. */
   get dismissed(): ReadonlySet<string> {
     return this.#dismissed
@@ -185,10 +208,16 @@ export class Roster {
     return isRevoked || [...usedBy].some((peer) => this.#distrusted.has(peer))
   }
 
-  /** Both ends of a join check this (F6). Without a named redeemer, it is the member with the secret. */
+  /** Without a named redeemer, it is the member with the secret (F6). */
   mayRedeem(peer: PeerId, ticket: string): boolean {
     const redeemer = this.#tickets.get(ticket)?.redeemer?.peer ?? peer
     return peer === redeemer && this.membershipOf(peer) === 'member'
+  }
+
+  /** What a joining daemon checks (F6). Another member may have taken the ticket over while this one answered. */
+  isOrWasRedeemer(peer: PeerId, ticket: string): boolean {
+    const wasRedeemer = this.#tickets.get(ticket)?.redeemers.has(peer) === true
+    return this.mayRedeem(peer, ticket) || (wasRedeemer && this.membershipOf(peer) === 'member')
   }
 
   get size(): number {
@@ -321,6 +350,7 @@ export class Roster {
     // Two exchanges may have checked this record at the same time.
     if (this.#records.has(hash)) return
     this.#records.set(hash, record)
+    this.#depths.set(hash, 1 + Math.max(0, ...parents.map((one) => this.#depths.get(one) ?? 0)))
     this.bytes += sizeOf(signed)
     for (const parent of parents) this.#heads.delete(parent)
     this.#heads.add(hash)
@@ -369,6 +399,7 @@ export class Roster {
         const state = this.#getOrCreateTicket(ticket)
         // A restored hub may have renewed a ticket whose first record arrives later.
         if (statement.expiresAt >= (state.invite?.expiresAt ?? 0)) state.invite = statement
+        state.usesMax = Math.max(state.usesMax, statement.uses)
         if (inviter !== undefined)
           this.#reassignJoinTicketToMember({ ticket, peer: inviter, epoch: 0 })
         if (statement.type === 'inviteLeaf') this.maps.apply(hash, statement)
@@ -436,6 +467,7 @@ export class Roster {
     epoch,
   }: Omit<StatementOf<'handover'>, 'type'>): void {
     const state = this.#getOrCreateTicket(ticket)
+    state.redeemers.add(peer)
     const before = state.redeemer ?? { peer, epoch: -1 }
     if (epoch > before.epoch || (epoch === before.epoch && peer < before.peer))
       state.redeemer = { peer, epoch }
@@ -459,7 +491,9 @@ export class Roster {
         isRevoked: false,
         usedBy: new Set(),
         usedSinceChangeBy: new Set(),
+        usesMax: 0,
         redeemer: undefined,
+        redeemers: new Set(),
       }
       this.#tickets.set(id, state)
     }

@@ -8,7 +8,7 @@ import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { InviteRequest } from '../api/requests.ts'
 import type { RosterState } from './files.ts'
-import { MEMBERS_MAX, NAME_LENGTH_MAX, TICKETS_MAX } from './limits.ts'
+import { HANDOVERS_MAX, MEMBERS_MAX, NAME_LENGTH_MAX, TICKETS_MAX } from './limits.ts'
 import { MAP_BYTES, TICKET_TTL_MS } from '../api/limits.ts'
 import { NAME } from '../api/maps.ts'
 import { assertMapName, assertMapSize } from './map-changes.ts'
@@ -23,12 +23,32 @@ const ID_END_LENGTH = 6
 type Invite = StatementOf<'invite' | 'inviteLeaf'>
 export type OpenTicket = Invite & { usesLeft: number }
 
-/** The tickets that can be redeemed. That of a removed redeemer cannot, until a handover. */
+/** The tickets that can be redeemed. That of a removed redeemer needs a handover first, unless it is shared. */
 export function redeemableTickets(roster: Roster, now: number): OpenTicket[] {
   return validTickets(roster, now).filter(({ ticket }) => {
     const redeemer = redeemerOf(roster, ticket)
-    return redeemer === undefined || roster.membershipOf(redeemer) !== 'removed'
+    const isOrphaned = redeemer !== undefined && roster.membershipOf(redeemer) === 'removed'
+    return !isOrphaned || isShared(roster, ticket)
   })
+}
+
+/** Whether any admin machine takes the ticket over when a device asks (F6). A redeemer that may be stolen has given its secret away. */
+function isShared(roster: Roster, ticket: string): boolean {
+  const { invite, redeemer } = roster.tickets.get(ticket) ?? {}
+  return invite?.inviter !== undefined && invite.uses > 1 && !roster.distrusts(redeemer!.peer)
+}
+
+/** The valid tickets that `peer` has redeemed before another member took them over. */
+export function ticketsTakenFrom(roster: Roster, peer: PeerId, now: number): OpenTicket[] {
+  return validTickets(roster, now).filter(
+    ({ ticket }) =>
+      roster.tickets.get(ticket)!.redeemers.has(peer) && redeemerOf(roster, ticket) !== peer,
+  )
+}
+
+export function handoverTo(roster: Roster, peer: PeerId, ticket: string): StatementOf<'handover'> {
+  const epoch = (roster.tickets.get(ticket)?.redeemer?.epoch ?? 0) + 1
+  return { type: 'handover', ticket, peer, epoch }
 }
 
 /** The valid tickets whose redeemer is `peer`, also after its removal. */
@@ -87,14 +107,13 @@ export function maskForKey(
 export async function takeOverJoinTickets(
   { roster, secrets }: RosterState,
   { peer, key }: Admin,
-  tickets: readonly OpenTicket[],
+  tickets: readonly Invite[],
 ): Promise<number> {
   const taken = tickets.filter(
     ({ ticket, inviter }) => inviter !== undefined || secrets.has(ticket),
   )
   for (const { ticket, mask } of taken) {
-    const epoch = (roster.tickets.get(ticket)?.redeemer?.epoch ?? 0) + 1
-    await roster.append(key, { type: 'handover', ticket, peer, epoch })
+    await roster.append(key, handoverTo(roster, peer, ticket))
     if (!secrets.has(ticket)) secrets.set(ticket, deriveSecret(key, ticket, mask))
   }
   return taken.length
@@ -240,6 +259,55 @@ export interface InviterHost {
   adminKey(): Promise<PrivateKey>
   /** Commits a complete store for a new map (N1 map-creation). */
   createMap(name: string): Promise<void>
+}
+
+/**
+ * The secret with which the member `self` answers a device. Undefined for a ticket that it does not know. It signs nothing, because
+ * the device has proved nothing yet. Throws NOT_READY or NO_ADMIN_KEY, with the reason why this member cannot redeem the ticket.
+ */
+export async function secretToRedeem(
+  { roster, secrets }: RosterState,
+  self: PeerId,
+  host: Pick<InviterHost, 'adminKey'>,
+  ticket: string,
+): Promise<string | undefined> {
+  if (roster.mayRedeem(self, ticket) && secrets.has(ticket)) return secrets.get(ticket)
+  const invite = roster.tickets.get(ticket)?.invite
+  if (invite === undefined || roster.membershipOf(self) !== 'member') return undefined
+  if (invite.inviter === undefined)
+    throw new HearsayError('NOT_READY', 'only the machine that made it has its secret')
+  assertMayTakeOver(roster, self, invite)
+  return deriveSecret(await host.adminKey(), ticket, invite.mask)
+}
+
+function assertMayTakeOver(roster: Roster, self: PeerId, { ticket, name }: Invite): void {
+  if (roster.mayRedeem(self, ticket) || isShared(roster, ticket)) return
+  const redeemer = redeemerOf(roster, ticket) ?? self
+  throw new HearsayError(
+    'NOT_READY',
+    `it has one use, so only ${roster.nameOf(redeemer) ?? redeemer} redeems it. To move it here: "hearsay fleet invite ${name} --refused ${ticket}"`,
+  )
+}
+
+/** As `admitPeerWithTicket`, and makes `self` the redeemer, which the device checks (F6). Also throws NOT_READY. */
+export async function redeemTicket(
+  state: RosterState,
+  self: PeerId,
+  host: InviterHost,
+  request: JoinRequest,
+  now: number,
+): Promise<void> {
+  const { roster } = state
+  const known = roster.tickets.get(request.ticket)
+  const used = known?.usedBy.size ?? 0
+  if (known?.invite !== undefined) assertMayTakeOver(roster, self, known.invite)
+  await admitPeerWithTicket(roster, host, request, now)
+  if (roster.mayRedeem(self, request.ticket)) return
+  const { invite, usedBy, redeemer } = known!
+  const epochMax = HANDOVERS_MAX.atFirst + HANDOVERS_MAX.perUse * used
+  if (usedBy.size === used && redeemer!.epoch >= epochMax)
+    throw new HearsayError('NOT_READY', 'devices that are listed already have moved it too often')
+  await takeOverJoinTickets(state, { peer: self, key: await host.adminKey() }, [invite!])
 }
 
 /**

@@ -88,7 +88,9 @@ export function describeLosses({
 const describeLostChange = ({ text, knownBy }: LostChangeView): string =>
   knownBy === undefined ? text : `${text} (says ${knownBy})`
 
-export function describeRefusal({ kind, id, name }: Refusal): string {
+export function describeRefusal({ kind, id, name, reason }: Refusal): string {
+  if (reason !== undefined)
+    return `A device was refused although its ticket ${name} is open: ${reason}.`
   if (name !== undefined)
     return `A device was refused whose ticket ${name} was made on a removed machine. If it is yours: "hearsay fleet invite ${name} --refused ${id}".`
   const what = kind === 'peer' ? 'that obeys an earlier admin key' : 'whose ticket is unknown here'

@@ -235,6 +235,24 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     assert.deepEqual(rosterOf(next).view()!.invited, [])
   })
 
+  it('a factory ticket works at the replacement of one of two hubs, which says so while it lacks the admin key', async () => {
+    const second = await fleet.join({ name: 'second' }, await anyPort())
+    const { ticket } = await fleet.admin.invite({ ...leaf('batch'), uses: 20 })
+    await until('the ticket', () => rosterOf(second).view()!.invited.length === 1)
+    const giveKey = (to: string): void =>
+      copyFileSync(fleet.path('hub', 'admin.key'), fleet.path(to, 'admin.key'))
+    giveKey('second')
+    await Promise.all([hub.stop(), pump.stop()])
+    await rosterOf(second).remove({ member: 'hub', keepTickets: true, timeoutMs: 0 })
+    const { ticket: join } = await rosterOf(second).invite({ name: 'hub' })
+    await fleet.restart('new', { ...atHub, join })
+    await assert.rejects(fleet.restart('box', { join: ticket }), { code: 'TICKET_REFUSED' })
+    await says('new', 'doctor', /device was refused although its ticket batch is open.*admin key/)
+    giveKey('new')
+    assert.match((await fleet.restart('box', { join: ticket })).maps.own()!, /^batch-/)
+    assert.doesNotMatch((await type('new', 'doctor')).out, /was refused/)
+  })
+
   it('a removed hub changes nothing', async () => {
     const site = await fleet.join({ name: 'site' }, await anyPort())
     // Nobody dials a removed hub, so it hears of its removal only where it can dial.
