@@ -223,7 +223,10 @@ export class FleetRoster implements RosterAdmin {
       this.#held.roster !== roster ||
       this.#held.size !== roster?.size
     ) {
-      const maps = mapsToHost(roster, this.isLeaf ? this.#maintainer.self : undefined)
+      const maps = mapsToHost(
+        roster && this.#maintainer.state,
+        this.isLeaf ? this.#maintainer.self : undefined,
+      )
       this.#held = { roster, size: roster?.size, maps }
     }
     return this.#held.maps

@@ -2,6 +2,7 @@
  * What a daemon refuses beyond its roster, because of what it has heard.
  * Rules: docs/internals/admin-key.md#the-promises
  */
+import { matchesMapPattern } from '../api/maps.ts'
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { RosterState } from './files.ts'
@@ -22,6 +23,22 @@ export function keptOutPeers(state: RosterState): PeerId[] {
   if (keptOut.length === 0) return []
   const open = new Set(openChanges(state).map((one) => one.kind === 'removal' && one.peer))
   return keptOut.filter((peer) => open.has(peer))
+}
+
+/**
+ * The maps that a leaf could write by a change which awaits a decision. It must not open them as a reader, because the resync of a
+ * former writer drops its writes (A18 writes-await-decision).
+ */
+export function mapsAwaitingDecision(state: RosterState, leaf: PeerId): Set<string> {
+  const name = state.roster.nameOf(leaf) ?? ''
+  return new Set(
+    openChanges(state).flatMap((one) => {
+      if (one.kind === 'machine')
+        return one.peer === leaf && one.ownMapBytes !== undefined ? [one.name] : []
+      const isWrite = one.kind === 'grant' && one.access === 'write'
+      return isWrite && matchesMapPattern(one.pattern, name) ? [one.map] : []
+    }),
+  )
 }
 
 /** A ticket that some machine knows as revoked admits nobody, until the operator decides (A12 withdrawals-survive). Throws NOT_READY. */

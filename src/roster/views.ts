@@ -11,7 +11,9 @@ import type {
   RosterSummary,
   RosterView,
 } from '../api/roster.ts'
+import type { RosterState } from './files.ts'
 import type { Roster } from './roster.ts'
+import { mapsAwaitingDecision } from './standing.ts'
 import type { OpenTicket } from './tickets.ts'
 
 /** Entries of each list in a status. */
@@ -144,8 +146,8 @@ export interface WantedMap {
 }
 
 /** The maps of a member, or those that `leaf` is granted. A leaf always has a roster. */
-export function mapsToHost(roster: Roster | undefined, leaf: PeerId | undefined): WantedMap[] {
-  const table = roster?.maps
+export function mapsToHost(state: RosterState | undefined, leaf: PeerId | undefined): WantedMap[] {
+  const table = state?.roster.maps
   const wanted = (name: string, role: MapRole): WantedMap => ({
     name,
     bytesMax: table?.sizeLimitsByMap.get(name),
@@ -156,7 +158,8 @@ export function mapsToHost(roster: Roster | undefined, leaf: PeerId | undefined)
     return [DEFAULT_MAP, ...(table?.sizeLimitsByMap.keys() ?? [])].map((name) =>
       wanted(name, 'member'),
     )
-  return [...table!.accessOf(leaf)].map(([name, access]) =>
-    wanted(name, access === 'write' ? 'writer' : 'reader'),
-  )
+  const undecided = mapsAwaitingDecision(state!, leaf)
+  return [...table!.accessOf(leaf)]
+    .filter(([name, access]) => access === 'write' || !undecided.has(name))
+    .map(([name, access]) => wanted(name, access === 'write' ? 'writer' : 'reader'))
 }

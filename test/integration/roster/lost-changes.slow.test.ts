@@ -149,6 +149,21 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await sees(next, 'default', 'k', '1')
   })
 
+  it('a leaf keeps its writes while its lost write grant awaits a decision', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await fleet.admin.createMap({ name: 'orders' })
+    await fleet.admin.grant({ pattern: 'pump*', map: 'orders', access: 'read' })
+    await backUp()
+    await fleet.admin.grant({ pattern: 'pump', map: 'orders', access: 'write' })
+    const put = async () => pump.map('orders').put(bytes('k'), bytes('1'))
+    await until('the write', () => put().then(Boolean, () => false))
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    await says('new', 'fleet review', /pump may write orders/)
+    await says('pump', 'doctor', /On this disk, but not served.*orders/)
+    await ok('new', 'fleet review --accept orders')
+    await sees(next, 'orders', 'k', '1')
+  })
+
   it('a take-over names a wrong key file or machine, and tells the old hub from the new one', async () => {
     await ok('hub', `fleet recovery-key ${recoveryKey()}`)
     await backUp()
