@@ -100,7 +100,9 @@ export const KeyChangeRequest = z.strictObject({
 export type KeyChangeRequest = z.infer<typeof KeyChangeRequest>
 
 export const ReviewRequest = z.strictObject({
-  accept: texts.describe('The ids of the lost changes to sign again.').exactOptional(),
+  accept: texts
+    .describe('The ids of the lost changes to sign again, also of dismissed ones.')
+    .exactOptional(),
   dismiss: texts.describe('The ids of those that stay void.').exactOptional(),
 })
 export type ReviewRequest = z.infer<typeof ReviewRequest>

@@ -138,6 +138,10 @@ export const RosterView = z.strictObject({
     .array(LostChangeView)
     .describe('What the operator has yet to decide. Absent if there is nothing.')
     .exactOptional(),
+  dismissedChanges: z
+    .array(LostChangeView)
+    .describe('What the operator has dismissed, and can still accept. Absent if there is nothing.')
+    .exactOptional(),
   refused: z.array(Refusal).describe('The latest 16. Absent if there are none.').exactOptional(),
   hasRivalRecoveryKey: flag
     .describe('Present, and true, if the admin key has also named another one.')
@@ -166,6 +170,7 @@ export type RosterView = z.infer<typeof RosterView>
 
 /** What needs attention. Each list has at most a hundred entries. */
 export const RosterSummary = RosterView.omit({
+  dismissedChanges: true,
   members: true,
   leaves: true,
   grants: true,

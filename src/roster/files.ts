@@ -31,7 +31,7 @@ import { withNewFacts } from './first-seen.ts'
 import type { FirstSeen } from './first-seen.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import type { Lineage } from './lineage.ts'
-import { unsettledChanges } from './lost-changes.ts'
+import { keptChanges } from './lost-changes.ts'
 import { formatAdminKey, hasKeyOf, parseAdminLineage, parsePrivateKey } from './private-key-file.ts'
 import { Losses, LostChange, TicketId } from './records.ts'
 import { Roster } from './roster.ts'
@@ -291,7 +291,7 @@ function encode(state: RosterState): string {
     firstSeen: state.firstSeen,
     losses: state.losses,
     keptOut: state.keptOut,
-    lostChanges: state.lostChanges && unsettledChanges(state),
+    lostChanges: state.lostChanges && keptChanges(state),
     lacksLineage: state.lacksLineage,
     secrets: Object.fromEntries(secrets),
     records: roster.recordsMissingFrom([]).map(({ signed }) => signed),

@@ -59,7 +59,7 @@ import type { OpenedRoster } from './opening.ts'
 import type { MapStatement } from './records.ts'
 import { signRemoval, resolveRemovalTarget } from './removal.ts'
 import { Refusals } from './refusals.ts'
-import { decideLostChanges } from './review.ts'
+import { decideLostChanges, dismissedChangeViews } from './review.ts'
 import { keptOutPeers } from './standing.ts'
 import type { Admin } from './tickets.ts'
 import type { Roster } from './roster.ts'
@@ -183,7 +183,12 @@ export class FleetRoster implements RosterAdmin {
     const maps = mapsViewOf(roster)
     const seen = maps.leaves && this.#fleet.leavesSeen?.()
     for (const leaf of maps.leaves ?? []) Object.assign(leaf, seen?.get(leaf.peer))
-    return { ...this.#membersView(roster), ...maps }
+    const dismissedChanges = dismissedChangeViews(this.#maintainer.state!)
+    return {
+      ...this.#membersView(roster),
+      ...(dismissedChanges.length > 0 && { dismissedChanges }),
+      ...maps,
+    }
   }
 
   #membersView(roster: Roster): MembersView {

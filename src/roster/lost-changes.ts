@@ -1,7 +1,7 @@
 /**
  * Lost changes: what some daemon knew, and the roster in force lacks (A8 report-losses). A change is *settled* when the roster has it,
  * or has dismissed it. An unsettled one is *open* if it makes a difference now. Only open ones are reported and shown. The others are
- * kept, because a later roster may bring back what they withdraw.
+ * kept, because a later roster may bring back what they withdraw. Dismissed ones are kept too, because they can still be accepted.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import { hash } from 'node:crypto'
@@ -89,12 +89,20 @@ export const retiredIdOf = (kind: 'machine' | 'grant', peerOrId: string): string
 function isRetired({ retired }: Roster, change: LostChange): boolean {
   if (retired.size === 0) return false
   if (change.kind === 'machine' && retired.has(retiredIdOf('machine', change.peer))) return true
-  if (change.kind === 'grant' && retired.has(retiredIdOf('grant', change.id))) return true
-  return retired.has(idOf(change))
+  return change.kind === 'grant' && retired.has(retiredIdOf('grant', change.id))
+}
+
+/** Whether accepting the change would sign anything. */
+export const isLacking = (roster: Roster, change: LostChange): boolean =>
+  !isInRoster(roster, change) && !isRetired(roster, change)
+
+export function isDismissed({ dismissed, retired }: Roster, change: LostChange): boolean {
+  const id = idOf(change)
+  return dismissed.has(id) || retired.has(id)
 }
 
 export const isSettled = (roster: Roster, change: LostChange): boolean =>
-  isInRoster(roster, change) || roster.dismissed.has(idOf(change)) || isRetired(roster, change)
+  !isLacking(roster, change) || isDismissed(roster, change)
 
 function makesDifference(roster: Roster, loss: Loss): boolean {
   // A full list of removals has forgotten the oldest on purpose.
@@ -105,15 +113,30 @@ function makesDifference(roster: Roster, loss: Loss): boolean {
   return loss.kind !== 'ungrant' || roster.maps.grantsById().has(loss.id)
 }
 
-/** The saved changes, and those that the roster itself shows. The open withdrawals come first, and are the last to be cut off. */
-export function unsettledChanges({ roster, lostChanges = [] }: Known): LostChange[] {
-  const byId = new Map<string, LostChange>()
-  for (const change of [...lostChanges, ...changesShownBy(roster, lostChanges)])
-    if (!isSettled(roster, change) && !byId.has(idOf(change))) byId.set(idOf(change), change)
-  const rank = (change: LostChange): number =>
-    makesDifference(roster, change) ? Number(!isWithdrawal(change)) : 2
-  return [...byId.values()].sort((a, b) => rank(a) - rank(b)).slice(0, LOST_CHANGES_MAX.kept)
+/**
+ * What the roster lacks of the saved changes, and of those that it shows itself. The open withdrawals come first, and are the last to be
+ * cut off. The dismissed changes come last.
+ */
+export function keptChanges({ roster, lostChanges = [] }: Known): LostChange[] {
+  const byId = new Map<string, { change: LostChange; rank: number }>()
+  for (const change of [...lostChanges, ...changesShownBy(roster, lostChanges)]) {
+    const id = idOf(change)
+    if (byId.has(id) || !isLacking(roster, change)) continue
+    const rank = makesDifference(roster, change) ? Number(!isWithdrawal(change)) : 2
+    byId.set(id, { change, rank: isDismissed(roster, change) ? 3 : rank })
+  }
+  const ranked = [...byId.values()].sort((a, b) => a.rank - b.rank)
+  return ranked.slice(0, LOST_CHANGES_MAX.kept).map(({ change }) => change)
 }
+
+export const unsettledChanges = (known: Known): LostChange[] =>
+  keptChanges(known).filter((change) => !isDismissed(known.roster, change))
+
+/** The dismissed changes that would make a difference (A19 dismissal-silences). */
+export const dismissedChanges = (known: Known): LostChange[] =>
+  keptChanges(known).filter(
+    (change) => isDismissed(known.roster, change) && makesDifference(known.roster, change),
+  )
 
 export const openChanges = (known: Known): LostChange[] =>
   unsettledChanges(known).filter((change) => makesDifference(known.roster, change))
@@ -141,7 +164,7 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
   }
 }
 
-/** The unsettled changes of the daemon `self`, once `successor` has replaced its roster. */
+/** The kept changes of the daemon `self`, once `successor` has replaced its roster. */
 export function changesLostTo(known: Known, successor: Roster, self: PeerId): LostChange[] {
   const { roster } = known
   const source = { from: roster.label, knownBy: roster.nameOf(self) }
@@ -154,8 +177,8 @@ export function changesLostTo(known: Known, successor: Roster, self: PeerId): Lo
     ...withdrawalsOf(roster, successor),
     ...additionsOf(roster, successor),
   ]
-  const all = [...unsettled, ...lost.map((loss) => ({ ...loss, ...source }))]
-  return unsettledChanges({ roster: successor, lostChanges: all })
+  const all = [...keptChanges(known), ...lost.map((loss) => ({ ...loss, ...source }))]
+  return keptChanges({ roster: successor, lostChanges: all })
 }
 
 /** A daemon that knows of a revocation knows every use before it, so a user that it does not list has come later. */
@@ -205,15 +228,15 @@ export function withReport(
   reporter: PeerId,
 ): LostChange[] | undefined {
   const { roster } = known
-  const before = unsettledChanges(known)
+  const before = keptChanges(known)
   const ids = new Set(before.map(idOf))
-  let added = report.filter((change) => !ids.has(idOf(change)) && !isSettled(roster, change))
+  let added = report.filter((change) => !ids.has(idOf(change)) && isLacking(roster, change))
   const knownBy = roster.maps.leaf(reporter)?.name
   if (knownBy !== undefined) {
-    const used = before.filter((one) => one.knownBy === knownBy && makesDifference(roster, one))
+    const used = openChanges(known).filter((one) => one.knownBy === knownBy)
     const room = Math.max(0, LOST_CHANGES_MAX.reported - used.length)
     added = added.slice(0, room).map((change) => ({ ...change, knownBy }))
   }
-  const after = unsettledChanges({ roster, lostChanges: [...before, ...added] })
+  const after = keptChanges({ roster, lostChanges: [...before, ...added] })
   return after.some((change) => !ids.has(idOf(change))) ? after : undefined
 }

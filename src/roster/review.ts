@@ -6,17 +6,22 @@ import type { ReviewRequest } from '../api/requests.ts'
 import type { LostChangeView } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
+import { formatCount } from '../text/quantities.ts'
 import { describeGrant } from '../text/roster.ts'
+import { formatTruncatedList } from '../text/some-of.ts'
 import { assertRemovalFitsRoster, assertRosterCanGrow } from './capacity.ts'
 import type { RosterState } from './files.ts'
 import {
+  dismissedChanges,
   idOf,
+  isDismissed,
+  isLacking,
   isSettled,
   isWithdrawal,
+  keptChanges,
   openChanges,
   shortIdOf,
   subjectOf,
-  unsettledChanges,
 } from './lost-changes.ts'
 import { assertMapName, assertMapSize, planMapCreation } from './map-changes.ts'
 import type { Loss, LostChange, Statement } from './records.ts'
@@ -29,13 +34,22 @@ const badArgumentError = (message: string): HearsayError =>
 const viewIdOf = (loss: Loss): string => shortIdOf(subjectOf(loss))
 
 /** One entry for each change, however many machines have reported it. */
-export function lostChangeViews(state: RosterState): LostChangeView[] {
+export const lostChangeViews = (state: RosterState): LostChangeView[] =>
+  viewsOf(state.roster, openChanges(state))
+
+/** A change that another machine has reported anew is open, and not among these. */
+export function dismissedChangeViews(state: RosterState): LostChangeView[] {
+  const open = new Set(openChanges(state).map(viewIdOf))
+  return viewsOf(state.roster, dismissedChanges(state)).filter(({ id }) => !open.has(id))
+}
+
+function viewsOf(roster: Roster, changes: readonly LostChange[]): LostChangeView[] {
   const views = new Map<string, LostChangeView>()
-  for (const change of openChanges(state)) {
+  for (const change of changes) {
     const { kind, knownBy } = change
     const id = viewIdOf(change)
     if (views.has(id)) continue
-    const described = describe(state.roster, change)
+    const described = describe(roster, change)
     const peer = 'peer' in change && { peer: change.peer }
     views.set(id, { id, kind, ...described, ...peer, ...(knownBy !== undefined && { knownBy }) })
   }
@@ -86,7 +100,7 @@ export interface Reviewer extends Admin {
 }
 
 /**
- * Signs the accepted changes again, and dismisses the others that are named. Withdrawals come first, so they win. The caller saves
+ * Signs the accepted changes again, also dismissed ones, and dismisses the others that are named. Withdrawals come first, so they win. The caller saves
  * the state, also after an error: the decisions before it count. Throws BAD_ARGUMENT, ROSTER_FULL.
  */
 export async function decideLostChanges(
@@ -97,25 +111,36 @@ export async function decideLostChanges(
 ): Promise<void> {
   const { roster } = state
   // Some changes follow from others, and must outlast the decision about those.
-  const unsettled = (state.lostChanges = unsettledChanges(state))
-  const open = new Set(openChanges(state).map(viewIdOf))
-  const unknown = [...accept, ...dismiss].find((id) => !open.has(id))
+  const kept = (state.lostChanges = keptChanges(state))
+  const listed = new Set([...openChanges(state), ...dismissedChanges(state)].map(viewIdOf))
+  const unknown = [...accept, ...dismiss].find((id) => !listed.has(id))
   if (unknown !== undefined)
     throw badArgumentError(`no lost change has the id ${unknown}: "hearsay fleet review" lists all`)
   if (accept.some((id) => dismiss.includes(id)))
     throw badArgumentError('a change cannot be both accepted and dismissed')
   const chosen = (ids: string[]): LostChange[] =>
-    unsettled.filter((change) => ids.includes(viewIdOf(change)))
-  assertMayDismiss(roster, reviewer.peer, chosen(dismiss))
+    kept.filter((change) => ids.includes(viewIdOf(change)))
+  const dismissed = chosen(dismiss).filter((change) => !isDismissed(roster, change))
+  assertMayDismiss(roster, reviewer.peer, dismissed)
   assertRemovalFitsRoster(roster)
-  for (const change of chosen(dismiss))
+  const decided =
+    dismissed.length === 0 ? [] : [`dismissed ${formatCount(dismiss.length, 'change')}`]
+  for (const change of dismissed)
     await roster.append(reviewer.key, { type: 'dismiss', change: idOf(change) })
   const rank = (loss: Loss): number => (isWithdrawal(loss) ? 0 : loss.kind === 'grant' ? 2 : 1)
   for (const change of chosen(accept).sort((a, b) => rank(a) - rank(b))) {
-    if (isSettled(roster, change)) continue
-    assertNotWithdrawn(roster, change, unsettled)
-    for (const statement of await statementsToAccept(roster, reviewer, change, now))
-      await roster.append(reviewer.key, statement)
+    if (!isLacking(roster, change)) continue
+    const { text } = describe(roster, change)
+    try {
+      assertNotWithdrawn(roster, change, kept)
+      for (const statement of await statementsToAccept(roster, reviewer, change, now))
+        await roster.append(reviewer.key, statement)
+    } catch (cause) {
+      if (!(cause instanceof HearsayError) || decided.length === 0) throw cause
+      const message = `stopped at ${text}: ${cause.message}. Signed before that, and in force: ${formatTruncatedList(decided)}. "hearsay fleet review" lists what is left`
+      throw new HearsayError(cause.code, message, { cause })
+    }
+    decided.push(`accepted ${text}`)
   }
 }
 

@@ -7,7 +7,7 @@ import { formatTruncatedList } from '../text/some-of.ts'
 import { stateAfterAdoption } from './adoption.ts'
 import type { RosterFiles, RosterState } from './files.ts'
 import { withLineageFirst } from './first-records.ts'
-import { openChanges, subjectOf, withReport } from './lost-changes.ts'
+import { isDismissed, openChanges, subjectOf, withReport } from './lost-changes.ts'
 import type { LostChange, ReceiptBody } from './records.ts'
 import type { Roster } from './roster.ts'
 import { sign } from './signed.ts'
@@ -110,7 +110,8 @@ export class RosterMaintainer {
     if (lostChanges === undefined) return
     state.lostChanges = lostChanges
     state.roster.revision++
-    this.#log.warn(
+    const level = report.every((one) => isDismissed(state.roster, one)) ? 'debug' : 'warn'
+    this.#log[level](
       { peer: reporter, changes: formatTruncatedList(report.map(subjectOf)) },
       'a peer knows of changes that the roster lacks: see "hearsay fleet review"',
     )

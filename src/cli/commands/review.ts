@@ -7,19 +7,21 @@ import { HearsayError } from '../../errors.ts'
 import { describeRefusal } from '../../text/roster.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { formatTable, printJson, printLine } from '../output/output.ts'
+import { formatTable, printJson, printLine, printToStderr } from '../output/output.ts'
 import { withReview } from './with-roster.ts'
 
 interface Options extends GlobalOptions {
   accept?: string[]
   dismiss?: string[]
+  all?: boolean
 }
 
 export function reviewCommand(): Command {
   const command = new Command('review')
     .description('list what a restore or a change of the admin key has lost, and decide about it')
     .option('--accept <change...>', "sign it again: an id, a name, or machines such as 'pump-*'")
-    .option('--dismiss <change...>', 'leave it void: the same, or "all"')
+    .option('--dismiss <change...>', 'silence it: the same, or "all"')
+    .option('--all', 'also list the dismissed changes, and let a pattern match them')
     .action(async (_options: unknown, self: Command) => review(self.optsWithGlobals()))
     .addHelpText(
       'after',
@@ -30,7 +32,8 @@ maps and grants that were added. "doctor" fails until you have decided each.
 
 Accept what you have done yourself. A machine that you accept connects again by
 itself, with its writes. Dismiss what a thief has done. A report is only the
-word of its machine. Deciding needs the admin key.`,
+word of its machine. A dismissed change can still be accepted, by its id or its
+name. Deciding needs the admin key.`,
     )
   return withExamples(command, [
     'hearsay fleet review',
@@ -45,7 +48,15 @@ async function review(options: Options): Promise<void> {
     const before = await client.roster()
     const all = before.lostChanges ?? []
     if (accept.length + dismiss.length === 0) return { decided: [], view: before }
-    const accepted = new Set(accept.flatMap((text) => findChanges(all, text)))
+    const withDismissed = [...all, ...(before.dismissedChanges ?? [])]
+    // An open change comes first, and a pattern must not let a dismissed machine in by accident.
+    const among = (text: string): LostChangeView[] => {
+      const isOpenOnly = text.endsWith('*')
+        ? options.all !== true
+        : all.some(({ name }) => name === text)
+      return isOpenOnly ? all : withDismissed
+    }
+    const accepted = new Set(accept.flatMap((text) => findChanges(among(text), text)))
     const dismissed = new Set(
       dismiss.flatMap((text) =>
         text === 'all' ? all.filter((one) => !accepted.has(one)) : findChanges(all, text),
@@ -61,8 +72,16 @@ async function review(options: Options): Promise<void> {
     ]
     return { decided: lines, view: await client.reviewRoster(request) }
   })
-  if (json) return printJson({ lostChanges: view.lostChanges ?? [], refused: view.refused ?? [] })
+  const { lostChanges = [], refused = [], dismissedChanges = [] } = view
+  if (json) return printJson({ lostChanges, refused, ...(options.all && { dismissedChanges }) })
   for (const line of [...decided, ...formatReview(view)]) await printLine(line)
+  if (dismissedChanges.length === 0) return
+  if (options.all === true)
+    for (const line of ['', ...formatChanges('DISMISSED', dismissedChanges)]) await printLine(line)
+  else if (dismiss.length > 0)
+    printToStderr(
+      '"hearsay fleet review --all" lists what is dismissed, and --accept still takes it',
+    )
 }
 
 /** A name must mean one change, and a pattern only machines, so that no drop or removal is signed by accident. Throws BAD_ARGUMENT. */
@@ -84,13 +103,17 @@ function findChanges(all: readonly LostChangeView[], text: string): LostChangeVi
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 
+function formatChanges(title: string, changes: readonly LostChangeView[]): string[] {
+  const rows = changes.map(({ id, text, knownBy }) => [id, text, knownBy ?? '-'])
+  return formatTable([['ID', title, 'REPORTED BY'], ...rows])
+}
+
 function formatReview({ lostChanges = [], refused = [] }: RosterView): string[] {
-  const rows = lostChanges.map(({ id, text, knownBy }) => [id, text, knownBy ?? '-'])
   const lost =
-    rows.length === 0
+    lostChanges.length === 0
       ? ['No lost change is left to decide.']
       : [
-          ...formatTable([['ID', 'THE ROSTER LACKS', 'REPORTED BY'], ...rows]),
+          ...formatChanges('THE ROSTER LACKS', lostChanges),
           '',
           'Give --accept ID for what you have done yourself, and --dismiss ID for the rest.',
         ]

@@ -133,7 +133,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     assert.deepEqual([grants, invited], [[], []])
   })
 
-  it('a member that joined after the backup is named, and one command lets it in with its writes', async () => {
+  it('a member that joined after the backup is named, and one command lets it in with its writes, also after a dismissal', async () => {
     await ok('hub', `fleet recovery-key ${recoveryKey()}`)
     await backUp()
     const site = await fleet.join({ name: 'site' }, await anyPort())
@@ -145,6 +145,13 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     // A recovery on the refused member would expel the new hub.
     await says('site', 'doctor', /obeys a later admin key.*"hearsay fleet review" there/)
     assert.match((await type('new', 'fleet review --accept all')).err, /only --dismiss takes "all"/)
+    await ok('new', 'fleet review --dismiss all')
+    await rosterOf(next).changeKey()
+    assert.match(
+      await ok('new', 'fleet review --all'),
+      /^No lost change[^]*DISMISSED[^]*member site/,
+    )
+    assert.match((await type('new', 'fleet review --accept si*')).err, /no lost change is called/)
     await ok('new', 'fleet review --accept site')
     await sees(next, 'default', 'k', '1')
   })
