@@ -12,7 +12,7 @@ import type { RosterState } from './files.ts'
 import { LOSSES_MAX, REFUSALS_MAX } from './limits.ts'
 import { certifiedKeyOf, Endorsements, isCertified, Lineage } from './lineage.ts'
 import type { Certified } from './lineage.ts'
-import { changesLostTo, openChanges } from './lost-changes.ts'
+import { changesLostTo, openChanges, ownRemoval, unsettledChanges } from './lost-changes.ts'
 import { parseRecord } from './records.ts'
 import type { LostChange } from './records.ts'
 import { Roster } from './roster.ts'
@@ -35,6 +35,8 @@ export interface AdoptionHost {
   roster(): Roster | undefined
   /** The saved lost changes. */
   lostChanges(): LostChange[] | undefined
+  /** Whether a member has said that this daemon was removed. */
+  wasRemoved(): boolean
   /** Puts the successor in force at once, and then saves it. */
   adopt(successor: Roster): void
   /** A peer has reported lost changes to this member. */
@@ -129,7 +131,9 @@ export class RosterExchanger {
 
   /** The changes to report under `roster`. For a successor these are the ones that its adoption will lose, so they need no second exchange. */
   #openChangesIn(roster: Roster): LostChange[] {
-    const known = { roster: this.#host.roster()!, lostChanges: this.#host.lostChanges() }
+    const host = this.#host
+    const state = { roster: host.roster()!, lostChanges: host.lostChanges() }
+    const known = withOwnRemoval(state, host.self, host.wasRemoved())
     if (roster === known.roster) return openChanges(known)
     if (roster !== this.#unfinished?.roster || roster.size < this.#unfinished.lineage.records)
       return []
@@ -208,6 +212,14 @@ export class RosterExchanger {
   }
 }
 
+function withOwnRemoval(
+  { roster, lostChanges = [] }: Pick<RosterState, 'roster' | 'lostChanges'>,
+  self: PeerId,
+  wasRemoved: boolean,
+) {
+  return { roster, lostChanges: [...(wasRemoved ? ownRemoval(roster, self) : []), ...lostChanges] }
+}
+
 const isSame = (a: Lineage, b: Lineage): boolean => a.length === b.length && a.continues(b)
 
 /** Whether a lineage has the recovery key of `own` (A2 first-certificate), ranks above it (A4 only-upward), and comes from a peer that may bring it (A5 rivals-from-members). It checks no signature. */
@@ -245,16 +257,18 @@ export function stateAfterAdoption(
   invariant(successor.size >= lineage.records, 'A6 atomic-adoption', 'records are missing')
   const isRecovery = lineage.recoveries > roster.lineage.recoveries
   const isRival = !isRecovery && !lineage.continues(roster.lineage)
-  const lostChanges = changesLostTo(state, successor, self)
+  const known = withOwnRemoval(state, self, state.wasRemoved === true)
+  const lostChanges = changesLostTo(known, successor, self)
   const keptOut = new Set(keptOutPeers(state))
-  const removed = lostChanges.flatMap((one) =>
+  const unsettled = unsettledChanges({ roster: successor, lostChanges })
+  const removed = unsettled.flatMap((one) =>
     one.kind === 'removal' &&
     successor.membershipOf(one.peer) !== 'unlisted' &&
     (roster.membershipOf(one.peer) === 'removed' || keptOut.has(one.peer))
       ? [one.peer]
       : [],
   )
-  const dropped = lostChanges.flatMap((one) =>
+  const dropped = unsettled.flatMap((one) =>
     one.kind === 'drop' && successor.maps.has(one.map) ? [one.map] : [],
   )
   const losses = {

@@ -5,9 +5,9 @@
  * Rules: docs/internals/admin-key.md#adoption
  */
 import { hash } from 'node:crypto'
-import type { Grant } from '../api/roster.ts'
 import type { PeerId } from '../net/transport.ts'
 import { describeGrant } from '../text/roster.ts'
+import { compareRosters, hasGrant, lateJoinsOf } from './comparison.ts'
 import { LOST_CHANGES_MAX, TOMBSTONES_MAX } from './limits.ts'
 import type { Loss, LostChange } from './records.ts'
 import type { Roster } from './roster.ts'
@@ -34,8 +34,9 @@ export function subjectOf(loss: Loss): string {
     case 'ungrant':
       return `${loss.kind} ${loss.id}`
     case 'drop':
-    case 'map':
       return `${loss.kind} ${loss.map}`
+    case 'map':
+      return `${loss.kind} ${loss.map}${loss.isResize === true ? ` ${loss.bytesMax}` : ''}`
     case 'grant':
       return `${loss.kind} ${loss.id} ${describeGrant(loss)}`
     case 'machine':
@@ -52,12 +53,6 @@ export function idOf(change: Loss & Pick<LostChange, 'from'>): string {
   return shortIdOf(`${subjectOf(change)} ${isRepeatable ? change.from : ''}`)
 }
 
-const isSameGrant = (a: Grant, b: Grant): boolean =>
-  a.pattern === b.pattern && a.map === b.map && a.access === b.access
-
-const hasGrant = ({ maps }: Roster, grant: Grant): boolean =>
-  [...maps.grantRecords.values()].some((one) => isSameGrant(one, grant))
-
 function isInRoster(roster: Roster, loss: Loss): boolean {
   const { maps } = roster
   switch (loss.kind) {
@@ -73,13 +68,22 @@ function isInRoster(roster: Roster, loss: Loss): boolean {
     case 'drop':
       return maps.droppedMaps.has(loss.map)
     case 'machine':
-      return roster.membershipOf(loss.peer) !== 'unlisted'
-    case 'map':
-      return maps.has(loss.map) || maps.droppedMaps.has(loss.map)
+      return roster.membershipOf(loss.peer) !== 'unlisted' && !lacksOwnMap(roster, loss)
+    case 'map': {
+      const bytesLeast = loss.isResize === true ? loss.bytesMax : 0
+      const bytes = maps.sizeLimitsByMap.get(loss.map) ?? -1
+      return bytes >= bytesLeast || maps.droppedMaps.has(loss.map)
+    }
     case 'grant':
       break
   }
   return maps.undoneGrants.has(loss.id) || maps.droppedMaps.has(loss.map) || hasGrant(roster, loss)
+}
+
+function lacksOwnMap({ maps }: Roster, loss: Extract<Loss, { kind: 'machine' }>): boolean {
+  const leaf = maps.leaf(loss.peer)
+  const isDue = loss.ownMapBytes !== undefined && !maps.droppedMaps.has(loss.name)
+  return isDue && leaf?.name === loss.name && !leaf.ownMap
 }
 
 /** What a `retired` record names for a removed machine or an undone grant. */
@@ -108,6 +112,7 @@ function makesDifference(roster: Roster, loss: Loss): boolean {
   // A full list of removals has forgotten the oldest on purpose.
   if (loss.kind === 'removal')
     return roster.lists(loss.peer) || roster.removals.size < TOMBSTONES_MAX
+  if (loss.kind === 'map' && loss.isResize === true) return roster.maps.has(loss.map)
   // A ticket without its invitation admits nobody.
   if (loss.kind === 'revocation') return roster.tickets.get(loss.ticket)?.invite !== undefined
   return loss.kind !== 'ungrant' || roster.maps.grantsById().has(loss.id)
@@ -120,8 +125,9 @@ function makesDifference(roster: Roster, loss: Loss): boolean {
 export function keptChanges({ roster, lostChanges = [] }: Known): LostChange[] {
   const byId = new Map<string, { change: LostChange; rank: number }>()
   for (const change of [...lostChanges, ...changesShownBy(roster, lostChanges)]) {
+    if (!isLacking(roster, change)) continue
     const id = idOf(change)
-    if (byId.has(id) || !isLacking(roster, change)) continue
+    if (byId.has(id)) continue
     const rank = makesDifference(roster, change) ? Number(!isWithdrawal(change)) : 2
     byId.set(id, { change, rank: isDismissed(roster, change) ? 3 : rank })
   }
@@ -172,53 +178,16 @@ export function changesLostTo(known: Known, successor: Roster, self: PeerId): Lo
   const lateJoins = unsettled.flatMap((one) =>
     one.kind === 'revocation' ? lateJoinsOf(one.ticket, roster, successor) : [],
   )
-  const lost = [
-    ...lateJoins,
-    ...withdrawalsOf(roster, successor),
-    ...additionsOf(roster, successor),
-  ]
+  const lost = [...lateJoins, ...compareRosters(roster, successor)]
   const all = [...keptChanges(known), ...lost.map((loss) => ({ ...loss, ...source }))]
   return keptChanges({ roster: successor, lostChanges: all })
 }
 
-/** A daemon that knows of a revocation knows every use before it, so a user that it does not list has come later. */
-function lateJoinsOf(ticket: string, roster: Roster, successor: Roster): Loss[] {
-  return [...(successor.tickets.get(ticket)?.usedBy ?? [])]
-    .filter((peer) => roster.membershipOf(peer) === 'unlisted' && successor.lists(peer))
-    .map((peer) => ({ kind: 'lateJoin', peer, name: successor.nameOf(peer)! }))
-}
-
-function* withdrawalsOf(roster: Roster, successor: Roster): Generator<Loss> {
-  for (const { peer, name } of roster.removals.values()) yield { kind: 'removal', peer, name }
-  for (const map of roster.maps.droppedMaps) yield { kind: 'drop', map }
-  for (const [ticket, state] of roster.tickets) {
-    if (!roster.isRevoked(state)) continue
-    yield* lateJoinsOf(ticket, roster, successor)
-    yield { kind: 'revocation', ticket }
-  }
-  const hasIds = successor.lineage.namesSignersSince(roster.lineage)
-  for (const [id, grant] of roster.maps.undoneGrants) {
-    if (roster.maps.grantsById().has(id)) continue
-    yield { kind: 'ungrant', id }
-    if (hasIds || grant === undefined || hasGrant(roster, grant)) continue
-    for (const [other, one] of successor.maps.grantsById())
-      if (isSameGrant(one, grant)) yield { kind: 'ungrant', id: other }
-  }
-}
-
-function* additionsOf(roster: Roster, successor: Roster): Generator<Loss> {
-  const maps = new Map(roster.maps.sizeLimitsByMap)
-  for (const { peer, name } of roster.memberAndLeafNodes()) {
-    if (successor.membershipOf(peer) !== 'unlisted') continue
-    const ownMapBytes = roster.maps.leaf(peer)?.ownMap === true ? maps.get(name) : undefined
-    if (ownMapBytes !== undefined) maps.delete(name)
-    const ticket = roster.ticketOf(peer)
-    yield { kind: 'machine', peer, name, isLeaf: roster.isOrWasLeaf(peer), ownMapBytes, ticket }
-  }
-  for (const [map, bytesMax] of maps) yield { kind: 'map', map, bytesMax }
-  // A successor of 0.7.0 does not say which grants were undone, so a missing one means nothing.
-  if (!successor.lineage.namesSignersSince(roster.lineage)) return
-  for (const [id, grant] of roster.maps.grantsById()) yield { kind: 'grant', id, ...grant }
+/** The removal of the daemon `self`, of which it has only a member's word: a removed daemon gets no records (A12 withdrawals-survive). */
+export function ownRemoval(roster: Roster, self: PeerId): LostChange[] {
+  const name = roster.nameOf(self)
+  if (name === undefined) return []
+  return [{ kind: 'removal', peer: self, name, from: roster.label, knownBy: name }]
 }
 
 /** The changes of a member after a report. Undefined if it has nothing new. A leaf has a share, so that it displaces no other report. */

@@ -26,7 +26,6 @@ const PROBE_MS = 5000
 
 export interface NetworkHost extends AdoptionHost {
   addressesFromJoinTickets(): readonly string[]
-  wasRemoved(): boolean
   /** A member says that this daemon was removed. */
   onRemoved(member: PeerId): void
   inviter: Inviter

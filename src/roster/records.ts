@@ -62,7 +62,7 @@ const MapStatement = z.discriminatedUnion('type', [
 ])
 export type MapStatement = z.infer<typeof MapStatement>
 
-const Statement = z.discriminatedUnion('type', [
+export const Statement = z.discriminatedUnion('type', [
   /** `addresses`: those of its receipt in the roster before, until it signs one in this. */
   Listing.extend({ type: z.literal('member'), addresses: Addresses.optional() }),
   z.object({
@@ -114,6 +114,8 @@ const Loss = z.discriminatedUnion('kind', [
     name: Name,
     /** For a late join: the ticket was used up elsewhere instead. */
     isSurplus: z.boolean().optional(),
+    /** For the removal of a member: the tickets that it redeems admit nobody afterwards (F6). */
+    endsTickets: z.boolean().optional(),
   }),
   z.object({ kind: z.literal('revocation'), ticket: TicketId }),
   z.object({ kind: z.literal('ungrant'), id: Hash }),
@@ -123,7 +125,13 @@ const Loss = z.discriminatedUnion('kind', [
     isLeaf: z.boolean(),
     ownMapBytes: Count.optional(),
   }),
-  z.object({ kind: z.literal('map'), map: NamedMap, bytesMax: Count }),
+  /** `isResize`: only the size is meant. It is no kind of its own, because 0.8.0 would not open a file that has one. */
+  z.object({
+    kind: z.literal('map'),
+    map: NamedMap,
+    bytesMax: Count,
+    isResize: z.boolean().optional(),
+  }),
   Grant.extend({ kind: z.literal('grant'), id: Hash }).refine(isGrantable),
 ])
 export type Loss = z.infer<typeof Loss>

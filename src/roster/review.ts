@@ -3,7 +3,8 @@
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import type { ReviewRequest } from '../api/requests.ts'
-import type { LostChangeView } from '../api/roster.ts'
+import type { LostChangeView, RosterView } from '../api/roster.ts'
+import { formatSize } from '../config/units.ts'
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import { formatCount } from '../text/quantities.ts'
@@ -41,6 +42,11 @@ export const lostChangeViews = (state: RosterState): LostChangeView[] =>
 export function dismissedChangeViews(state: RosterState): LostChangeView[] {
   const open = new Set(openChanges(state).map(viewIdOf))
   return viewsOf(state.roster, dismissedChanges(state)).filter(({ id }) => !open.has(id))
+}
+
+export function dismissedViewOf(state: RosterState): Pick<RosterView, 'dismissedChanges'> {
+  const views = dismissedChangeViews(state)
+  return views.length === 0 ? {} : { dismissedChanges: views }
 }
 
 function viewsOf(roster: Roster, changes: readonly LostChange[]): LostChangeView[] {
@@ -83,11 +89,14 @@ function describe(roster: Roster, loss: Loss): Pick<LostChangeView, 'name' | 'te
         roster.members().some(({ name, peer }) => name === loss.name && peer !== loss.peer)
       )
         return { name: loss.name, text: `another member called ${loss.name} (${loss.peer})` }
+      if (roster.lists(loss.peer)) return { name: loss.name, text: `the own map of ${loss.name}` }
       const own = loss.ownMapBytes === undefined ? '' : ' with its own map'
       return { name: loss.name, text: `the ${loss.isLeaf ? 'leaf' : 'member'} ${loss.name}${own}` }
     }
-    case 'map':
-      return { name: loss.map, text: `the map ${loss.map}` }
+    case 'map': {
+      const size = loss.isResize === true ? `the size ${formatSize(loss.bytesMax)} of ` : ''
+      return { name: loss.map, text: `${size}the map ${loss.map}` }
+    }
     case 'grant':
       break
   }
@@ -179,8 +188,9 @@ async function statementsToAccept(
       const { peer } = loss
       if (peer === reviewer.peer)
         throw badArgumentError('this daemon cannot remove itself: accept that on another member')
-      // If the removal had revoked a ticket, that is a change of its own.
-      return [{ type: 'remove', peer, name: describe(roster, loss).name, at, keepsTicket: true }]
+      // If the removal of a leaf had revoked its ticket, that is a change of its own.
+      const keepsTicket = loss.endsTickets !== true
+      return [{ type: 'remove', peer, name: describe(roster, loss).name, at, keepsTicket }]
     }
     case 'revocation':
       return [{ type: 'revoke', ticket: loss.ticket }]
@@ -192,7 +202,7 @@ async function statementsToAccept(
       return statementsToList(roster, reviewer, loss)
     case 'map': {
       const statements = planMapCreation(roster, { name: loss.map, bytesMax: loss.bytesMax })
-      await reviewer.createMap(loss.map)
+      if (loss.isResize !== true) await reviewer.createMap(loss.map)
       return statements
     }
     case 'grant':
@@ -212,7 +222,9 @@ async function statementsToList(
   // The name of a leaf gives access. A restored member has the name of the one that it replaces.
   const namesake = roster
     .memberAndLeafNodes()
-    .find((one) => one.name === name && (isLeaf || roster.isOrWasLeaf(one.peer)))
+    .find(
+      (one) => one.name === name && one.peer !== peer && (isLeaf || roster.isOrWasLeaf(one.peer)),
+    )
   if (namesake !== undefined) {
     throw badArgumentError(
       `the roster has another ${name}. To replace it, run "hearsay remove --revoke --keep-tickets ${namesake.peer}" first`,
@@ -223,7 +235,8 @@ async function statementsToList(
     assertMapName(roster, name)
     assertMapSize(ownMapBytes)
   }
-  assertRosterCanGrow(roster, { member: !isLeaf, leaf: isLeaf, map: makesMap })
+  const isNew = !roster.lists(peer)
+  assertRosterCanGrow(roster, { member: isNew && !isLeaf, leaf: isNew && isLeaf, map: makesMap })
   if (makesMap) await reviewer.createMap(name)
   const listing: Statement = isLeaf
     ? { type: 'leaf', peer, name, ticket, ownMapBytes }

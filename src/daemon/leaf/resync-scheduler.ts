@@ -46,9 +46,11 @@ export class ResyncScheduler {
 
   async #runRequestedResyncs(map: HostedMap): Promise<void> {
     let note = await readMapMetadata(map.path)
-    while (note !== undefined && note.resyncs < this.#wanted(map.name)) {
+    while (note !== undefined && note.resyncs !== this.#wanted(map.name)) {
+      // A recovery may have lost records that were obeyed. The count follows it down, or the next records would be ignored.
+      const isDue = note.resyncs < this.#wanted(map.name)
       note = { ...note, resyncs: this.#wanted(map.name) }
-      await map.resync()
+      if (isDue) await map.resync()
       const done = note
       // The map may have been opened in another role meanwhile.
       await this.#maps.runExclusively(async () => {

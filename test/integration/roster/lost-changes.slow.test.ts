@@ -79,6 +79,16 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await until('the refusal', () => rosterOf(stolen).wasRemoved)
   })
 
+  it('a leaf that alone knows of its removal makes doctor fail on a restored hub', async () => {
+    await backUp()
+    await fleet.admin.remove({ member: 'pump' })
+    await until('the news', () => rosterOf(pump).wasRemoved)
+    await pump.stop()
+    await replaceHub()
+    await fleet.restart('pump')
+    await says('new', 'doctor', /!! admin key The roster lacks the removal of pump \(says pump\)/)
+  })
+
   for (const isLeafFirst of [true, false]) {
     it(`a ticket that was revoked after the backup ${isLeafFirst ? 'is refused once a leaf is back' : 'raises an alarm if it admits before'}`, async () => {
       const { ticket } = await fleet.admin.invite({ name: 'spare' })

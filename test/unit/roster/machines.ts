@@ -36,6 +36,7 @@ export class Machine {
       onReport: (changes, reporter) =>
         void (this.state.lostChanges =
           withReport(this.state, changes, reporter) ?? this.state.lostChanges),
+      wasRemoved: () => this.state.wasRemoved === true,
       onStranger: () => undefined,
     })
     const roster = new Roster(admin.publicKey)

@@ -85,6 +85,7 @@ export class ModelDaemon {
       onReport: (changes, reporter) => {
         this.state.lostChanges = withReport(this.state, changes, reporter) ?? this.state.lostChanges
       },
+      wasRemoved: () => this.state.wasRemoved === true,
       onStranger: () => undefined,
     })
   }
