@@ -148,17 +148,34 @@ export function readKeyFile(file: string): NetworkKey {
 
 /** As `readKeyFile`, for the user who manages the file, and need not be in the group of the daemon. */
 export function readKeyFileForEditing(file: string): NetworkKey {
-  const isSafe = (stat: Permissions): boolean =>
-    isPrivate(stat, { uid: undefined, groups: [stat.gid] })
-  return withSecretsMaskedInErrors(() => loadKeyFile(file, isSafe))
+  return withSecretsMaskedInErrors(() => loadKeyFile(file, isPrivateToItsGroup))
+}
+
+/** As `readKeyFileForEditing`, for a copy that is read once, as from a password manager: it may be a pipe, and on one line. */
+export function readKeptKeyFile(file: string): NetworkKey {
+  return withSecretsMaskedInErrors(() => loadKeyFile(file, isPrivateToItsGroup, true))
+}
+
+const isPrivateToItsGroup = (stat: Permissions): boolean =>
+  isPrivate(stat, { uid: undefined, groups: [stat.gid] })
+
+/** The settings of a key file whose line breaks are gone. Its comments have none of these words before a colon. */
+const SETTING =
+  /(?:version|cluster|fingerprint):\s*[0-9a-f]+?(?=\s|#|$|cluster:|fingerprint:|secrets:)|secrets:(?:\s*-\s*[0-9a-f]+)+|rotation:\s*(?:added|used)/gi
+
+function withLineBreaks(text: string): string {
+  if (text.trim().includes('\n')) return text
+  const settings = text.toLowerCase().match(SETTING)
+  return settings?.join('\n').replaceAll(/\s*-\s*/g, '\n  - ') ?? text
 }
 
 type PermissionCheck = (stat: Permissions) => boolean
 
-function loadKeyFile(file: string, isSafe: PermissionCheck): NetworkKey {
+function loadKeyFile(file: string, isSafe: PermissionCheck, isKept = false): NetworkKey {
   const resolved = path.resolve(file)
-  checkKeyFilePermissions(resolved, file, isSafe)
-  const yaml = readYamlFile(resolved, 'BAD_KEY_FILE', { shown: file, secret: true })
+  checkKeyFilePermissions(resolved, file, isSafe, isKept)
+  const repair = isKept ? withLineBreaks : undefined
+  const yaml = readYamlFile(resolved, 'BAD_KEY_FILE', { shown: file, secret: true, repair })
   const result = keySchema.safeParse(withLowerCaseNames(yaml.content))
   if (!result.success) {
     const issue = result.error.issues[0]
@@ -195,7 +212,12 @@ function unknownKeyMessage(name: string): string {
     : `unknown key; did you mean ${meant}?`
 }
 
-function checkKeyFilePermissions(resolved: string, file: string, isSafe: PermissionCheck): void {
+function checkKeyFilePermissions(
+  resolved: string,
+  file: string,
+  isSafe: PermissionCheck,
+  mayBePipe: boolean,
+): void {
   let stat
   try {
     stat = statSync(resolved)
@@ -213,6 +235,7 @@ function checkKeyFilePermissions(resolved: string, file: string, isSafe: Permiss
       cause: error,
     })
   }
+  if (mayBePipe && stat.isFIFO()) return
   if (!stat.isFile()) throw new HearsayError('BAD_KEY_FILE', `${file}: not a regular file`)
   if (!isSafe(stat)) {
     const mode = (stat.mode & 0o777).toString(8).padStart(4, '0')

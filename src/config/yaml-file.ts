@@ -36,6 +36,8 @@ export interface YamlFileOptions {
    * An error of the parser may quote the text around a mistake.
    */
   secret?: boolean
+  /** Changes the text before it is parsed. */
+  repair?: ((text: string) => string) | undefined
 }
 
 /**
@@ -53,7 +55,8 @@ const LOOKALIKE_SEPARATOR = new RegExp(
 export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOptions): YamlFile {
   const file = options.shown
   const lines = new LineCounter()
-  const text = readTextWithSizeLimit(path, file, code)
+  const read = readTextWithSizeLimit(path, file, code)
+  const text = options.repair?.(read) ?? read
   rejectLookalikeSpaces(text, options, code)
   const doc = parseDocument(text, {
     lineCounter: lines,

@@ -254,14 +254,19 @@ function holdsKeyOf(file: string, { admin }: Roster): boolean {
   }
 }
 
-/** The text of a roster file for a backup: without secrets, and without what concerns only this daemon. */
-export function formatRosterCopy({ roster, firstSeen, lostChanges }: RosterState): string {
+/** The text of a roster file for a backup: without secrets, and without what its successor does not need. */
+export function formatRosterCopy({
+  roster,
+  firstSeen,
+  lostChanges,
+  joinedWith,
+}: RosterState): string {
   return encode({
     roster,
     firstSeen,
     lostChanges,
     adopts: false,
-    joinedWith: [],
+    joinedWith,
     secrets: new Map(),
   })
 }

@@ -22,6 +22,15 @@ export interface Handover {
   now: number
 }
 
+/** The state of a backup, for the successor of `old`. That may have its settings, and must not join again with a ticket in them. */
+export function stateToTakeOver(backup: RosterState, old: PeerId): RosterState {
+  const used = [...backup.roster.tickets].flatMap(([id, { usedBy }]) =>
+    usedBy.has(old) ? [id] : [],
+  )
+  const joinedWith = [...new Set([...backup.joinedWith, ...used])]
+  return { ...backup, adopts: false, wasRemoved: undefined, joinedWith }
+}
+
 /** Takes over with the admin key of the backup. Peers bring the later records. */
 export async function takeOverWithKey(
   state: RosterState,

@@ -170,7 +170,8 @@ async function rotateKey(options: RotateOptions): Promise<void> {
 /** Throws BAD_ARGUMENT. */
 export function readRecoveryKey(file: string): Promise<string> {
   return readFile(file, 'utf8').then(
-    (text) => text.slice(0, KEY_FILE_LENGTH_MAX),
+    // The NULs of a file in UTF-16 would count against the limit.
+    (text) => text.replaceAll('\0', '').slice(0, KEY_FILE_LENGTH_MAX),
     (cause: unknown) => {
       throw new HearsayError('BAD_ARGUMENT', `--recovery-key: ${(cause as Error).message}`, {
         cause,

@@ -6,7 +6,7 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { BackupManifest } from '../../api/daemon.ts'
-import { formatNetworkKey, readKeyFileForEditing, toHex } from '../../config/key-file.ts'
+import { formatNetworkKey, readKeptKeyFile, toHex } from '../../config/key-file.ts'
 import type { NetworkKey } from '../../config/key-file.ts'
 import { ROSTER_FILE } from '../../config/roster-settings.ts'
 import { HearsayError } from '../../errors.ts'
@@ -25,6 +25,7 @@ import { prepareRecovery } from '../../roster/recovery.ts'
 import {
   planRecoveryOf,
   stateOfBareBackup,
+  stateToTakeOver,
   takeOverByRecovery,
   takeOverWithKey,
   takeOverWithLaterKey,
@@ -92,7 +93,7 @@ export async function prepareTakeOver(
   const fileOf = (key: 'networkKey' | 'adminKey'): string | undefined =>
     options[key] ?? [to[key], from[key]].find((file) => existsSync(file))
   const networkKey = readNetworkKey(fileOf('networkKey'), cluster)
-  const before = restored && { ...restored, adopts: false, wasRemoved: undefined }
+  const before = restored && stateToTakeOver(restored, old.peer)
   const sign = await (before === undefined
     ? signingWithoutRoster(manifests, fileOf('adminKey'), options)
     : options.recoveryKey === undefined
@@ -121,7 +122,7 @@ function readNetworkKey(file: string | undefined, cluster: string): NetworkKey {
     throw refusal(
       'the backup was made without --with-secrets: give --network-key FILE, and --admin-key FILE or --recovery-key FILE',
     )
-  const key = readKeyFileForEditing(file)
+  const key = readKeptKeyFile(file)
   if (toHex(key.clusterId) !== cluster) throw refusal(`${file} is the key of another fleet`)
   return key
 }

@@ -285,6 +285,26 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     assert.doesNotMatch((await type('new', 'doctor')).out, /was refused/)
   })
 
+  it('the successor of a member starts with the used ticket in its settings, and so does the next one', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    const settings = {
+      ...(await anyPort()),
+      join: (await fleet.admin.invite({ name: 'site' })).ticket,
+    }
+    let site = await fleet.restart('new', settings)
+    await Promise.all([hub.stop(), pump.stop()])
+    for (let time = 0; time < 2; time++) {
+      await ok('new', `backup ${fleet.path('monday')}`)
+      await site.stop()
+      rmSync(fleet.path('new'), { recursive: true })
+      const keys = ['--recovery-key', recoveryKey(), '--network-key', fleet.path('fleet.key')]
+      assert.equal((await takeOver(...keys)).code, 0)
+      site = await fleet.restart('new', settings)
+      assert.equal(rosterOf(site).view()!.isAdmin, true)
+      rmSync(fleet.path('monday'), { recursive: true })
+    }
+  })
+
   it('a removed hub changes nothing', async () => {
     const site = await fleet.join({ name: 'site' }, await anyPort())
     // Nobody dials a removed hub, so it hears of its removal only where it can dial.

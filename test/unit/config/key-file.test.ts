@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,6 +11,7 @@ import {
   formatNetworkKey,
   toHex,
   newNetworkKey,
+  readKeptKeyFile,
   readKeyFile,
 } from '../../../src/config/key-file.ts'
 import { HearsayError } from '../../../src/errors.ts'
@@ -56,6 +58,25 @@ describe('network key files:', () => {
   /** The good file with line `line` (from 1) replaced. */
   const withLine = (line: number, text: string) =>
     good.map((old, i) => (i === line - 1 ? text : old)).join('\n')
+
+  it('a kept copy may have lost its line breaks, and may come from a pipe', () => {
+    const text = formatNetworkKey(newNetworkKey())
+    write(text)
+    const key = readKeyFile(file)
+    for (const space of ['', ' ']) {
+      write(text.replaceAll('\n', space))
+      assert.deepEqual(readKeptKeyFile(file), key)
+    }
+    const pipe = path.join(dir, 'pipe')
+    execFileSync('mkfifo', [pipe])
+    spawn('cp', [file, pipe])
+    assert.deepEqual(readKeptKeyFile(pipe), key)
+  })
+
+  it('a kept copy on one line is refused if a digit is missing', () => {
+    write(good.join(' ').slice(0, -1))
+    assert.throws(() => readKeptKeyFile(file), /expected 64 hexadecimal digits, found 63/)
+  })
 
   it('a key round-trips through writing and reading', () => {
     const key = newNetworkKey()

@@ -23,6 +23,7 @@ const WAYS: Record<string, (text: string) => string> = {
   indented: (text) => text.replaceAll(/^/gm, '\t '),
   'in capitals': (text) => text.toUpperCase(),
   'with CRLF and a byte order mark': (text) => `\uFEFF${text.replaceAll('\n', '\r\n')}`,
+  'in UTF-16': (text) => Buffer.from(`\uFEFF${text}`, 'utf16le').toString(),
   'on one line': (text) => text.replaceAll('\n', ' '),
   'with a wrapped lineage': (text) =>
     text.replace(/(?<=lineage: )\w+/, (digits) => digits.replaceAll(/.{60}/g, '$&\n')),
