@@ -4,7 +4,7 @@
  */
 import type { PrivateKey } from '@libp2p/interface'
 import type { KeyChangeRequest } from '../api/requests.ts'
-import type { Grant, NamedPeer } from '../api/roster.ts'
+import type { Grant, NamedPeer, RosterMap } from '../api/roster.ts'
 import { invariant } from '../core/base/invariant.ts'
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
@@ -28,6 +28,8 @@ export interface SuccessorPlan {
   leaves: NamedPeer[]
   grants: Grant[]
   tickets: OpenTicket[]
+  /** Maps and sizes that the roster before lacks, and the signer holds. */
+  laterMaps?: RosterMap[]
   leftOut: { peers: NamedPeer[]; grants: Grant[]; tickets: OpenTicket[] }
 }
 
@@ -148,6 +150,7 @@ function* listingsAndMaps(before: Roster, plan: SuccessorPlan): Generator<Statem
       yield { type: 'map', map: one.name, bytesMax: one.ownMapBytes }
     else if (one.type !== 'leaf' && one.type !== 'grant') yield one
   }
+  for (const { name, bytesMax } of plan.laterMaps ?? []) yield { type: 'map', map: name, bytesMax }
   const kept = new Set(plan.grants.map(describeGrant))
   for (const [id, grant] of before.maps.grantsById())
     if (kept.has(describeGrant(grant))) yield { type: 'grant', ...grant, id }

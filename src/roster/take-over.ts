@@ -4,11 +4,13 @@
  */
 import type { PrivateKey } from '@libp2p/interface'
 import type { NamedPeer, RosterMap } from '../api/roster.ts'
+import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { RosterState } from './files.ts'
 import { addRestoredMaps } from './first-records.ts'
 import type { Lineage } from './lineage.ts'
 import { changesLostTo } from './lost-changes.ts'
+import { prepareRecovery } from './recovery.ts'
 import { signRemoval } from './removal.ts'
 import { Roster } from './roster.ts'
 import { planSuccessor, signSuccessor, stateAfterSigning } from './successor.ts'
@@ -111,4 +113,64 @@ export async function takeOverByRecovery(
   now: number,
 ): Promise<RosterState> {
   return stateAfterSigning(backup, await signSuccessor(backup.roster, plan, recovery, key, now))
+}
+
+export interface RecoveryInPlace {
+  self: PeerId
+  /** The text of its file. */
+  recoveryKey: string
+  without: readonly string[]
+  /** The new admin key. */
+  key: PrivateKey
+  now: number
+}
+
+/**
+ * Sets the roster of a member back to that of a backup, and keeps all its maps (A20 undo-keeps-data). What `live` has beyond the backup
+ * becomes lost changes, because nothing tells a thief's records from the operator's. Throws BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL.
+ */
+export async function recoverInPlace(
+  backup: RosterState,
+  live: RosterState,
+  { self, recoveryKey, without, key, now }: RecoveryInPlace,
+): Promise<{ state: RosterState; plan: SuccessorPlan }> {
+  const [before, { roster }] = [backup.roster, live]
+  const name = roster.nameOf(self)
+  if (
+    name === undefined ||
+    roster.isOrWasLeaf(self) ||
+    roster.lineage.origin !== before.lineage.origin
+  )
+    throw new HearsayError(
+      'BAD_ARGUMENT',
+      'the data directory has a roster, and is not that of a member of the fleet that made the backup: use an empty directory',
+    )
+  const sizes = [...roster.maps.sizeLimitsByMap]
+  const doomed = sizes.find(([map]) => before.maps.droppedMaps.has(map))
+  if (doomed !== undefined)
+    throw new HearsayError(
+      'BAD_ARGUMENT',
+      `the backup has the drop of the map ${doomed[0]}, which this member holds: use one from before the theft`,
+    )
+  // This member may have replaced one of the backup.
+  const replaced = before
+    .members()
+    .filter((one) => one.name === name && one.peer !== self && !roster.lists(one.peer))
+  const request = { recoveryKey, without: [...replaced.map(({ peer }) => peer), ...without] }
+  const laterMaps = sizes
+    .filter(([map, bytesMax]) => bytesMax > (before.maps.sizeLimitsByMap.get(map) ?? -1))
+    .map(([map, bytesMax]) => ({ name: map, bytesMax }))
+  const plan = { ...planSuccessor(backup, { peer: self, name }, request, now), laterMaps }
+  // The new lineage must outrank a recovery that this member has adopted since the backup.
+  const { lineage, certificate } = roster
+  const shown = new Map(certificate && [[roster.recoveryKey!, { lineage, certificate }]])
+  const recovery = await prepareRecovery(before, recoveryKey, shown)
+  const successor = await signSuccessor(before, plan, recovery, key, now)
+  const lostChanges = [...(live.lostChanges ?? []), ...(backup.lostChanges ?? [])]
+  // A removal may be the operator's, so its machine stays out until the review.
+  const keptOut = [...roster.removals.values()]
+    .map(({ peer }) => peer)
+    .concat(live.keptOut ?? [])
+    .filter((peer) => peer !== self && successor.lists(peer))
+  return { state: { ...stateAfterSigning({ ...live, lostChanges }, successor), keptOut }, plan }
 }

@@ -48,7 +48,7 @@ export function restoreCommand(): Command {
       new Option(
         '--take-over',
         'also restore the roster and the keys, and replace the member that made the backup',
-      ).conflicts(['dryRun', 'revive']),
+      ).conflicts('revive'),
     )
     .option('--network-key <file>', 'with --take-over: the key file, if the backup lacks it')
     .option('--admin-key <file>', 'with --take-over: the current admin.key')
@@ -59,7 +59,10 @@ export function restoreCommand(): Command {
       (value: string, before: string[] | undefined) => [...(before ?? []), value],
     )
     .addOption(
-      new Option('--dry-run', 'change nothing; show what the fleet has deleted since the backup'),
+      new Option(
+        '--dry-run',
+        'change nothing; show what the fleet has deleted since the backup, or rehearse --take-over',
+      ),
     )
     .addOption(
       new Option(
@@ -99,6 +102,13 @@ daemon is listed under the name of the old one, and redeems its tickets. The old
 one is removed for good. Start the daemon at the address of the old one.
 With any other backup, or if the admin key was changed since, give --network-key
 and --admin-key. If the admin key is lost or stolen, give --recovery-key.
+With --dry-run it checks the backup and the keys, and says what would happen. It
+needs no daemon, connects to nobody, and writes nothing.
+
+AFTER A THEFT: --take-over --recovery-key on the data directory of a stopped
+member. It gets the roster of the backup under a new admin key, keeps its data,
+and takes from the backup only the maps that it has lost. "fleet review" lists
+what was signed since the backup, so that you can accept your own changes.
 
 REVIVE: after values were deleted by mistake. They are written again as new
 values, for the whole fleet, with their expiry and concurrent values. Keys that
@@ -122,6 +132,7 @@ read-only disk.`,
   return withExamples(withEncodingOptions(withInitialSyncOptions(command)), [
     'hearsay restore /backup/2026-01-02 --dry-run',
     'hearsay restore /backup/2026-01-02 --data /var/lib/hearsay',
+    'hearsay restore /backup/hub --take-over --dry-run',
     'hearsay restore /backup/hub --data /var/lib/hearsay --take-over',
     'hearsay restore /backup/2026-01-02 --revive users/',
     'hearsay restore /backup/2026-01-02 --revive --merge',
@@ -143,6 +154,7 @@ async function restore(dir: string, options: Options): Promise<void> {
   if (options.without !== undefined && options.recoveryKey === undefined)
     throw new HearsayError('BAD_ARGUMENT', '--without goes with --recovery-key')
   if (options.revive !== undefined) return rewriteKeysFromBackup(dir, options.revive, options)
+  if (options.takeOver === true && options.dryRun === true) return rehearseTakeOver(dir, options)
   return options.dryRun === true ? runRestoreDryRun(dir, options) : runOfflineRestore(dir, options)
 }
 
@@ -224,11 +236,40 @@ async function resolveOwnMap(options: Options): Promise<string | undefined> {
   return withClient(options, async (client) => (await client.status()).map?.name ?? map)
 }
 
+function assertNoUrl({ url }: Options): void {
+  if (url === undefined) return
+  const message = 'a restore writes the data directory: run it on that machine, without --url'
+  throw new HearsayError('NEEDS_SOCKET', message)
+}
+
+async function rehearseTakeOver(dir: string, options: Options): Promise<void> {
+  assertNoUrl(options)
+  const data = namedDataDirectory(options)
+  const { chooseMaps, toManifestJson, summarizeManifests } = await import('../restore/manifests.ts')
+  const { checkBackup } = await import('../restore/rejoin.ts')
+  const { prepareTakeOver } = await import('../restore/take-over.ts')
+  const chosen = await chooseMaps(dir, resolveMapName(processEnvironment(), options))
+  const manifests = chosen.map(({ manifest }) => manifest)
+  const takeOver = await prepareTakeOver(dir, manifests, data, options)
+  const { maps } = await checkBackup(chosen, data, options.withIdentity === true)
+  const isInPlace = (await takeOver.chooseMissingMaps?.(maps)) !== undefined
+  await takeOver.rehearse()
+  const { name, notes } = takeOver
+  if (options.json === true) return printJson({ data, manifest: toManifestJson(manifests), notes })
+  const { items, asOf, inMaps } = summarizeManifests(manifests)
+  const lines = [
+    `The backup of ${asOf} is whole, ${formatCount(items, 'value')}${inMaps}, and the keys fit it.`,
+    isInPlace
+      ? `${name} would keep its data, and get the roster of the backup.`
+      : `${data ?? 'The new machine'} would replace ${name}${options.withIdentity === true ? '' : ', and remove the old machine for good'}.`,
+    ...notes,
+    'Nothing was changed.',
+  ]
+  for (const line of lines) await printLine(line)
+}
+
 async function runOfflineRestore(dir: string, options: Options): Promise<void> {
-  if (options.url !== undefined) {
-    const message = 'a restore writes the data directory: run it on that machine, without --url'
-    throw new HearsayError('NEEDS_SOCKET', message)
-  }
+  assertNoUrl(options)
   const data = dataDirectory(options)
   const { chooseMaps, toManifestJson, summarizeManifests } = await import('../restore/manifests.ts')
   const { restoreDataDirectory } = await import('../restore/rejoin.ts')
@@ -257,6 +298,10 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
   const start = systemd ? `Run "systemctl start ${UNIT}"` : 'Start hearsayd'
   const { items, asOf, inMaps } = summarizeManifests(maps)
   const restored = `${data} now has the backup of ${asOf}, ${formatCount(items, 'value')}${inMaps}`
+  if (takeOver?.chooseMissingMaps !== undefined) {
+    const kept = `${data} keeps its data, and has the roster of ${asOf} under a new admin.key. ${start}`
+    return printToStderr([kept, ...takeOver.notes].join('\n'))
+  }
   if (takeOver !== undefined) {
     const then = `${start} at the address of ${takeOver.name}. The other machines connect by themselves, and bring what was written since`
     return printToStderr([`${restored}, and the roster. ${then}`, ...takeOver.notes].join('\n'))
@@ -279,10 +324,15 @@ function optionsForReachingRunningDaemon(options: Options): GlobalOptions {
   return 'url' in address || existsSync(address.socketPath) ? options : withoutData
 }
 
-/** The directory to restore into. It has no default: a forgotten flag must not replace the store of the usual one. */
-function dataDirectory({ data }: Options): string {
+function namedDataDirectory({ data }: Options): string | undefined {
   const named = data ?? process.env['HEARSAY_DATA']
-  if (named !== undefined && named !== '') return path.resolve(named)
+  return named === undefined || named === '' ? undefined : path.resolve(named)
+}
+
+/** The directory to restore into. It has no default: a forgotten flag must not replace the store of the usual one. */
+function dataDirectory(options: Options): string {
+  const named = namedDataDirectory(options)
+  if (named !== undefined) return named
   throw new HearsayError(
     'BAD_ARGUMENT',
     'name the data directory to restore into with --data DIR (status shows it as "data"), or give --dry-run or --revive',

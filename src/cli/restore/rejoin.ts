@@ -12,6 +12,7 @@ import { HearsayError } from '../../errors.ts'
 import { readBackupIdentity } from '../../store/backup-dir.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import { openDataDirectory, upgradeFormatForMaps } from '../../store/data-dir.ts'
+import type { DataDirectory } from '../../store/data-dir.ts'
 import { chownToOwner, nonRootOwnerIfRunningAsRoot } from '../../store/dir-owner.ts'
 import { mapPath, openMapDirectory, writeMapMetadata } from '../../store/map-directory.ts'
 import { writeMarker } from '../../store/markers.ts'
@@ -21,15 +22,42 @@ import { formatTruncatedList } from '../../text/some-of.ts'
 import { onInterrupt } from '../interrupt.ts'
 import { printToStderr } from '../output/output.ts'
 import { mapNameOf } from './manifests.ts'
-import type { TakeOver } from './take-over.ts'
 import { withBackup } from './with-backup.ts'
 
 const IDENTITY_FILE = 'identity.key'
 /** Maps at a time. A small one mostly waits for the disk. */
 const PARALLEL_MAX = 8
 
+/** What `--take-over` adds to a restore. */
+export interface TakeOver {
+  /** The name of the member that made the backup. */
+  name: string
+  /** False if the backup has no roster, so that the other members are unknown. */
+  knowsMembers: boolean
+  /** What the operator must know or do, besides starting the daemon. Complete after `finish` or `rehearse`. */
+  notes: string[]
+  /** Present if the data directory keeps its stores. Returns the maps of which it has none. */
+  chooseMissingMaps?(maps: readonly BackedUpMap[]): Promise<BackedUpMap[]>
+  /** Signs what `finish` would, and saves nothing. */
+  rehearse(): Promise<void>
+  /** Call it with the lock, when the stores are restored. The roster is written last, so an interrupted run can be repeated. */
+  finish(data: DataDirectory): Promise<void>
+}
+
+/** Reads all of the backup, and changes nothing. Returns what a restore takes of it. `data`: a dry run may have none. */
+export async function checkBackup(
+  chosen: readonly BackedUpMap[],
+  data: string | undefined,
+  withIdentity: boolean,
+): Promise<{ maps: BackedUpMap[]; identity: Uint8Array | undefined }> {
+  const maps = excludeReadOnlyMaps(chosen)
+  const identity = withIdentity ? await loadBackupIdentity(maps[0]!.directory, data) : undefined
+  await forEachMap(maps, (map) => withBackup(map, verifyBackup))
+  return { maps, identity }
+}
+
 /**
- * Returns the maps that were restored. Changes nothing until all of them have been checked. After a crash, each map has its old
+ * Returns the maps of the backup that can be restored. Changes nothing until all of them have been checked. After a crash, each map has its old
  * store or the new one. Throws DATA_DIR_LOCKED while a daemon runs on `data`.
  */
 export async function restoreDataDirectory(
@@ -38,10 +66,8 @@ export async function restoreDataDirectory(
   withIdentity: boolean,
   takeOver?: TakeOver,
 ): Promise<BackupManifest[]> {
-  const maps = excludeReadOnlyMaps(chosen)
-  const identity = withIdentity ? await loadBackupIdentity(maps[0]!.directory, data) : undefined
   // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
-  await forEachMap(maps, (map) => withBackup(map, verifyBackup))
+  const { maps, identity } = await checkBackup(chosen, data, withIdentity)
   // A backup is private, so root must read it as root. Its files change their owner afterwards.
   const owner = nonRootOwnerIfRunningAsRoot(data)
   const opened = await openDataDirectory(data, identity)
@@ -49,11 +75,12 @@ export async function restoreDataDirectory(
     printToStderr('interrupted; to restore, run the command again'),
   )
   try {
-    const named = maps.filter(({ manifest }) => manifest.mapName !== undefined)
+    const taken = (await takeOver?.chooseMissingMaps?.(maps)) ?? maps
+    const named = taken.filter(({ manifest }) => manifest.mapName !== undefined)
     if (named.length > 0) await upgradeFormatForMaps(opened.path)
     await forEachMap(named, (map) => restoreNamedMap(map, opened.path))
     // Last, because replacing this store gives up the lock for a moment.
-    const ofDefault = maps.find(({ manifest }) => manifest.mapName === undefined)
+    const ofDefault = taken.find(({ manifest }) => manifest.mapName === undefined)
     if (ofDefault !== undefined) {
       // A roster says who else there is.
       if (takeOver?.knowsMembers !== true) await writeMarker(opened.path, 'awaits-fleet')
@@ -131,7 +158,7 @@ async function* storeBatchesOf(backup: Backup): AsyncGenerator<StoreBatch> {
   for await (const puts of backup.records()) yield { puts, deletes: [] }
 }
 
-async function loadBackupIdentity(backup: string, data: string): Promise<Uint8Array> {
+async function loadBackupIdentity(backup: string, data: string | undefined): Promise<Uint8Array> {
   const identity = await readBackupIdentity(backup)
   if (identity === undefined) {
     throw new HearsayError(
@@ -139,6 +166,7 @@ async function loadBackupIdentity(backup: string, data: string): Promise<Uint8Ar
       `--with-identity: ${backup} does not have the private key`,
     )
   }
+  if (data === undefined) return identity
   const file = path.join(data, IDENTITY_FILE)
   const there = await readFile(file).catch(() => undefined)
   if (there === undefined || there.equals(identity)) return identity

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
-import { generateKeyPair } from '@libp2p/crypto/keys'
+import { generateKeyPair, privateKeyFromProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { BackupManifest } from '../../api/daemon.ts'
@@ -32,10 +32,13 @@ import {
 } from '../../roster/take-over.ts'
 import type { Handover } from '../../roster/take-over.ts'
 import { redeemableTickets } from '../../roster/tickets.ts'
+import { readBackupIdentity } from '../../store/backup-dir.ts'
 import { upgradeFormatForRoster } from '../../store/data-dir.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'
 import { formatPeerNames, LACKS_LINEAGE } from '../../text/roster.ts'
 import { formatKeyChangePlan, readRecoveryKey } from '../commands/admin-key.ts'
+import { prepareRecoveryInPlace } from './recover-in-place.ts'
+import type { TakeOver } from './rejoin.ts'
 
 export interface TakeOverOptions {
   networkKey?: string
@@ -43,17 +46,6 @@ export interface TakeOverOptions {
   recoveryKey?: string
   without?: string[]
   withIdentity?: boolean
-}
-
-export interface TakeOver {
-  /** The name of the member that made the backup. */
-  name: string
-  /** False if the backup has no roster, so that the other members are unknown. */
-  knowsMembers: boolean
-  /** What the operator must know or do, besides starting the daemon. Complete after `finish`. */
-  notes: string[]
-  /** Call it with the lock, when the stores are restored. The roster is written last, so an interrupted run can be repeated. */
-  finish(data: DataDirectory): Promise<void>
 }
 
 /** Signs the roster of the new daemon. */
@@ -64,15 +56,19 @@ type Signing = (
 const refusal = (what: string): HearsayError =>
   new HearsayError('BAD_ARGUMENT', `--take-over: ${what}`)
 
-/** Checks everything, and changes nothing. A key of a flag counts first, then one in the data directory, then one in the backup. */
+/**
+ * Checks everything, and changes nothing. A key of a flag counts first, then one in the data directory, then one in the backup.
+ * @param data a dry run may have none
+ */
 export async function prepareTakeOver(
   backup: string,
   manifests: readonly BackupManifest[],
-  data: string,
+  data: string | undefined,
   options: TakeOverOptions,
 ): Promise<TakeOver> {
   const { peerId, cluster, role } = manifests[0]!
-  const [from, to] = [new RosterFiles(backup), new RosterFiles(data)]
+  const from = new RosterFiles(backup)
+  const to = data === undefined ? undefined : new RosterFiles(data)
   const restored = await from.read().catch((cause: unknown) => {
     throw new HearsayError(
       'STORE_DAMAGED',
@@ -86,12 +82,24 @@ export async function prepareTakeOver(
       : restored.roster.members().find(({ peer }) => peer === peerId)
   if (old === undefined || (role ?? 'member') !== 'member')
     throw refusal(`${backup} is not the backup of a member that its roster lists`)
-  if (existsSync(path.join(data, ROSTER_FILE)))
-    throw refusal(
-      `${data} has a roster, which may be newer than the backup: leave the flag out, or use an empty directory`,
-    )
+  if (data !== undefined && existsSync(path.join(data, ROSTER_FILE))) {
+    const { recoveryKey, without = [] } = options
+    const self = await readPeerId(data)
+    if (recoveryKey === undefined || restored === undefined || self === undefined)
+      throw refusal(
+        `${data} has a roster, which may be newer than the backup: leave the flag out, or use an empty directory. To undo a theft there, give --recovery-key FILE and a backup with a roster`,
+      )
+    return prepareRecoveryInPlace({
+      backup: restored,
+      data,
+      files: to!,
+      self,
+      recoveryKey,
+      without,
+    })
+  }
   const fileOf = (key: 'networkKey' | 'adminKey'): string | undefined =>
-    options[key] ?? [to[key], from[key]].find((file) => existsSync(file))
+    options[key] ?? [to?.[key], from[key]].find((file) => file !== undefined && existsSync(file))
   const networkKey = readNetworkKey(fileOf('networkKey'), cluster)
   const before = restored && stateToTakeOver(restored, old.peer)
   const sign = await (before === undefined
@@ -100,21 +108,40 @@ export async function prepareTakeOver(
       ? signingWithAdminKey(before, fileOf('adminKey'), options)
       : signingWithRecoveryKey(before, old, options.recoveryKey, options.without ?? []))
   const notes: string[] = []
-  const finish = async ({ identity }: DataDirectory): Promise<void> => {
-    const self = peerIdFromPrivateKey(identity).toString()
+  const signFor = async (self: string): ReturnType<Signing> => {
     if (self !== peerId && (before?.roster.membershipOf(self) ?? 'unlisted') !== 'unlisted')
       throw refusal(
         `${data} has the identity of another machine of the fleet: use an empty directory`,
       )
-    const { state, key, ...signed } = await sign({ old, self, now: Date.now() })
+    const signed = await sign({ old, self, now: Date.now() })
     notes.push(...signed.notes)
-    await to.writeNetworkKey(formatNetworkKey(networkKey))
-    if (key !== undefined)
-      await to.writeAdminKey(key, state.lacksLineage ? undefined : state.roster.lineage)
-    await to.write(state)
-    await upgradeFormatForRoster(data, state.roster.maps.isUsed)
+    return signed
   }
-  return { name: old.name, knowsMembers: before !== undefined, notes, finish }
+  const rehearse = async (): Promise<void> => {
+    const own = options.withIdentity === true ? peerId : data && (await readPeerId(data))
+    await signFor(own ?? peerIdOf(await generateKeyPair('Ed25519')))
+  }
+  const finish = async ({ identity }: DataDirectory): Promise<void> => {
+    const { state, key } = await signFor(peerIdOf(identity))
+    await to!.writeNetworkKey(formatNetworkKey(networkKey))
+    if (key !== undefined)
+      await to!.writeAdminKey(key, state.lacksLineage ? undefined : state.roster.lineage)
+    await to!.write(state)
+    await upgradeFormatForRoster(data!, state.roster.maps.isUsed)
+  }
+  return { name: old.name, knowsMembers: before !== undefined, notes, rehearse, finish }
+}
+
+const peerIdOf = (identity: PrivateKey): string => peerIdFromPrivateKey(identity).toString()
+
+/** Undefined if the directory has no identity yet. Opening it as a data directory would make one. */
+async function readPeerId(data: string): Promise<string | undefined> {
+  const identity = await readBackupIdentity(data)
+  try {
+    return identity && peerIdOf(privateKeyFromProtobuf(identity))
+  } catch (cause) {
+    throw new HearsayError('STORE_DAMAGED', `the identity file in ${data} is damaged`, { cause })
+  }
 }
 
 function readNetworkKey(file: string | undefined, cluster: string): NetworkKey {
@@ -153,7 +180,7 @@ async function signingWithRecoveryKey(
     const leftOut = { ...described.leftOut, members }
     const notes = [
       ...formatKeyChangePlan({ ...described, leftOut, unheard: [] }, handover.now),
-      'The data directory has a new admin.key. When the machines are back, "hearsay fleet review" lists what they knew and the backup lacks',
+      'The data directory gets a new admin.key. When the machines are back, "hearsay fleet review" lists what they knew and the backup lacks',
     ]
     const key = await generateKeyPair('Ed25519')
     return {

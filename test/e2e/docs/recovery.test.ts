@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { copyFileSync, rmSync } from 'node:fs'
+import { copyFileSync, existsSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import type { Daemon } from '../../../src/index.ts'
@@ -90,7 +90,7 @@ describe('the procedures for backups and the admin key:', () => {
         started.push(
           spawn('bash', ['--norc', '-c', `exec ${command}`], { ...shell(), stdio: 'ignore' }),
         )
-        await until('the daemon', async () => (await at('new')('id')).code === 0)
+        await until('the daemon', async () => (await at(words['DIR'] ?? 'new')('id')).code === 0)
       } else
         printed += (await promisify(execFile)('bash', ['--norc', '-ec', command], shell())).stdout
     }
@@ -168,6 +168,27 @@ describe('the procedures for backups and the admin key:', () => {
     await assertFleetIsBack()
   })
 
+  const setUp = procedure(/backup BACKUP --with-secrets/)
+  const drill = procedure(/--take-over --dry-run/)
+  const restore = procedure(/^hearsay restore BACKUP --data DIR --take-over\n/)
+  it('the recommended set-up survives its drill and its restore, and a boxed device joins', async () => {
+    const { ticket } = await fleet.admin.invite({ ...leaf('batch'), uses: 5 })
+    await type(setUp)
+    assert.match(
+      await type(drill),
+      /would replace hub[^]*Nothing was changed[^]*leaves out[^]*ticket: batch[^]*Nothing was changed/,
+    )
+    assert.equal(existsSync(fleet.path('new')), false)
+    await assert.rejects(
+      type(drill, { 'recovery.key': 'monday/admin.key' }),
+      /not the recovery key/,
+    )
+    await loseHub()
+    await type(restore)
+    await (await fleet.restart('box', { join: ticket })).stop()
+    await says('new', '--map pump get later', /^2/)
+  })
+
   for (const hasRoster of [true, false]) {
     it(`the current admin key replaces the hub, with an older backup ${hasRoster ? 'with' : 'without'} a roster`, async () => {
       await backUp()
@@ -180,7 +201,7 @@ describe('the procedures for backups and the admin key:', () => {
     })
   }
 
-  const making = procedure(/fleet recovery-key/)
+  const making = procedure(/^hearsay fleet recovery-key recovery.key$/)
   const planned = procedure(/^hearsay fleet rotate-key$/)
 
   it('a recovery key that is newer than the backup replaces the hub, and a later device is let in', async () => {
@@ -288,6 +309,28 @@ describe('the procedures for backups and the admin key:', () => {
     await assertFleetIsBack()
   })
 
+  it('a theft is undone on the hub itself, which keeps what was written since the backup', async () => {
+    await makeRecoveryKey()
+    await (await fleet.join({ name: 'hub2' }, LOOPBACK)).stop()
+    await backUp()
+    await fleet.admin.createMap({ name: 'notes' })
+    await hub.map('notes').put(bytes('k'), bytes('1'))
+    await hub.put(bytes('k'), bytes('2'))
+    await fleet.admin.dropMap('orders')
+    await fleet.admin.remove({ member: 'pump', timeoutMs: 0 })
+    await hub.stop()
+    // The hub of this test has its key file outside its data directory.
+    copyFileSync(fleet.path('fleet.key'), fleet.path('hub', 'network.key'))
+    await type(undoing, { DIR: 'hub' })
+    await says('hub', 'fleet review', /^(?=[^]*removal of pump)(?=[^]*drop of the map orders)/)
+    await says('hub', '--map notes get k', /^1/)
+    await says('hub', 'get k', /^2/)
+    await ok('hub', 'fleet review --dismiss all')
+    await pump.map('own').put(bytes('k'), bytes('3'))
+    await says('hub', '--map pump get k', /^3/)
+    await sees(pump, 'orders', 'o1', 'tea')
+  })
+
   it('a second restore brings back a map that a leaf has dropped on a plain take-over', async () => {
     await makeRecoveryKey()
     await (await fleet.join({ name: 'hub2' }, LOOPBACK)).stop()
@@ -303,7 +346,6 @@ describe('the procedures for backups and the admin key:', () => {
     await ok('new', `fleet rotate-key --yes --recovery-key ${fleet.path('recovery.key')}`)
     await until('the adoption', () => keyOf(pump) !== keyOf(hub))
     await killStarted()
-    rmSync(fleet.path('new'), { recursive: true })
     await type(undoing)
     await says('new', 'fleet review', /drop of the map orders/)
     await ok('new', 'fleet review --dismiss all')
