@@ -72,6 +72,15 @@ groups:
           summary: '{{ $labels.instance }} holds back {{ $value }} deletions'
           description: Peers say that these keys were deleted, but nothing proves it. Decide with "hearsay removals".
 
+      - alert: HearsayLostChanges
+        # A revoked machine may be admitted until the operator decides.
+        expr: hearsay_roster_lost_changes > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: 'The roster of {{ $labels.instance }} lacks {{ $value }} changes'
+          description: A restore or a change of the admin key has lost them. Decide with "hearsay fleet review".
+
       - alert: HearsayDataDirectoryCopied
         expr: increase(hearsay_dot_conflicts_total[1h]) > 0 or (hearsay_dot_conflicts_total > 0 and time() - hearsay_started_timestamp_seconds < 3600)
         labels: { severity: page }
@@ -108,6 +117,15 @@ groups:
         annotations:
           summary: '{{ $labels.name }} has been missing from the fleet for {{ $value | humanizeDuration }}'
           description: 'Check the machine. "hearsay members" on any other machine says more. If it will not return: "hearsay remove {{ $labels.name }}".'
+
+      - alert: HearsayDeviceRefused
+        # Anybody who reaches the port can cause this, so it wakes nobody.
+        expr: hearsay_roster_refused_devices > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} refuses {{ $value }} devices or tickets'
+          description: '"hearsay doctor" there says why, and how to let them in.'
 
       - alert: HearsayMetricsOld
         # For the textfile collector of node_exporter, which serves the last file forever.

@@ -43,3 +43,6 @@ export const MAP_BYTES = { least: 2 ** 16, own: 2 ** 20, usual: 2 ** 26, most: 2
 
 /** Whether a daemon of this release keeps its admin key, whatever is endorsed. */
 export const cannotAdopt = (release = ''): boolean => /^0\.[0-6]\./.test(release)
+
+/** Whether a daemon of this release adopts a successor without a report of all that it loses. */
+export const cannotReport = (release = ''): boolean => /^0\.[0-7]\./.test(release)

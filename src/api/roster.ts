@@ -185,6 +185,14 @@ export const RosterSummary = RosterView.omit({
     leaves: count.exactOptional(),
     maps: count.exactOptional(),
   }),
+  cannotReport: z
+    .array(NamedPeer)
+    .describe('After a recovery: the machines that are too old to report lost changes.')
+    .exactOptional(),
+  unheard: z
+    .array(NamedPeer)
+    .describe('After a recovery: the leaves that have not connected since.')
+    .exactOptional(),
   pending: z
     .array(RosterMember)
     .describe('Members that have not joined, or have not confirmed a removal.'),

@@ -50,7 +50,7 @@ import {
 import type { RosterFleet, RosterHost } from './host.ts'
 import { createInviter } from './inviter.ts'
 import { changeAdminKey, setRecoveryKey } from './key-changes.ts'
-import { keysViewOf, lossesViewOf, withKeyStanding } from './key-views.ts'
+import { keysViewOf, lossesViewOf, silentMachinesOf, withKeyStanding } from './key-views.ts'
 import { RosterMaintainer } from './roster-maintainer.ts'
 import { MapAdmin } from './map-admin.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
@@ -59,7 +59,7 @@ import type { OpenedRoster } from './opening.ts'
 import type { MapStatement } from './records.ts'
 import { signRemoval, resolveRemovalTarget } from './removal.ts'
 import { Refusals } from './refusals.ts'
-import { decideLostChanges, dismissedChangeViews } from './review.ts'
+import { decideLostChanges, dismissedViewOf } from './review.ts'
 import { keptOutPeers } from './standing.ts'
 import type { Admin } from './tickets.ts'
 import type { Roster } from './roster.ts'
@@ -183,12 +183,7 @@ export class FleetRoster implements RosterAdmin {
     const maps = mapsViewOf(roster)
     const seen = maps.leaves && this.#fleet.leavesSeen?.()
     for (const leaf of maps.leaves ?? []) Object.assign(leaf, seen?.get(leaf.peer))
-    const dismissedChanges = dismissedChangeViews(this.#maintainer.state!)
-    return {
-      ...this.#membersView(roster),
-      ...(dismissedChanges.length > 0 && { dismissedChanges }),
-      ...maps,
-    }
+    return { ...this.#membersView(roster), ...dismissedViewOf(this.#maintainer.state!), ...maps }
   }
 
   #membersView(roster: Roster): MembersView {
@@ -284,8 +279,10 @@ export class FleetRoster implements RosterAdmin {
 
   summary(): RosterSummary | undefined {
     const roster = this.#maintainer.state?.roster
+    if (roster === undefined) return undefined
     const others = this.network.peersWithOtherRoster()
-    return roster && summariseRoster(roster, this.#membersView(roster), others)
+    const summary = summariseRoster(roster, this.#membersView(roster), others)
+    return { ...summary, ...silentMachinesOf(roster, this.#fleet) }
   }
 
   peerWithRoster(): NamedPeer | undefined {

@@ -1,7 +1,14 @@
 /** Views of the admin key: what a change keeps, and what has gone wrong with one. */
 import type { Member } from '../api/membership.ts'
-import type { KeyChanged, KeyConflict, NamedPeer, RosterMember, RosterView } from '../api/roster.ts'
-import { cannotAdopt } from '../api/limits.ts'
+import type {
+  KeyChanged,
+  KeyConflict,
+  NamedPeer,
+  RosterMember,
+  RosterSummary,
+  RosterView,
+} from '../api/roster.ts'
+import { cannotAdopt, cannotReport } from '../api/limits.ts'
 import type { PeerId } from '../net/transport.ts'
 import { ROSTER_BYTES_MAX } from './limits.ts'
 import type { LaterKey } from './adoption.ts'
@@ -10,9 +17,10 @@ import type { RosterState } from './files.ts'
 import { idOf } from './lost-changes.ts'
 import type { Loss } from './records.ts'
 import type { Roster } from './roster.ts'
+import type { RosterFleet } from './host.ts'
 import { hashOf, labelOf } from './signed.ts'
 import type { SuccessorPlan } from './successor.ts'
-import { invitationOf } from './views.ts'
+import { invitationOf, LISTED_MAX } from './views.ts'
 
 const CONFLICTS_MAX = 10
 const NEARLY_FULL = 0.75
@@ -50,6 +58,23 @@ export function lossesViewOf(
     ...(laterKey && { laterKeyOn: nameOf(laterKey.shownBy) }),
     ...(signer !== undefined && { laterKeySigner: nameOf(signer) }),
     ...(state.lacksLineage === true && !isFirstKey() && { lacksLineage: true }),
+  }
+}
+
+/** After a recovery: the machines whose silence does not mean that nothing is lost. The next planned change ends that doubt. */
+export function silentMachinesOf(
+  roster: Roster,
+  fleet: Pick<RosterFleet, 'releases' | 'leavesSeen'> | undefined,
+): Pick<RosterSummary, 'cannotReport' | 'unheard'> {
+  if (!roster.lineage.endsWithRecovery) return {}
+  const [releases, seen] = [fleet?.releases?.(), fleet?.leavesSeen?.()]
+  if (releases === undefined || seen === undefined) return {}
+  const all = roster.memberAndLeafNodes()
+  const tooOld = all.filter(({ peer }) => cannotReport(releases.get(peer)))
+  const unheard = all.filter(({ peer }) => seen.get(peer)?.oldKey === true)
+  return {
+    ...(tooOld.length > 0 && { cannotReport: tooOld.slice(0, LISTED_MAX) }),
+    ...(unheard.length > 0 && { unheard: unheard.slice(0, LISTED_MAX) }),
   }
 }
 

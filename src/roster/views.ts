@@ -17,7 +17,7 @@ import { mapsAwaitingDecision } from './standing.ts'
 import type { OpenTicket } from './tickets.ts'
 
 /** Entries of each list in a status. */
-const LISTED_MAX = 100
+export const LISTED_MAX = 100
 /** A shorter text is never taken for the end of a peer id. */
 const ID_END_MIN = 6
 

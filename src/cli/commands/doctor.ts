@@ -6,6 +6,7 @@ import { formatKey } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import type { Finding } from '../../api/web-ui.ts'
+import { adminKeyCheck } from '../health/admin-key-check.ts'
 import { demoteConsequences } from '../health/consequences.ts'
 import type { Probes } from '../health/doctor.ts'
 import { lag } from '../health/lag-checks.ts'
@@ -131,5 +132,7 @@ function formatVerdict(findings: readonly Finding[], style: Style): string {
   const notes = new Set(findings.filter(({ level }) => level === 'note').map(({ check }) => check))
   if (notes.has(members.name)) return 'No check has failed, but members are missing.'
   if (notes.has(lag.name)) return 'Nothing needs you, but not all have caught up.'
+  if (notes.has(adminKeyCheck.name))
+    return 'No check has failed, but read the note on the admin key.'
   return style('green', 'All is well.')
 }

@@ -51,7 +51,8 @@ Reads, writes and restarts never need it. "init" uses an admin.key that is there
 already: so a new machine takes the place of a dead one that had the key.
 
 A ticket is a secret. Only the daemon that made it can redeem it, or one that
-has taken its place, so the new machine must be able to reach that one.
+has taken its place, so the new machine must be able to reach that one. A ticket
+of several uses is also redeemed by any other member that has the admin key.
 
 A member holds every map, and may change it. A leaf holds only its own map and
 those that it is granted, and talks only to members.

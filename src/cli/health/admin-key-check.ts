@@ -21,7 +21,7 @@ export const adminKeyCheck: Check = {
         `This leaf obeys another admin key than its member ${formatPeerNames(withOtherRoster)}, so no change of the roster passes between them. "hearsay doctor" on a member says what to do.`
       )
     }
-    const { laterKeyOn, laterKeySigner, recoveryKey } = roster!
+    const { laterKeyOn, laterKeySigner, recoveryKey, cannotReport } = roster!
     const recovery =
       '"hearsay fleet rotate-key --recovery-key FILE", also if you have run it before' +
       (recoveryKey === undefined
@@ -41,18 +41,22 @@ export const adminKeyCheck: Check = {
         `${laterKeyOn} obeys a later admin key, which this member cannot adopt: ${whyNotAdopted}. If this hub was restored, restore it again with the current --admin-key. Otherwise, or if that key is lost or stolen: ${recovery}.`,
       hasRivalRecoveryKey === true &&
         `The admin key has named a second recovery key, and each daemon trusts the first that it has heard of: this one ${roster!.recoveryKey}. If the admin key is stolen: "hearsay fleet rotate-key --recovery-key FILE".`,
+      cannotReport !== undefined &&
+        `Too old to report what the recovery has lost: ${formatPeerNames(cannotReport)}. A removal or revocation that only they knew is void. Check "hearsay fleet status --all", and repeat what is missing. Then "hearsay fleet rotate-key" ends this alarm.`,
       tooOld.length > 0 &&
         `Too old to adopt the new admin key: ${formatPeerNames(tooOld)}. Until an upgrade to 0.7.0, such a member obeys the old key, and hears of no removal, new machine or new map.`,
     ]
     return texts.filter(Boolean).join(' ') || undefined
   },
   note({ roster }) {
-    const { isLeaf, pending, nearlyFull, lacksLineage, refused = [] } = roster!
+    const { isLeaf, pending, nearlyFull, lacksLineage, refused = [], unheard } = roster!
     if (isLeaf === true) return undefined
     const old = pending.filter(({ oldKey }) => oldKey)
     const texts = [
       ...refused.slice(-REFUSALS_SHOWN).map(describeRefusal),
       lacksLineage === true && `${LACKS_LINEAGE}.`,
+      unheard !== undefined &&
+        `Not connected since the recovery, so it is unknown whether they know of lost changes: ${formatPeerNames(unheard)}.`,
       old.length > 0 &&
         `An old admin key is still obeyed by ${formatPeerNames(old)}. A member adopts the new one when it next connects.`,
       nearlyFull === true &&

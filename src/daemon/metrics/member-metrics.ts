@@ -13,6 +13,16 @@ export const FLEET_GAUGES = gauges([
     read: (s) => s.members?.missing ?? 0,
   },
   {
+    name: 'hearsay_roster_lost_changes',
+    help: 'Changes that the roster lacks, and that await "hearsay fleet review"; at most 100. Absent without a roster.',
+    read: ({ roster }) => roster && (roster.lostChanges?.length ?? 0),
+  },
+  {
+    name: 'hearsay_roster_refused_devices',
+    help: 'Unknown devices and tickets that this member has refused, and would refuse again; at most 16. Absent without a roster.',
+    read: ({ roster }) => roster && (roster.refused?.length ?? 0),
+  },
+  {
     name: 'hearsay_started_timestamp_seconds',
     help: 'When the daemon was started, seconds since 1970.',
     read: (s) => s.startedAt / SECOND_MS,

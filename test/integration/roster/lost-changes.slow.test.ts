@@ -9,6 +9,7 @@ import type { Daemon } from '../../../src/index.ts'
 import { RosterFiles } from '../../../src/roster/files.ts'
 import { prepareRecovery } from '../../../src/roster/recovery.ts'
 import { planRecoveryOf, takeOverByRecovery } from '../../../src/roster/take-over.ts'
+import { findStoredMaps } from '../../../src/store/map-directory.ts'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { bytes, freePort, until } from '../../harness/daemons.ts'
 import { MapFleet, sees } from '../../harness/map-fleet.ts'
@@ -67,6 +68,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await until('the news', () => rosterOf(pump).view()!.removed.length > 0)
     let next = await replaceHub('--recovery-key', recoveryKey())
     await says('new', 'doctor', /!! admin key The roster lacks the removal of stolen \(says pump\)/)
+    assert.match(await ok('new', 'metrics'), /^hearsay_roster_lost_changes 1$/m)
 
     // Neither a restart without the leaf, nor another change of the key decides it.
     await Promise.all([pump.stop(), next.stop()])
@@ -156,6 +158,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await says('site', 'doctor', /obeys a later admin key.*"hearsay fleet review" there/)
     assert.match((await type('new', 'fleet review --accept all')).err, /only --dismiss takes "all"/)
     await ok('new', 'fleet review --dismiss all')
+    await says('new', 'doctor', /Not connected since the recovery.*: pump\.(?!.*All is well)/)
     await rosterOf(next).changeKey()
     assert.match(
       await ok('new', 'fleet review --all'),
@@ -179,6 +182,25 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await says('pump', 'doctor', /On this disk, but not served.*orders/)
     await ok('new', 'fleet review --accept orders')
     await sees(next, 'orders', 'k', '1')
+  })
+
+  it('a reader that has obeyed a lost resync obeys the next one', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await fleet.admin.createMap({ name: 'orders' })
+    await fleet.admin.grant({ pattern: 'pump', map: 'orders', access: 'read' })
+    await backUp()
+    const hasObeyed = (times: number) =>
+      until(`${times} resyncs`, async () =>
+        (await findStoredMaps(fleet.path('pump'), [])).some(
+          ({ name, resyncs }) => name === 'orders' && resyncs === times,
+        ),
+      )
+    await fleet.admin.resyncMap('orders')
+    await hasObeyed(1)
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    await hasObeyed(0)
+    await rosterOf(next).resyncMap('orders')
+    await hasObeyed(1)
   })
 
   it('a take-over names a wrong key file or machine, and tells the old hub from the new one', async () => {
@@ -280,6 +302,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await fleet.restart('new', { ...atHub, join })
     await assert.rejects(fleet.restart('box', { join: ticket }), { code: 'TICKET_REFUSED' })
     await says('new', 'doctor', /device was refused although its ticket batch is open.*admin key/)
+    assert.match(await ok('new', 'metrics'), /^hearsay_roster_refused_devices 1$/m)
     giveKey('new')
     assert.match((await fleet.restart('box', { join: ticket })).maps.own()!, /^batch-/)
     assert.doesNotMatch((await type('new', 'doctor')).out, /was refused/)

@@ -43,6 +43,29 @@ tests:
         alertname: HearsayNotScraped
         exp_alerts: []
 
+  - name: a restored hub that lacks changes, and refuses a device
+    interval: 1m
+    input_series:
+      - series: hearsay_roster_lost_changes{instance="a", job="h", env="prod"}
+        values: 2x30
+      - series: hearsay_roster_refused_devices{instance="a", job="h", env="prod"}
+        values: 3x30
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: HearsayLostChanges
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, job: h, env: prod }
+            exp_annotations:
+              summary: The roster of a lacks 2 changes
+              description: A restore or a change of the admin key has lost them. Decide with "hearsay fleet review".
+      - eval_time: 20m
+        alertname: HearsayDeviceRefused
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, job: h, env: prod }
+            exp_annotations:
+              summary: a refuses 3 devices or tickets
+              description: '"hearsay doctor" there says why, and how to let them in.'
+
   - name: maps that differ, where a target has a further label
     interval: 1m
     input_series:

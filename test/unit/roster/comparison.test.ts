@@ -1,11 +1,15 @@
 /** Each field of each type of record is either found as a lost change, or has a reason why its loss needs no decision (A8). */
 import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
+import { silentMachinesOf } from '../../../src/roster/key-views.ts'
+import { certify } from '../../../src/roster/lineage.ts'
 import { changesLostTo } from '../../../src/roster/lost-changes.ts'
 import { Statement } from '../../../src/roster/records.ts'
 import type { StatementOf } from '../../../src/roster/records.ts'
 import { decideLostChanges, lostChangeViews } from '../../../src/roster/review.ts'
 import { Roster } from '../../../src/roster/roster.ts'
+import { keyToText } from '../../../src/roster/signed.ts'
+import { planSuccessor, signSuccessor } from '../../../src/roster/successor.ts'
 
 const MiB = 2 ** 20
 const ticket = '0123456789abcdef'
@@ -45,13 +49,18 @@ const aLeaf = lose(
   /the leaf pump/,
   (one) => one.maps.leaf('pump')?.name === 'pump' && one.ticketOf('pump') === ticket,
 )
-const aRemoval = lose([site], removal, /the removal of site/, (one) => !one.lists('site'))
+const aRemoval = lose(
+  [{ type: 'member', peer: 'site', name: 'site' }],
+  removal,
+  /the removal of site/,
+  (one) => !one.lists('site'),
+)
 const otherGrant = (change: Partial<StatementOf<'grant'>>): Case => {
   const lost = { ...grant, id: 'b'.repeat(43), ...change }
   return lose([orders, grant], lost, /the grant/, ({ maps }) =>
     ['pattern', 'map', 'access'].every(
       (field) =>
-        Reflect.get(maps.grantsById().get(lost.id) ?? {}, field) === Reflect.get(lost, field),
+        Reflect.get(maps.grantsById().get(lost.id!) ?? {}, field) === Reflect.get(lost, field),
     ),
   )
 }
@@ -191,5 +200,35 @@ describe('a review that stops halfway', () => {
       decideLostChanges(state, reviewer, { accept }, 0),
       /stopped at the leaf valve: the roster has another valve.*in force: accepted the leaf pump\./,
     )
+  })
+})
+
+describe('the machines that cannot compare', () => {
+  it('are named after a recovery, and not before', async () => {
+    const { roster, key } = await rosterOf([site, pump])
+    const fleet = {
+      releases: () =>
+        new Map([
+          ['pump', '0.7.0'],
+          ['site', '0.8.0'],
+        ]),
+      leavesSeen: () => new Map(),
+    }
+    assert.deepEqual(silentMachinesOf(roster, fleet), {})
+    const recovery = await generateKeyPair('Ed25519')
+    const certificate = await certify(key, keyToText(recovery.publicKey))
+    const state = { roster, adopts: false, joinedWith: [], secrets: new Map() }
+    const plan = planSuccessor(state, { peer: 'hub', name: 'hub' }, { recoveryKey: '' }, 0)
+    const endorser = { key: recovery, base: { lineage: roster.lineage, certificate } }
+    const successor = await signSuccessor(
+      roster,
+      plan,
+      endorser,
+      await generateKeyPair('Ed25519'),
+      0,
+    )
+    assert.deepEqual(silentMachinesOf(successor, fleet), {
+      cannotReport: [{ peer: 'pump', name: 'pump' }],
+    })
   })
 })
