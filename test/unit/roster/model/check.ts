@@ -3,12 +3,14 @@
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import assert from 'node:assert/strict'
+import { dismissedChangeViews } from '../../../../src/roster/review.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { useCheapKeys } from './cheap-keys.ts'
 import type { ModelDaemon } from './daemon.ts'
 import { isListed } from './facts.ts'
 import type { Fact } from './facts.ts'
 import { History } from './history.ts'
+import { LostHubSteps } from './lost-hub.ts'
 
 /** The second recovery outranks one that a wrong clock has signed, which the first could not know. */
 const RECOVERIES_MAX = 2
@@ -16,9 +18,10 @@ const RECOVERIES_MAX = 2
 const REVIEWS_MAX = 8
 
 /** Throws with the seed and its history. */
-export async function checkSeed(seed: number): Promise<void> {
+export async function checkSeed(seed: number, isBasic = false): Promise<void> {
   const random = new Seeded(seed, 'roster')
   const history = new History(random)
+  if (!isBasic) history.extension = new LostHubSteps(history, random)
   const useRealKeys = useCheapKeys(new Seeded(seed, 'keys'))
   try {
     await history.run(random.int(10, 45), random.chance(0.1))
@@ -86,6 +89,7 @@ async function healAndCheck(history: History, random: Seeded): Promise<void> {
           `${ruleOf(fact)}: the ${fact.kind} ${fact.subject} is lost in silence`,
         )
     }
+    assertRemovalsAreListed(history, hub)
     if (shown.length === 0) {
       if (hasRenewed) break
       await history.renewLostTickets(hub)
@@ -108,6 +112,24 @@ async function healAndCheck(history: History, random: Seeded): Promise<void> {
   for (const one of wanted().filter(obeysHub)) {
     assert.deepEqual(one.lostChanges(), [], `${one.name} keeps an alarm`)
     assert.equal(one.state.wasRemoved, undefined, `${one.name} takes itself for removed`)
+  }
+}
+
+/** The hub has offered the removal of each daemon that knows of its own, and of each device beyond the count of its ticket. */
+function assertRemovalsAreListed(history: History, hub: ModelDaemon): void {
+  const { roster } = hub
+  const offered = [...hub.lostChanges(), ...dismissedChangeViews(hub.state)]
+  const isUnnamed = (peer: string): boolean =>
+    isListed(roster, peer) && !offered.some((one) => one.peer === peer)
+  for (const one of history.daemons) {
+    const canReport = one.roster.label === roster.label && isListed(one.roster, hub.peer)
+    if (one.state.wasRemoved === true && canReport && !history.thieves.has(one.peer))
+      assert.ok(!isUnnamed(one.peer), `A12: only ${one.name} knows of its removal`)
+  }
+  for (const { id, name, request } of history.tickets) {
+    const { invite, usedBy = [] } = roster.tickets.get(id) ?? {}
+    if (invite !== undefined)
+      assert.ok([...usedBy].filter(isUnnamed).length <= request.uses!, `F6: ${name} is overused`)
   }
 }
 

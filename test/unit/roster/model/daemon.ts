@@ -1,8 +1,10 @@
 /** A daemon of the model: the real roster code, joined as `FleetRoster` joins it, without disk, network or timers. */
+import assert from 'node:assert/strict'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { InviteRequest, ReviewRequest } from '../../../../src/api/requests.ts'
 import type { LostChangeView } from '../../../../src/api/roster.ts'
+import { HearsayError } from '../../../../src/errors.ts'
 import { RosterExchanger, stateAfterAdoption } from '../../../../src/roster/adoption.ts'
 import type { RosterState } from '../../../../src/roster/files.ts'
 import { withReport } from '../../../../src/roster/lost-changes.ts'
@@ -16,7 +18,7 @@ import {
   signSuccessor,
   stateAfterSigning,
 } from '../../../../src/roster/successor.ts'
-import { admitPeerWithTicket, renewTicket } from '../../../../src/roster/tickets.ts'
+import { redeemTicket, renewTicket, secretToRedeem } from '../../../../src/roster/tickets.ts'
 import type { Admin } from '../../../../src/roster/tickets.ts'
 import { MemoryChannel } from '../machines.ts'
 import { newKey } from './cheap-keys.ts'
@@ -102,11 +104,19 @@ export class ModelDaemon {
   }
 
   /** Throws if the ticket is refused. */
-  async redeem(ticket: string, peer: string, now: number): Promise<void> {
+  async redeem(
+    { id: ticket, secret }: { id: string; secret: string },
+    peer: string,
+    now: number,
+  ): Promise<void> {
     const { key } = this.admin()
     assertNotSuspended(this.state, ticket)
     const host = { adminKey: () => Promise.resolve(key), createMap }
-    await admitPeerWithTicket(this.roster, host, { ticket, peer }, now)
+    const known = await secretToRedeem(this.state, this.peer, host, ticket)
+    if (known === undefined) throw new HearsayError('TICKET_REFUSED', 'the ticket is unknown')
+    assert.equal(known, secret, 'F6: the redeemer has another secret')
+    await redeemTicket(this.state, this.peer, host, { ticket, peer }, now)
+    assert.ok(this.roster.mayRedeem(this.peer, ticket), 'F6: the device refuses its redeemer')
   }
 
   /** `fleet invite --refused`. Throws if the ticket cannot be renewed. */

@@ -50,6 +50,16 @@ export const createdMap = (map: string): Fact =>
     ({ maps }) => maps.has(map) || maps.droppedMaps.has(map),
   )
 
+export function size(map: string, bytes: number): Fact {
+  const isKnownIn = ({ maps }: Roster): boolean => (maps.sizeLimitsByMap.get(map) ?? 0) >= bytes
+  return fact(
+    'map',
+    map,
+    isKnownIn,
+    (roster) => isKnownIn(roster) || roster.maps.droppedMaps.has(map),
+  )
+}
+
 const hasRecord =
   (hash: string) =>
   (roster: Roster): boolean =>

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import type { PrivateKey } from '@libp2p/interface'
 import type { InviteRequest } from '../../../../src/api/requests.ts'
-import type { NamedPeer } from '../../../../src/api/roster.ts'
+import type { LostChangeView, NamedPeer } from '../../../../src/api/roster.ts'
 import { HearsayError } from '../../../../src/errors.ts'
 import type { RosterState } from '../../../../src/roster/files.ts'
 import { certify } from '../../../../src/roster/lineage.ts'
@@ -31,6 +31,16 @@ import type { Fact } from './facts.ts'
 
 const YEAR_MS = 365 * 86_400_000
 const DAEMONS_MAX = 8
+
+/** A step, and its weight. */
+export type Step = [number, () => Promise<unknown>]
+
+interface Extension {
+  usual: Step[]
+  accidents: Step[]
+  checkWrites(): void
+  beforeAccepting(on: ModelDaemon, id: string): Promise<void>
+}
 
 interface Ticket {
   id: string
@@ -62,15 +72,19 @@ export class History {
   /** The peers that the operator, and those that the thief has removed. */
   readonly removed = { byOperator: new Set<string>(), byThief: new Set<string>() }
   /** The patterns whose grant the operator has undone. */
-  readonly #undone = new Set<string>()
+  readonly undone = new Set<string>()
+  /** The maps that anybody has dropped. */
+  readonly dropped = new Set<string>()
   recoveryFile: string | undefined
   readonly #regranted = new Set<string>()
   readonly #idleMeetings = new Set<string>()
   readonly #random: Seeded
   /** By the label of the key. */
   readonly #changes = new Map<string, Change>()
-  readonly #backups: { state: RosterState; of: NamedPeer }[] = []
+  readonly backups: { state: RosterState; of: NamedPeer }[] = []
   readonly #clockErrors = new Map<ModelDaemon, number>()
+  /** Further steps and checks. Without them, a seed that has once failed draws the same history. */
+  extension: Extension | undefined
   #time = 50 * YEAR_MS
   #names = 0
 
@@ -78,18 +92,23 @@ export class History {
     this.#random = random
   }
 
+  get isFull(): boolean {
+    return this.daemons.length >= DAEMONS_MAX
+  }
+
   /** A calm fleet has one admin machine and no accident, so it must never raise an alarm. */
   async run(steps: number, isCalm: boolean): Promise<void> {
     await this.#found()
     const recoveryKeyAt = this.#random.int(0, 8)
-    const usual: [number, () => Promise<unknown>][] = [
+    const usual: Step[] = [
       [12, () => this.#meetAny()],
-      [3, () => this.#asOperator((on) => this.#invite(on))],
+      [3, () => this.asOperator((on) => this.invite(on))],
       [3, () => this.#join()],
-      [6, () => this.#asOperator((on) => this.#withdraw(on))],
-      [3, () => this.#asOperator((on) => this.#give(on))],
-      [2, () => this.#asOperator((on) => this.changeKey(on))],
-      [1, () => this.#asOperator((on) => this.#backUp(on))],
+      [6, () => this.asOperator((on) => this.#withdraw(on))],
+      [3, () => this.asOperator((on) => this.#give(on))],
+      [2, () => this.asOperator((on) => this.changeKey(on))],
+      [1, () => this.asOperator((on) => this.backUp(on))],
+      ...(this.extension?.usual ?? []),
     ]
     const accidents: typeof usual = [
       [2, () => this.#shareKey()],
@@ -97,7 +116,8 @@ export class History {
       [1, () => this.#recoverAnywhere()],
       [2, () => this.#steal()],
       [1, () => this.#setClock()],
-      [1, () => this.#asOperator((on) => this.review(on))],
+      [1, () => this.asOperator((on) => this.review(on))],
+      ...(this.extension?.accidents ?? []),
     ]
     const [before, after] = [usual, [...usual, ...accidents]].map((all) =>
       all.flatMap(([weight, step]) => Array.from({ length: weight }, () => step)),
@@ -107,12 +127,26 @@ export class History {
       if (at === recoveryKeyAt) await this.#makeRecoveryKey()
       await this.#random.pick(isCalm || at < recoveryKeyAt ? before! : after!)()
       this.observe()
-      if (isCalm)
-        for (const one of this.daemons) assert.deepEqual(one.lostChanges(), [], 'a false alarm')
+      if (isCalm) for (const one of this.daemons) this.#assertNoFalseAlarm(one)
     }
   }
 
+  /** A removed machine may tell a member of its removal before the record arrives. That member does admit it, so the alarm is true. */
+  #assertNoFalseAlarm(on: ModelDaemon): void {
+    const isTrue = ({ kind, peer }: LostChangeView): boolean =>
+      kind === 'removal' &&
+      on.roster.lists(peer!) &&
+      this.daemons.some((one) => one.peer === peer && one.state.wasRemoved === true) &&
+      this.removed.byOperator.has(peer!)
+    assert.deepEqual(
+      on.lostChanges().filter((one) => !isTrue(one)),
+      [],
+      'a false alarm',
+    )
+  }
+
   observe(): void {
+    this.extension?.checkWrites()
     for (const fact of this.facts)
       for (const one of this.daemons)
         if (!fact.knownBy.has(one) && fact.isKnownIn(one.roster)) fact.knownBy.add(one)
@@ -154,7 +188,7 @@ export class History {
       (peer) => recoveryKey && facts.isListed(on.roster, peer),
     )
     await on.changeKey(this.now(on), recoveryKey, without)
-    this.#noteKey(on, recoveryKey === undefined ? 'a planned change' : 'a recovery')
+    this.noteKey(on, recoveryKey === undefined ? 'a planned change' : 'a recovery')
   }
 
   /** The operator accepts what he has signed himself, and dismisses the rest. */
@@ -181,6 +215,7 @@ export class History {
         const decision = isOwn(change) ? 'accept' : 'dismiss'
         this.log.push(`${on.name}: ${decision} ${change.text}`)
         const decide = () => on.review({ [decision]: [change.id] }, this.now(on))
+        if (decision === 'accept') await this.extension?.beforeAccepting(on, change.id)
         if (change.peer !== on.peer) await decide()
         else await this.#dismissOwnRemoval(on, decide)
       }
@@ -212,9 +247,9 @@ export class History {
   }
 
   /** Replaces the member that made a backup, with one of the keys that the operator has. The old one may go on running. */
-  async restore(): Promise<ModelDaemon> {
+  async restore(chosen?: History['backups'][number]): Promise<ModelDaemon> {
     const random = this.#random
-    const { state: saved, of: old } = random.pick(this.#backups)
+    const { state: saved, of: old } = chosen ?? random.pick(this.backups)
     const backup = copyOf(saved)
     const handover = { old, self: newPeerId(), now: this.now() }
     const own = [...this.#changes.values()].filter(({ by }) => !this.thieves.has(by.peer))
@@ -238,8 +273,8 @@ export class History {
     this.log.push(
       `${old.name} ${old.peer.slice(-4)} is ${isLost ? 'lost' : 'running'}, and restored as ${hub.peer.slice(-4)} on ${state.roster.label} with ${isRecovery ? 'a recovery' : how}`,
     )
-    if (isRecovery) this.#noteKey(hub, 'a recovery')
-    this.#noteRemoval(old.peer)
+    if (isRecovery) this.noteKey(hub, 'a recovery')
+    this.noteRemoval(old.peer)
     this.observe()
     return hub
   }
@@ -250,12 +285,12 @@ export class History {
     await roster.append(key, { type: 'member', peer, name: 'hub' })
     const hub = this.#add(peer, 'hub', copyOf({ roster }))
     hub.key = key
-    this.#noteKey(hub, 'the first key')
+    this.noteKey(hub, 'the first key')
     for (let count = this.#random.int(1, 3); count > 0; count--) {
-      await this.#invite(hub)
+      await this.invite(hub)
       await this.#join(this.tickets.at(-1))
     }
-    await this.#backUp(hub)
+    await this.backUp(hub)
   }
 
   #add(peer: string, name: string, state: RosterState): ModelDaemon {
@@ -274,13 +309,13 @@ export class History {
     return daemon
   }
 
-  #noteKey(by: ModelDaemon, what: string): void {
+  noteKey(by: ModelDaemon, what: string): void {
     const isRecovery = what === 'a recovery'
     this.#changes.set(by.roster.label, { key: by.key!, lineage: by.roster.lineage, by, isRecovery })
     this.log.push(`${by.name} ${by.peer.slice(-4)}: ${what}, ${by.roster.label}`)
   }
 
-  #noteRemoval(peer: string): void {
+  noteRemoval(peer: string): void {
     this.removed.byOperator.add(peer)
     this.facts.push(facts.removal(peer))
   }
@@ -293,16 +328,16 @@ export class History {
     return `${prefix}${++this.#names}`
   }
 
-  #any<T>(all: readonly T[]): T | undefined {
+  any<T>(all: readonly T[]): T | undefined {
     return all.length === 0 ? undefined : this.#random.pick(all)
   }
 
-  #ownMembers(): ModelDaemon[] {
+  ownMembers(): ModelDaemon[] {
     return this.daemons.filter((one) => !one.isLeaf && !this.isStranger(one.peer))
   }
 
-  async #asOperator(command: (on: ModelDaemon) => Promise<void>): Promise<void> {
-    const on = this.#any(this.#ownMembers().filter(({ hasKey }) => hasKey))
+  async asOperator(command: (on: ModelDaemon) => Promise<void>): Promise<void> {
+    const on = this.any(this.ownMembers().filter(({ hasKey }) => hasKey))
     if (on === undefined) return
     if (on.state.wasRemoved !== true && on.roster.membershipOf(on.peer) === 'member')
       return command(on)
@@ -316,39 +351,49 @@ export class History {
     await this.meet(a!, b)
   }
 
-  async #invite(on: ModelDaemon): Promise<void> {
-    const leaf = this.#random.chance(0.65)
+  async invite(on: ModelDaemon, leaf = this.#random.chance(0.65), uses?: number): Promise<void> {
     const name = this.#name(leaf ? 'leaf' : 'site')
-    const request = { name, leaf, ownMap: leaf, uses: this.#random.pick([1, 1, 3]), ttlMs: YEAR_MS }
+    const request = {
+      name,
+      leaf,
+      ownMap: leaf,
+      uses: uses ?? this.#random.pick([1, 1, 3]),
+      ttlMs: YEAR_MS,
+    }
     const { ticket, secret } = await issueTicket(on.state, on.admin(), request, this.now(on))
     this.tickets.push({ id: ticket, name, secret, request, isRevoked: false, strangers: new Set() })
     this.log.push(`${on.name}: invite ${name}`)
   }
 
   /** A revoked ticket is in the hands of a stranger, who tries it too. */
-  async #join(ticket = this.#any(this.tickets)): Promise<void> {
-    if (ticket === undefined || this.daemons.length >= DAEMONS_MAX) return
-    const on = this.#any(
-      this.#ownMembers().filter(
+  async #join(ticket = this.any(this.tickets)): Promise<void> {
+    if (ticket === undefined || this.isFull) return
+    const on = this.any(
+      this.ownMembers().filter(
         (one) =>
           one.hasKey &&
           one.state.secrets.has(ticket.id) &&
           one.roster.mayRedeem(one.peer, ticket.id),
       ),
     )
-    if (on === undefined) return
+    if (on !== undefined) await this.joinAt(on, ticket)
+  }
+
+  /** Undefined if the ticket is refused. */
+  async joinAt(on: ModelDaemon, ticket: Ticket): Promise<ModelDaemon | undefined> {
     const peer = newPeerId()
     try {
-      await on.redeem(ticket.id, peer, this.now(on))
+      await on.redeem(ticket, peer, this.now(on))
     } catch (error) {
-      if (error instanceof HearsayError) return
+      if (error instanceof HearsayError) return undefined
       throw error
     }
     if (ticket.isRevoked) ticket.strangers.add(peer)
-    const { name } = this.#add(peer, on.roster.nameOf(peer)!, copyOf({ roster: on.roster }))
+    const joined = this.#add(peer, on.roster.nameOf(peer)!, copyOf({ roster: on.roster }))
     this.log.push(
-      `${on.name}: ${name} ${peer.slice(-4)} joins${ticket.isRevoked ? ' with a revoked ticket' : ''}`,
+      `${on.name}: ${joined.name} ${peer.slice(-4)} joins${ticket.isRevoked ? ' with a revoked ticket' : ''}`,
     )
+    return joined
   }
 
   async #give(on: ModelDaemon): Promise<void> {
@@ -360,7 +405,7 @@ export class History {
     }
     // A grant that was undone may be given again, and then the undoing promises nothing.
     const again = this.#random.chance(0.3)
-      ? this.#any([...this.#undone].filter((one) => one !== 'thief*'))
+      ? this.any([...this.undone].filter((one) => one !== 'thief*'))
       : undefined
     const pattern = again ?? this.#name('shop')
     await on.sign(statementsToGrantAccess(on.roster, { pattern, map: 'default', access: 'read' }))
@@ -386,45 +431,44 @@ export class History {
       this.log.push(`${on.name}: revoke ${kind} ${target.member?.name ?? request.member}`)
     }
     if (kind === 'machine') {
-      const peer = this.#any(
-        roster.memberAndLeafNodes().filter((one) => one.peer !== on.peer),
-      )?.peer
+      const peer = this.any(roster.memberAndLeafNodes().filter((one) => one.peer !== on.peer))?.peer
       if (peer === undefined) return
       await revoke({ member: peer })
-      this.#noteRemoval(peer)
+      this.noteRemoval(peer)
     } else if (kind === 'ticket') {
-      const name = this.#any(redeemableTickets(roster, now))?.name
+      const name = this.any(redeemableTickets(roster, now))?.name
       if (name !== undefined) await revoke({ member: name, ticketsOnly: true })
     } else if (kind === 'grant') {
-      const grant = this.#any(roster.maps.grants())
+      const grant = this.any(roster.maps.grants())
       if (grant === undefined) return
       const { pattern } = grant
       await on.sign(statementsToGrantAccess(roster, { ...grant, undo: true }))
-      this.#undone.add(pattern)
+      this.undone.add(pattern)
       this.#forget('grant', pattern)
       if (!this.#regranted.has(pattern) && pattern !== 'thief*')
         this.facts.push(facts.ungrant(pattern, latestRecordOf(roster)))
       this.log.push(`${on.name}: undo ${pattern}`)
     } else {
-      const map = this.#any(
+      const map = this.any(
         [...roster.maps.sizeLimitsByMap.keys()].filter((one) => one.startsWith('map')),
       )
       if (map === undefined) return
       await on.sign([{ type: 'drop', map }])
+      this.dropped.add(map)
       this.#forget('map', map)
       this.facts.push(facts.drop(map))
       this.log.push(`${on.name}: drop ${map}`)
     }
   }
 
-  #backUp({ state, peer, name }: ModelDaemon): Promise<void> {
-    this.#backups.push({ state: copyOf(state), of: { peer, name } })
+  backUp({ state, peer, name }: ModelDaemon): Promise<void> {
+    this.backups.push({ state: copyOf(state), of: { peer, name } })
     this.log.push(`${name}: backup`)
     return Promise.resolve()
   }
 
   #shareKey(): Promise<void> {
-    const to = this.#any(this.#ownMembers())
+    const to = this.any(this.ownMembers())
     if (to !== undefined) this.giveKey(to)
     return Promise.resolve()
   }
@@ -449,7 +493,7 @@ export class History {
   }
 
   async #recoverAnywhere(): Promise<void> {
-    const on = this.#any(this.#ownMembers().filter(({ peer }) => this.isWanted(peer)))
+    const on = this.any(this.ownMembers().filter(({ peer }) => this.isWanted(peer)))
     if (on !== undefined) await this.changeKey(on, this.recoveryFile)
   }
 
@@ -457,7 +501,7 @@ export class History {
   async #steal(): Promise<void> {
     const thief = this.daemons.find(({ peer, hasKey }) => this.thieves.has(peer) && hasKey)
     if (thief === undefined) {
-      const victim = this.#any(this.daemons.filter(({ hasKey }) => hasKey))
+      const victim = this.any(this.daemons.filter(({ hasKey }) => hasKey))
       if (victim === undefined) return
       const [peer, name] = [newPeerId(), this.#name('thief')]
       const state = copyOf({ roster: victim.roster })
@@ -470,8 +514,8 @@ export class History {
     thief.state.wasRemoved = undefined
     const { roster } = thief
     if (roster.membershipOf(thief.peer) !== 'member') return
-    const victim = this.#any(roster.memberAndLeafNodes().filter(({ peer }) => peer !== thief.peer))
-    const map = this.#any(
+    const victim = this.any(roster.memberAndLeafNodes().filter(({ peer }) => peer !== thief.peer))
+    const map = this.any(
       [...roster.maps.sizeLimitsByMap.keys()].filter((one) => one.startsWith('map')),
     )
     const deed = this.#random.pick(['remove', 'drop', 'grant', 'change'])
@@ -483,6 +527,7 @@ export class History {
       this.removed.byThief.add(victim.peer)
     } else if (deed === 'drop' && map !== undefined) {
       await thief.sign([{ type: 'drop', map }])
+      this.dropped.add(map)
       this.#forget('map', map)
     } else if (deed === 'grant')
       await thief.sign([{ type: 'grant', pattern: 'thief*', map: 'default', access: 'read' }])

@@ -9,7 +9,11 @@ const TESTS = 3 * SCALE
 describe('withdrawals survive, and no device is stranded', () => {
   it('in histories that have once failed', async () => {
     for (const seed of [100_550, 109_729, 116_698, 310_555, 311_162, 314_094, 607_828])
-      await checkSeed(seed)
+      await checkSeed(seed, true)
+  })
+
+  it('in rare histories: only a leaf knows of its removal, and a recovery demotes a writer', async () => {
+    for (const seed of [387, 393, 459]) await checkSeed(seed)
   })
 
   for (let test = 0; test < TESTS; test++) {
