@@ -99,6 +99,7 @@ export const Refusal = z.strictObject({
   kind: z.enum(['peer', 'ticket']),
   id: text.describe('Its peer id, or the public id of its ticket.'),
   name: text.describe('The name of the ticket, if the roster has it.').exactOptional(),
+  reason: text.describe('Why this member cannot redeem it, if it is open.').exactOptional(),
 })
 export type Refusal = z.infer<typeof Refusal>
 
@@ -137,6 +138,10 @@ export const RosterView = z.strictObject({
     .array(LostChangeView)
     .describe('What the operator has yet to decide. Absent if there is nothing.')
     .exactOptional(),
+  dismissedChanges: z
+    .array(LostChangeView)
+    .describe('What the operator has dismissed, and can still accept. Absent if there is nothing.')
+    .exactOptional(),
   refused: z.array(Refusal).describe('The latest 16. Absent if there are none.').exactOptional(),
   hasRivalRecoveryKey: flag
     .describe('Present, and true, if the admin key has also named another one.')
@@ -165,6 +170,7 @@ export type RosterView = z.infer<typeof RosterView>
 
 /** What needs attention. Each list has at most a hundred entries. */
 export const RosterSummary = RosterView.omit({
+  dismissedChanges: true,
   members: true,
   leaves: true,
   grants: true,
@@ -179,6 +185,14 @@ export const RosterSummary = RosterView.omit({
     leaves: count.exactOptional(),
     maps: count.exactOptional(),
   }),
+  cannotReport: z
+    .array(NamedPeer)
+    .describe('After a recovery: the machines that are too old to report lost changes.')
+    .exactOptional(),
+  unheard: z
+    .array(NamedPeer)
+    .describe('After a recovery: the leaves that have not connected since.')
+    .exactOptional(),
   pending: z
     .array(RosterMember)
     .describe('Members that have not joined, or have not confirmed a removal.'),

@@ -31,7 +31,7 @@ import { withNewFacts } from './first-seen.ts'
 import type { FirstSeen } from './first-seen.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import type { Lineage } from './lineage.ts'
-import { unsettledChanges } from './lost-changes.ts'
+import { keptChanges } from './lost-changes.ts'
 import { formatAdminKey, hasKeyOf, parseAdminLineage, parsePrivateKey } from './private-key-file.ts'
 import { Losses, LostChange, TicketId } from './records.ts'
 import { Roster } from './roster.ts'
@@ -254,14 +254,19 @@ function holdsKeyOf(file: string, { admin }: Roster): boolean {
   }
 }
 
-/** The text of a roster file for a backup: without secrets, and without what concerns only this daemon. */
-export function formatRosterCopy({ roster, firstSeen, lostChanges }: RosterState): string {
+/** The text of a roster file for a backup: without secrets, and without what its successor does not need. */
+export function formatRosterCopy({
+  roster,
+  firstSeen,
+  lostChanges,
+  joinedWith,
+}: RosterState): string {
   return encode({
     roster,
     firstSeen,
     lostChanges,
     adopts: false,
-    joinedWith: [],
+    joinedWith,
     secrets: new Map(),
   })
 }
@@ -291,7 +296,7 @@ function encode(state: RosterState): string {
     firstSeen: state.firstSeen,
     losses: state.losses,
     keptOut: state.keptOut,
-    lostChanges: state.lostChanges && unsettledChanges(state),
+    lostChanges: state.lostChanges && keptChanges(state),
     lacksLineage: state.lacksLineage,
     secrets: Object.fromEntries(secrets),
     records: roster.recordsMissingFrom([]).map(({ signed }) => signed),

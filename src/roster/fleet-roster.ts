@@ -50,7 +50,7 @@ import {
 import type { RosterFleet, RosterHost } from './host.ts'
 import { createInviter } from './inviter.ts'
 import { changeAdminKey, setRecoveryKey } from './key-changes.ts'
-import { keysViewOf, lossesViewOf, withKeyStanding } from './key-views.ts'
+import { keysViewOf, lossesViewOf, silentMachinesOf, withKeyStanding } from './key-views.ts'
 import { RosterMaintainer } from './roster-maintainer.ts'
 import { MapAdmin } from './map-admin.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
@@ -59,7 +59,7 @@ import type { OpenedRoster } from './opening.ts'
 import type { MapStatement } from './records.ts'
 import { signRemoval, resolveRemovalTarget } from './removal.ts'
 import { Refusals } from './refusals.ts'
-import { decideLostChanges } from './review.ts'
+import { decideLostChanges, dismissedViewOf } from './review.ts'
 import { keptOutPeers } from './standing.ts'
 import type { Admin } from './tickets.ts'
 import type { Roster } from './roster.ts'
@@ -116,7 +116,8 @@ export class FleetRoster implements RosterAdmin {
       onReport: (changes, reporter) => this.#maintainer.noteReport(changes, reporter),
       onStranger: (id) => this.#refusals.note(this.#activeRoster()!, { kind: 'peer', id }),
       inviter: createInviter(this.#maintainer, {
-        onTicket: (id) => this.#refusals.note(this.#activeRoster()!, { kind: 'ticket', id }),
+        onRefused: (id, reason) =>
+          this.#refusals.note(this.#activeRoster()!, { kind: 'ticket', id, reason }),
         networkKeyFile: config.networkKey,
         runExclusiveChange: (task) => this.#runExclusiveChange(task),
         fleet: () => this.#fleet,
@@ -182,7 +183,7 @@ export class FleetRoster implements RosterAdmin {
     const maps = mapsViewOf(roster)
     const seen = maps.leaves && this.#fleet.leavesSeen?.()
     for (const leaf of maps.leaves ?? []) Object.assign(leaf, seen?.get(leaf.peer))
-    return { ...this.#membersView(roster), ...maps }
+    return { ...this.#membersView(roster), ...dismissedViewOf(this.#maintainer.state!), ...maps }
   }
 
   #membersView(roster: Roster): MembersView {
@@ -222,7 +223,10 @@ export class FleetRoster implements RosterAdmin {
       this.#held.roster !== roster ||
       this.#held.size !== roster?.size
     ) {
-      const maps = mapsToHost(roster, this.isLeaf ? this.#maintainer.self : undefined)
+      const maps = mapsToHost(
+        roster && this.#maintainer.state,
+        this.isLeaf ? this.#maintainer.self : undefined,
+      )
       this.#held = { roster, size: roster?.size, maps }
     }
     return this.#held.maps
@@ -275,8 +279,10 @@ export class FleetRoster implements RosterAdmin {
 
   summary(): RosterSummary | undefined {
     const roster = this.#maintainer.state?.roster
+    if (roster === undefined) return undefined
     const others = this.network.peersWithOtherRoster()
-    return roster && summariseRoster(roster, this.#membersView(roster), others)
+    const summary = summariseRoster(roster, this.#membersView(roster), others)
+    return { ...summary, ...silentMachinesOf(roster, this.#fleet) }
   }
 
   peerWithRoster(): NamedPeer | undefined {

@@ -1,13 +1,13 @@
 /**
  * Lost changes: what some daemon knew, and the roster in force lacks (A8 report-losses). A change is *settled* when the roster has it,
  * or has dismissed it. An unsettled one is *open* if it makes a difference now. Only open ones are reported and shown. The others are
- * kept, because a later roster may bring back what they withdraw.
+ * kept, because a later roster may bring back what they withdraw. Dismissed ones are kept too, because they can still be accepted.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import { hash } from 'node:crypto'
-import type { Grant } from '../api/roster.ts'
 import type { PeerId } from '../net/transport.ts'
 import { describeGrant } from '../text/roster.ts'
+import { compareRosters, hasGrant, lateJoinsOf } from './comparison.ts'
 import { LOST_CHANGES_MAX, TOMBSTONES_MAX } from './limits.ts'
 import type { Loss, LostChange } from './records.ts'
 import type { Roster } from './roster.ts'
@@ -34,8 +34,9 @@ export function subjectOf(loss: Loss): string {
     case 'ungrant':
       return `${loss.kind} ${loss.id}`
     case 'drop':
-    case 'map':
       return `${loss.kind} ${loss.map}`
+    case 'map':
+      return `${loss.kind} ${loss.map}${loss.isResize === true ? ` ${loss.bytesMax}` : ''}`
     case 'grant':
       return `${loss.kind} ${loss.id} ${describeGrant(loss)}`
     case 'machine':
@@ -52,12 +53,6 @@ export function idOf(change: Loss & Pick<LostChange, 'from'>): string {
   return shortIdOf(`${subjectOf(change)} ${isRepeatable ? change.from : ''}`)
 }
 
-const isSameGrant = (a: Grant, b: Grant): boolean =>
-  a.pattern === b.pattern && a.map === b.map && a.access === b.access
-
-const hasGrant = ({ maps }: Roster, grant: Grant): boolean =>
-  [...maps.grantRecords.values()].some((one) => isSameGrant(one, grant))
-
 function isInRoster(roster: Roster, loss: Loss): boolean {
   const { maps } = roster
   switch (loss.kind) {
@@ -73,13 +68,22 @@ function isInRoster(roster: Roster, loss: Loss): boolean {
     case 'drop':
       return maps.droppedMaps.has(loss.map)
     case 'machine':
-      return roster.membershipOf(loss.peer) !== 'unlisted'
-    case 'map':
-      return maps.has(loss.map) || maps.droppedMaps.has(loss.map)
+      return roster.membershipOf(loss.peer) !== 'unlisted' && !lacksOwnMap(roster, loss)
+    case 'map': {
+      const bytesLeast = loss.isResize === true ? loss.bytesMax : 0
+      const bytes = maps.sizeLimitsByMap.get(loss.map) ?? -1
+      return bytes >= bytesLeast || maps.droppedMaps.has(loss.map)
+    }
     case 'grant':
       break
   }
   return maps.undoneGrants.has(loss.id) || maps.droppedMaps.has(loss.map) || hasGrant(roster, loss)
+}
+
+function lacksOwnMap({ maps }: Roster, loss: Extract<Loss, { kind: 'machine' }>): boolean {
+  const leaf = maps.leaf(loss.peer)
+  const isDue = loss.ownMapBytes !== undefined && !maps.droppedMaps.has(loss.name)
+  return isDue && leaf?.name === loss.name && !leaf.ownMap
 }
 
 /** What a `retired` record names for a removed machine or an undone grant. */
@@ -89,31 +93,56 @@ export const retiredIdOf = (kind: 'machine' | 'grant', peerOrId: string): string
 function isRetired({ retired }: Roster, change: LostChange): boolean {
   if (retired.size === 0) return false
   if (change.kind === 'machine' && retired.has(retiredIdOf('machine', change.peer))) return true
-  if (change.kind === 'grant' && retired.has(retiredIdOf('grant', change.id))) return true
-  return retired.has(idOf(change))
+  return change.kind === 'grant' && retired.has(retiredIdOf('grant', change.id))
+}
+
+/** Whether accepting the change would sign anything. */
+export const isLacking = (roster: Roster, change: LostChange): boolean =>
+  !isInRoster(roster, change) && !isRetired(roster, change)
+
+export function isDismissed({ dismissed, retired }: Roster, change: LostChange): boolean {
+  const id = idOf(change)
+  return dismissed.has(id) || retired.has(id)
 }
 
 export const isSettled = (roster: Roster, change: LostChange): boolean =>
-  isInRoster(roster, change) || roster.dismissed.has(idOf(change)) || isRetired(roster, change)
+  !isLacking(roster, change) || isDismissed(roster, change)
 
 function makesDifference(roster: Roster, loss: Loss): boolean {
   // A full list of removals has forgotten the oldest on purpose.
   if (loss.kind === 'removal')
     return roster.lists(loss.peer) || roster.removals.size < TOMBSTONES_MAX
+  if (loss.kind === 'map' && loss.isResize === true) return roster.maps.has(loss.map)
   // A ticket without its invitation admits nobody.
   if (loss.kind === 'revocation') return roster.tickets.get(loss.ticket)?.invite !== undefined
   return loss.kind !== 'ungrant' || roster.maps.grantsById().has(loss.id)
 }
 
-/** The saved changes, and those that the roster itself shows. The open withdrawals come first, and are the last to be cut off. */
-export function unsettledChanges({ roster, lostChanges = [] }: Known): LostChange[] {
-  const byId = new Map<string, LostChange>()
-  for (const change of [...lostChanges, ...changesShownBy(roster, lostChanges)])
-    if (!isSettled(roster, change) && !byId.has(idOf(change))) byId.set(idOf(change), change)
-  const rank = (change: LostChange): number =>
-    makesDifference(roster, change) ? Number(!isWithdrawal(change)) : 2
-  return [...byId.values()].sort((a, b) => rank(a) - rank(b)).slice(0, LOST_CHANGES_MAX.kept)
+/**
+ * What the roster lacks of the saved changes, and of those that it shows itself. The open withdrawals come first, and are the last to be
+ * cut off. The dismissed changes come last.
+ */
+export function keptChanges({ roster, lostChanges = [] }: Known): LostChange[] {
+  const byId = new Map<string, { change: LostChange; rank: number }>()
+  for (const change of [...lostChanges, ...changesShownBy(roster, lostChanges)]) {
+    if (!isLacking(roster, change)) continue
+    const id = idOf(change)
+    if (byId.has(id)) continue
+    const rank = makesDifference(roster, change) ? Number(!isWithdrawal(change)) : 2
+    byId.set(id, { change, rank: isDismissed(roster, change) ? 3 : rank })
+  }
+  const ranked = [...byId.values()].sort((a, b) => a.rank - b.rank)
+  return ranked.slice(0, LOST_CHANGES_MAX.kept).map(({ change }) => change)
 }
+
+export const unsettledChanges = (known: Known): LostChange[] =>
+  keptChanges(known).filter((change) => !isDismissed(known.roster, change))
+
+/** The dismissed changes that would make a difference (A19 dismissal-silences). */
+export const dismissedChanges = (known: Known): LostChange[] =>
+  keptChanges(known).filter(
+    (change) => isDismissed(known.roster, change) && makesDifference(known.roster, change),
+  )
 
 export const openChanges = (known: Known): LostChange[] =>
   unsettledChanges(known).filter((change) => makesDifference(known.roster, change))
@@ -126,6 +155,8 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
     if (change.kind === 'revocation' && !isSettled(roster, change))
       late.push(...(roster.tickets.get(change.ticket)?.usedSinceChangeBy ?? []))
   for (const peer of late) if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer) }
+  for (const peer of roster.surplusJoins())
+    if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer), isSurplus: true }
   // A grant that was accepted again has two records, and its undoing may have named only one.
   for (const id of roster.maps.undoneGrants.keys())
     if (roster.maps.grantsById().has(id)) yield { kind: 'ungrant', id, from: ANY_ROSTER }
@@ -139,7 +170,7 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
   }
 }
 
-/** The unsettled changes of the daemon `self`, once `successor` has replaced its roster. */
+/** The kept changes of the daemon `self`, once `successor` has replaced its roster. */
 export function changesLostTo(known: Known, successor: Roster, self: PeerId): LostChange[] {
   const { roster } = known
   const source = { from: roster.label, knownBy: roster.nameOf(self) }
@@ -147,53 +178,16 @@ export function changesLostTo(known: Known, successor: Roster, self: PeerId): Lo
   const lateJoins = unsettled.flatMap((one) =>
     one.kind === 'revocation' ? lateJoinsOf(one.ticket, roster, successor) : [],
   )
-  const lost = [
-    ...lateJoins,
-    ...withdrawalsOf(roster, successor),
-    ...additionsOf(roster, successor),
-  ]
-  const all = [...unsettled, ...lost.map((loss) => ({ ...loss, ...source }))]
-  return unsettledChanges({ roster: successor, lostChanges: all })
+  const lost = [...lateJoins, ...compareRosters(roster, successor)]
+  const all = [...keptChanges(known), ...lost.map((loss) => ({ ...loss, ...source }))]
+  return keptChanges({ roster: successor, lostChanges: all })
 }
 
-/** A daemon that knows of a revocation knows every use before it, so a user that it does not list has come later. */
-function lateJoinsOf(ticket: string, roster: Roster, successor: Roster): Loss[] {
-  return [...(successor.tickets.get(ticket)?.usedBy ?? [])]
-    .filter((peer) => roster.membershipOf(peer) === 'unlisted' && successor.lists(peer))
-    .map((peer) => ({ kind: 'lateJoin', peer, name: successor.nameOf(peer)! }))
-}
-
-function* withdrawalsOf(roster: Roster, successor: Roster): Generator<Loss> {
-  for (const { peer, name } of roster.removals.values()) yield { kind: 'removal', peer, name }
-  for (const map of roster.maps.droppedMaps) yield { kind: 'drop', map }
-  for (const [ticket, state] of roster.tickets) {
-    if (!roster.isRevoked(state)) continue
-    yield* lateJoinsOf(ticket, roster, successor)
-    yield { kind: 'revocation', ticket }
-  }
-  const hasIds = successor.lineage.namesSignersSince(roster.lineage)
-  for (const [id, grant] of roster.maps.undoneGrants) {
-    if (roster.maps.grantsById().has(id)) continue
-    yield { kind: 'ungrant', id }
-    if (hasIds || grant === undefined || hasGrant(roster, grant)) continue
-    for (const [other, one] of successor.maps.grantsById())
-      if (isSameGrant(one, grant)) yield { kind: 'ungrant', id: other }
-  }
-}
-
-function* additionsOf(roster: Roster, successor: Roster): Generator<Loss> {
-  const maps = new Map(roster.maps.sizeLimitsByMap)
-  for (const { peer, name } of roster.memberAndLeafNodes()) {
-    if (successor.membershipOf(peer) !== 'unlisted') continue
-    const ownMapBytes = roster.maps.leaf(peer)?.ownMap === true ? maps.get(name) : undefined
-    if (ownMapBytes !== undefined) maps.delete(name)
-    const ticket = roster.ticketOf(peer)
-    yield { kind: 'machine', peer, name, isLeaf: roster.isOrWasLeaf(peer), ownMapBytes, ticket }
-  }
-  for (const [map, bytesMax] of maps) yield { kind: 'map', map, bytesMax }
-  // A successor of 0.7.0 does not say which grants were undone, so a missing one means nothing.
-  if (!successor.lineage.namesSignersSince(roster.lineage)) return
-  for (const [id, grant] of roster.maps.grantsById()) yield { kind: 'grant', id, ...grant }
+/** The removal of the daemon `self`, of which it has only a member's word: a removed daemon gets no records (A12 withdrawals-survive). */
+export function ownRemoval(roster: Roster, self: PeerId): LostChange[] {
+  const name = roster.nameOf(self)
+  if (name === undefined) return []
+  return [{ kind: 'removal', peer: self, name, from: roster.label, knownBy: name }]
 }
 
 /** The changes of a member after a report. Undefined if it has nothing new. A leaf has a share, so that it displaces no other report. */
@@ -203,15 +197,15 @@ export function withReport(
   reporter: PeerId,
 ): LostChange[] | undefined {
   const { roster } = known
-  const before = unsettledChanges(known)
+  const before = keptChanges(known)
   const ids = new Set(before.map(idOf))
-  let added = report.filter((change) => !ids.has(idOf(change)) && !isSettled(roster, change))
+  let added = report.filter((change) => !ids.has(idOf(change)) && isLacking(roster, change))
   const knownBy = roster.maps.leaf(reporter)?.name
   if (knownBy !== undefined) {
-    const used = before.filter((one) => one.knownBy === knownBy && makesDifference(roster, one))
+    const used = openChanges(known).filter((one) => one.knownBy === knownBy)
     const room = Math.max(0, LOST_CHANGES_MAX.reported - used.length)
     added = added.slice(0, room).map((change) => ({ ...change, knownBy }))
   }
-  const after = unsettledChanges({ roster, lostChanges: [...before, ...added] })
+  const after = keptChanges({ roster, lostChanges: [...before, ...added] })
   return after.some((change) => !ids.has(idOf(change))) ? after : undefined
 }

@@ -9,6 +9,7 @@ import type { Daemon } from '../../../src/index.ts'
 import { RosterFiles } from '../../../src/roster/files.ts'
 import { prepareRecovery } from '../../../src/roster/recovery.ts'
 import { planRecoveryOf, takeOverByRecovery } from '../../../src/roster/take-over.ts'
+import { findStoredMaps } from '../../../src/store/map-directory.ts'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { bytes, freePort, until } from '../../harness/daemons.ts'
 import { MapFleet, sees } from '../../harness/map-fleet.ts'
@@ -67,6 +68,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await until('the news', () => rosterOf(pump).view()!.removed.length > 0)
     let next = await replaceHub('--recovery-key', recoveryKey())
     await says('new', 'doctor', /!! admin key The roster lacks the removal of stolen \(says pump\)/)
+    assert.match(await ok('new', 'metrics'), /^hearsay_roster_lost_changes 1$/m)
 
     // Neither a restart without the leaf, nor another change of the key decides it.
     await Promise.all([pump.stop(), next.stop()])
@@ -77,6 +79,16 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     assert.match(await ok('new', 'fleet review --accept stolen'), /No lost change is left/)
     const stolen = await fleet.restart('stolen')
     await until('the refusal', () => rosterOf(stolen).wasRemoved)
+  })
+
+  it('a leaf that alone knows of its removal makes doctor fail on a restored hub', async () => {
+    await backUp()
+    await fleet.admin.remove({ member: 'pump' })
+    await until('the news', () => rosterOf(pump).wasRemoved)
+    await pump.stop()
+    await replaceHub()
+    await fleet.restart('pump')
+    await says('new', 'doctor', /!! admin key The roster lacks the removal of pump \(says pump\)/)
   })
 
   for (const isLeafFirst of [true, false]) {
@@ -133,7 +145,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     assert.deepEqual([grants, invited], [[], []])
   })
 
-  it('a member that joined after the backup is named, and one command lets it in with its writes', async () => {
+  it('a member that joined after the backup is named, and one command lets it in with its writes, also after a dismissal', async () => {
     await ok('hub', `fleet recovery-key ${recoveryKey()}`)
     await backUp()
     const site = await fleet.join({ name: 'site' }, await anyPort())
@@ -145,8 +157,50 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     // A recovery on the refused member would expel the new hub.
     await says('site', 'doctor', /obeys a later admin key.*"hearsay fleet review" there/)
     assert.match((await type('new', 'fleet review --accept all')).err, /only --dismiss takes "all"/)
+    await ok('new', 'fleet review --dismiss all')
+    await says('new', 'doctor', /Not connected since the recovery.*: pump\.(?!.*All is well)/)
+    await rosterOf(next).changeKey()
+    assert.match(
+      await ok('new', 'fleet review --all'),
+      /^No lost change[^]*DISMISSED[^]*member site/,
+    )
+    assert.match((await type('new', 'fleet review --accept si*')).err, /no lost change is called/)
     await ok('new', 'fleet review --accept site')
     await sees(next, 'default', 'k', '1')
+  })
+
+  it('a leaf keeps its writes while its lost write grant awaits a decision', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await fleet.admin.createMap({ name: 'orders' })
+    await fleet.admin.grant({ pattern: 'pump*', map: 'orders', access: 'read' })
+    await backUp()
+    await fleet.admin.grant({ pattern: 'pump', map: 'orders', access: 'write' })
+    const put = async () => pump.map('orders').put(bytes('k'), bytes('1'))
+    await until('the write', () => put().then(Boolean, () => false))
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    await says('new', 'fleet review', /pump may write orders/)
+    await says('pump', 'doctor', /On this disk, but not served.*orders/)
+    await ok('new', 'fleet review --accept orders')
+    await sees(next, 'orders', 'k', '1')
+  })
+
+  it('a reader that has obeyed a lost resync obeys the next one', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    await fleet.admin.createMap({ name: 'orders' })
+    await fleet.admin.grant({ pattern: 'pump', map: 'orders', access: 'read' })
+    await backUp()
+    const hasObeyed = (times: number) =>
+      until(`${times} resyncs`, async () =>
+        (await findStoredMaps(fleet.path('pump'), [])).some(
+          ({ name, resyncs }) => name === 'orders' && resyncs === times,
+        ),
+      )
+    await fleet.admin.resyncMap('orders')
+    await hasObeyed(1)
+    const next = await replaceHub('--recovery-key', recoveryKey())
+    await hasObeyed(0)
+    await rosterOf(next).resyncMap('orders')
+    await hasObeyed(1)
   })
 
   it('a take-over names a wrong key file or machine, and tells the old hub from the new one', async () => {
@@ -233,6 +287,45 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
       assert.ok(!err.includes(ticket))
     }
     assert.deepEqual(rosterOf(next).view()!.invited, [])
+  })
+
+  it('a factory ticket works at the replacement of one of two hubs, which says so while it lacks the admin key', async () => {
+    const second = await fleet.join({ name: 'second' }, await anyPort())
+    const { ticket } = await fleet.admin.invite({ ...leaf('batch'), uses: 20 })
+    await until('the ticket', () => rosterOf(second).view()!.invited.length === 1)
+    const giveKey = (to: string): void =>
+      copyFileSync(fleet.path('hub', 'admin.key'), fleet.path(to, 'admin.key'))
+    giveKey('second')
+    await Promise.all([hub.stop(), pump.stop()])
+    await rosterOf(second).remove({ member: 'hub', keepTickets: true, timeoutMs: 0 })
+    const { ticket: join } = await rosterOf(second).invite({ name: 'hub' })
+    await fleet.restart('new', { ...atHub, join })
+    await assert.rejects(fleet.restart('box', { join: ticket }), { code: 'TICKET_REFUSED' })
+    await says('new', 'doctor', /device was refused although its ticket batch is open.*admin key/)
+    assert.match(await ok('new', 'metrics'), /^hearsay_roster_refused_devices 1$/m)
+    giveKey('new')
+    assert.match((await fleet.restart('box', { join: ticket })).maps.own()!, /^batch-/)
+    assert.doesNotMatch((await type('new', 'doctor')).out, /was refused/)
+  })
+
+  it('the successor of a member starts with the used ticket in its settings, and so does the next one', async () => {
+    await ok('hub', `fleet recovery-key ${recoveryKey()}`)
+    const settings = {
+      ...(await anyPort()),
+      join: (await fleet.admin.invite({ name: 'site' })).ticket,
+    }
+    let site = await fleet.restart('new', settings)
+    await Promise.all([hub.stop(), pump.stop()])
+    for (let time = 0; time < 2; time++) {
+      await ok('new', `backup ${fleet.path('monday')}`)
+      await site.stop()
+      rmSync(fleet.path('new'), { recursive: true })
+      const keys = ['--recovery-key', recoveryKey(), '--network-key', fleet.path('fleet.key')]
+      assert.equal((await takeOver(...keys)).code, 0)
+      site = await fleet.restart('new', settings)
+      assert.equal(rosterOf(site).view()!.isAdmin, true)
+      rmSync(fleet.path('monday'), { recursive: true })
+    }
   })
 
   it('a removed hub changes nothing', async () => {
