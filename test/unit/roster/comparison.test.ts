@@ -126,6 +126,7 @@ const FIELDS: Record<string, Record<string, Case | string>> = {
       /the size 2 ?MiB of the map orders/,
       ({ maps }) => maps.sizeLimitsByMap.get('orders') === 2 * MiB,
     ),
+    wasOwn: 'without it the map only counts towards the limit of maps',
   },
   drop: {
     map: lose(
