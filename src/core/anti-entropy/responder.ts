@@ -395,6 +395,7 @@ export class Responder {
     const hidesDeletes = replica.memory.isSkippingItems && !hasToldOfDots
     const response = buildKeyStateResponse(replica, wire, {
       wasRemovedAfterPull: (dot) => asOfPull && removalTracker.wasRemoved(dot),
+      hasPulledAll: asOfPull,
       skippedDots: this.#skipped?.session === wire.session ? this.#skipped.dots : NO_DOTS,
       isReader: this.#host.isReader === true,
       withholdsLastValues: hidesDeletes || this.#host.mayLackReplacements(),

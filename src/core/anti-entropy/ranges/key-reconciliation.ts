@@ -96,6 +96,8 @@ export interface KeyStateResponseOptions {
    * Always false unless the request sets `asOfPull`.
    */
   wasRemovedAfterPull(dot: Dot): boolean
+  /** Whether the initiator has every dot of the pull. It has then removed each item that it does not list, and ignores later ones. */
+  hasPulledAll?: boolean
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skippedDots: DotsByActor
   /**
@@ -233,7 +235,8 @@ class KeyStateResponseBuilder {
       removed.push(dot)
     }
     const known = new Set(theirs.map(dotToLookupKey))
-    const items = this.#takeItemsThatFit(held.filter((item) => !known.has(dotToLookupKey(item))))
+    const unknown = held.filter((item) => !known.has(dotToLookupKey(item)))
+    const items = this.#options.hasPulledAll === true ? [] : this.#takeItemsThatFit(unknown)
     this.#appendKeyState({ key, held, items, removed, logged, hearsay })
   }
 

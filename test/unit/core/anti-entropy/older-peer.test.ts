@@ -103,3 +103,18 @@ describe('a responder that may lack the replacement of a dead dot (R5)', () => {
     assert.equal(b.live.replica.size, 1)
   })
 })
+
+describe('a responder whose initiator has pulled all its dots (O7)', () => {
+  it('lists a value that the initiator has replaced, and does not send it again', () => {
+    const request = encodeKeyStateRequest(replicaWith(SECOND), 1, ['key'], [], true)
+    const { keys, actors } = buildKeyStateResponse(replicaWith(FIRST), request, {
+      wasRemovedAfterPull: () => false,
+      hasPulledAll: true,
+      skippedDots: new Map(),
+      withholdsLastValues: false,
+      bytesMax: 1024,
+    })!
+    const { held, items } = decodeKeyState(keys[0]!, decodeActors(actors)!, hash)!
+    assert.deepEqual([held, items], [[{ actor: ACTOR, counter: 1 }], []])
+  })
+})

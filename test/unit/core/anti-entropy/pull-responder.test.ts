@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { covers, EMPTY, fromRanges } from '../../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../../src/core/dots/intervals.ts'
-import { dotToLookupKey, makeRegister } from '../../../../src/core/map/item.ts'
+import { Change } from '../../../../src/core/map/change.ts'
+import { dotToLookupKey, makeRegister, VALUE_BYTES_MAX } from '../../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../../src/core/map/item.ts'
 import { decodeKeyState } from '../../../../src/core/anti-entropy/key-state.ts'
 import { unpackSingleValueKeys } from '../../../../src/core/anti-entropy/pull/single-value-keys.ts'
@@ -10,7 +11,7 @@ import { PullResponder } from '../../../../src/core/anti-entropy/pull/pull-respo
 import { RepairRemovalTracker } from '../../../../src/core/anti-entropy/pull/repair-removal-tracker.ts'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
-import { decodeActors, decodeRanges } from '../../../../src/core/dots/codec.ts'
+import { decodeActors, decodeContext, decodeRanges } from '../../../../src/core/dots/codec.ts'
 import type { Chunk } from '../../../../src/core/wire/messages.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'
@@ -84,6 +85,43 @@ function dotsOf(chunk: Chunk, sentAlone: Set<string>): { told: string[]; carried
 }
 
 describe('core: pull responses', () => {
+  function pullOf(replica: Replica, tracker = new RepairRemovalTracker(1)): PullResponder {
+    const scope = { theirs: new Map(), buckets: undefined }
+    return new PullResponder(replica, tracker, scope, new Map(), SIZES)
+  }
+
+  function replicaOf(...items: Item[]): Replica {
+    const replica = new Replica(hash)
+    const change = new Change(replica)
+    for (const one of items) change.add(one)
+    change.apply()
+    return replica
+  }
+
+  it('carry the siblings of a key together, up to the size of the largest value (R5)', () => {
+    const itemsOfFirstState = (bytes: number): number =>
+      pullOf(replicaOf(item(OTHER, 1, 'key', bytes), item(WRITER, 1, 'key', bytes))).nextChunk()
+        .keys[0]!.items.length
+    assert.deepEqual(
+      [VALUE_BYTES_MAX / 2 - 100, VALUE_BYTES_MAX / 2].map(itemsOfFirstState),
+      [2, 1],
+    )
+  })
+
+  it('send an item that is later than the snapshot with the dots seen since (R3)', () => {
+    const [replica, tracker] = [replicaOf(item(OTHER, 1, 'key')), new RepairRemovalTracker(1)]
+    const pull = pullOf(replica, tracker)
+    const change = new Change(replica)
+    change.markSeen(WRITER, 1, 2)
+    change.add(item(WRITER, 3, 'key'))
+    change.apply()
+    tracker.recordCommit([], change.watermarks.changedActors())
+    const contexts = pull
+      .nextChunk()
+      .keyContexts.map(({ seen, witnesses }) => [decodeContext(seen), decodeContext(witnesses)])
+    assert.deepEqual(contexts, [[new Map([[WRITER, [1, 3]]]), new Map([[WRITER, [3, 3]]])]])
+  })
+
   it('list each dot that the initiator lacks exactly once, with its item if it has one', () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const random = new Seeded(seed, 'pull answers')
