@@ -97,7 +97,7 @@ export class Calls {
 
 interface SessionState extends SessionOptions {
   tracker: SessionTracker
-  cause: () => string
+  waitTarget: () => string
   /** When the daemon has last failed to catch up for one of its writes. */
   refusedAt?: number
   /** The writes that wait until the daemon has caught up with the session. */
@@ -138,8 +138,8 @@ export class MapCalls {
     const calls = this.#calls
     const { timeoutMs } = options
     const tracker = new SessionTracker(token, { timeoutMs, onRun: (run) => (calls.run = run) })
-    const cause = (): string => tracker.runsOtherThan(calls.run).sort().join()
-    const session = { ...options, tracker, cause, catchingUp: new KeyOrder<Call>() }
+    const waitTarget = (): string => tracker.runsOtherThan(calls.run).sort().join()
+    const session = { ...options, tracker, waitTarget, catchingUp: new KeyOrder<Call>() }
     return [new MapCalls(calls, this.control.inSession(tracker), this.#keyPrefix, session), tracker]
   }
 
@@ -254,10 +254,10 @@ export class MapCalls {
   /** `behindMs` replaces the time after which a request is served behind. */
   #waitOfSession(allowsBehind = false, behindMs?: number): SessionWait | undefined {
     if (this.#session === undefined) return undefined
-    const { cause, timeoutMs } = this.#session
-    if (!allowsBehind) return { cause, timeoutMs, allowsBehind }
+    const { waitTarget, timeoutMs } = this.#session
+    if (!allowsBehind) return { waitTarget, timeoutMs, allowsBehind }
     return {
-      cause,
+      waitTarget,
       timeoutMs: behindMs ?? Math.min(timeoutMs ?? Infinity, BEHIND_WAIT_MS),
       allowsBehind,
     }
@@ -308,7 +308,7 @@ export class MapCalls {
     const { order } = this.#calls
     const session = this.#session
     const keys = writes.map(({ key }) => this.#keyPrefix + decodeUtf8(key))
-    if (session === undefined || (session.catchingUp.isEmpty && session.cause() === '')) {
+    if (session === undefined || (session.catchingUp.isEmpty && session.waitTarget() === '')) {
       call.turn = order.take(keys, call)
       return undefined
     }
@@ -330,7 +330,7 @@ export class MapCalls {
       await new Promise<void>((resolve) => (turn.onFirst = resolve))
       call.hasWaited = true
     }
-    if (session.cause() === '') return
+    if (session.waitTarget() === '') return
     // The daemon has tried to catch up for as long as this write stood behind one that it then refused.
     const usedMs = Math.max(0, (session.refusedAt ?? 0) - call.startedAt)
     const timeoutMs = wait.timeoutMs && Math.max(0, wait.timeoutMs - usedMs)

@@ -60,16 +60,16 @@ export async function connect(...args: unknown[]): Promise<Client> {
   )
   const control = new ControlClient({ ...address, refusesSyncing: waitForReady, onRemoved })
   try {
-    const probe = control.forAttempt({ signal })
+    const attempt = control.forAttempt({ signal })
     await retry(
       retryTimeoutMs ?? 0,
       (error) => mayRepeat('idempotent', error),
-      () => probe.id(),
+      () => attempt.id(),
       signal,
     )
     // A map that is not held fails here, not at the first use.
-    if (address.map !== undefined) await probe.ready()
-    const answer = waitForReady ? await awaitReady(probe, readyTimeoutMs, signal) : undefined
+    if (address.map !== undefined) await attempt.ready()
+    const answer = waitForReady ? await awaitReady(attempt, readyTimeoutMs, signal) : undefined
     if (answer?.ready === false) throw notReadyError(answer)
   } catch (error) {
     signal?.throwIfAborted()

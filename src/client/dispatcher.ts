@@ -21,17 +21,17 @@ import { RequestQueue } from './request-queue.ts'
 import type { Load, Ticket } from './request-queue.ts'
 
 /** Bounds the cache of wait targets that recently timed out. */
-const HOPELESS_CAUSES_MAX = 1_024
+const TIMED_OUT_TARGETS_MAX = 1_024
 
 export interface SessionWait {
   /** The runs of other daemons that the session may have to wait for. Empty if there is none. */
-  cause: () => string
+  waitTarget: () => string
   timeoutMs: number | undefined
   /** After `timeoutMs` the daemon serves the request anyway. */
   allowsBehind: boolean
 }
 
-type Wait = Partial<Omit<SessionWait, 'cause'>>
+type Wait = Partial<Omit<SessionWait, 'waitTarget'>>
 
 export interface Request<T> {
   control: ControlClient
@@ -52,7 +52,7 @@ interface Job extends Load {
   /** `applied`: a write that only waits for peers any more. */
   state: 'blocked' | 'queued' | 'sent' | 'applied' | 'paused' | 'done'
   /** What the current attempt may wait for. Undefined in a prompt lane. */
-  cause: string | undefined
+  waitTarget: string | undefined
   /** The daemon has turned out not to be the one of the session. */
   hasMoved: boolean
   isOutOfTime: boolean
@@ -76,7 +76,7 @@ export class Dispatcher {
   /** The jobs that wait for their turn. */
   readonly #blocked = new Map<Call, Job>()
   /** The causes whose latest wait was in vain, with its end. */
-  readonly #hopeless = new Map<string, number>()
+  readonly #timedOutAt = new Map<string, number>()
   /** The first failure of the current outage of the daemon, and the latest of any. */
   #outageSince: number | undefined
   #lastOutageAt = -Infinity
@@ -96,7 +96,7 @@ export class Dispatcher {
         state: 'paused',
         bytes: request.bytes ?? 0,
         sharesWith: undefined,
-        cause: undefined,
+        waitTarget: undefined,
         hasMoved: false,
         isOutOfTime: false,
         isAlone: false,
@@ -123,8 +123,8 @@ export class Dispatcher {
     }
     this.#chooseLane(job)
     job.ticket = { job }
-    this.#queue.add(job.ticket, request.kind === 'read' ? 'reads' : 'writes', job.cause)
-    if (job.state !== 'queued' || job.cause === undefined) return
+    this.#queue.add(job.ticket, request.kind === 'read' ? 'reads' : 'writes', job.waitTarget)
+    if (job.state !== 'queued' || job.waitTarget === undefined) return
     job.timer = setTimeout(() => this.#onLongQueued(job), this.#longestQueuedMs(job)).unref()
   }
 
@@ -139,8 +139,9 @@ export class Dispatcher {
 
   #chooseLane(job: Job): void {
     const { control, session, options, shared } = job.request
-    job.cause = job.isOutOfTime ? undefined : causeOf(job)
-    const mayShare = shared && job.cause === undefined && options.wait === undefined && !job.isAlone
+    job.waitTarget = job.isOutOfTime ? undefined : waitTargetOf(job)
+    const mayShare =
+      shared && job.waitTarget === undefined && options.wait === undefined && !job.isAlone
     const isBehind = job.isOutOfTime && session?.allowsBehind === true
     job.sharesWith = mayShare && !isBehind ? control : undefined
   }
@@ -160,12 +161,13 @@ export class Dispatcher {
    * How long the daemon may wait for others. The time in the queue counts only before an answer that
    * may be behind, and for the default behind waits that were in vain. An outage of the daemon never counts.
    */
-  #restMs({ call, cause }: Job, { timeoutMs, allowsBehind }: Wait): number {
-    if (cause === undefined) return 0
+  #restMs({ call, waitTarget }: Job, { timeoutMs, allowsBehind }: Wait): number {
+    if (waitTarget === undefined) return 0
     const now = performance.now()
     const from = Math.max(call.waitsFrom, this.#lastOutageAt)
-    const isHopeless = timeoutMs === undefined && (this.#hopeless.get(cause) ?? -Infinity) >= from
-    const usedMs = call.hasWaited && (allowsBehind === true || isHopeless) ? now - from : 0
+    const hasTimedOut =
+      timeoutMs === undefined && (this.#timedOutAt.get(waitTarget) ?? -Infinity) >= from
+    const usedMs = call.hasWaited && (allowsBehind === true || hasTimedOut) ? now - from : 0
     const restMs = Math.min((timeoutMs ?? WAIT_TIMEOUT_MS) - usedMs, call.waitsEndAt - now)
     return Math.max(0, Math.floor(restMs))
   }
@@ -212,7 +214,7 @@ export class Dispatcher {
   }
 
   #askAlone(job: Job): Promise<unknown> {
-    const { call, request, cause } = job
+    const { call, request, waitTarget } = job
     const { control, session, options, kind } = request
     const timeoutMs = waitsItself(options) ? this.#restMs(job, options) : undefined
     if (kind !== 'read' && session === undefined && options.wait === undefined)
@@ -221,7 +223,7 @@ export class Dispatcher {
       // The connection of a write stays, because its answer ends the turn.
       signal: kind === 'read' ? call.signal : undefined,
       sessionTimeoutMs: session && this.#restMs(job, session),
-      allowsBehind: session?.allowsBehind === true && (cause !== undefined || job.isOutOfTime),
+      allowsBehind: session?.allowsBehind === true && (waitTarget !== undefined || job.isOutOfTime),
       onApplied:
         options.wait === undefined || call.turn === undefined
           ? undefined
@@ -260,7 +262,7 @@ export class Dispatcher {
     }
   }
 
-  #observe({ cause }: Job, outcome: Outcome): void {
+  #observe({ waitTarget }: Job, outcome: Outcome): void {
     const error = 'error' in outcome ? outcome.error : undefined
     if (isOutage(error)) {
       this.#lastOutageAt = performance.now()
@@ -268,18 +270,18 @@ export class Dispatcher {
       return
     }
     this.#outageSince = undefined
-    if (cause === undefined) return
-    if ('result' in outcome) this.#hopeless.delete(cause)
+    if (waitTarget === undefined) return
+    if ('result' in outcome) this.#timedOutAt.delete(waitTarget)
     if (!hasCode(error, 'NOT_HERE_YET', 'TOO_STALE', 'TOO_FEW_PEERS')) return
-    if (this.#hopeless.size >= HOPELESS_CAUSES_MAX) this.#hopeless.clear()
-    this.#hopeless.set(cause, performance.now())
+    if (this.#timedOutAt.size >= TIMED_OUT_TARGETS_MAX) this.#timedOutAt.clear()
+    this.#timedOutAt.set(waitTarget, performance.now())
   }
 
   /** Undefined if the error is final. Otherwise it prepares the next attempt. */
   #retryDelayMs(job: Job, error: unknown, isOvertaken: boolean): number | undefined {
-    const { call, request, state, cause } = job
+    const { call, request, state, waitTarget } = job
     if (state !== 'sent') return undefined
-    if (hasCode(error, 'NOT_HERE_YET') && request.session && !cause && !job.isOutOfTime) {
+    if (hasCode(error, 'NOT_HERE_YET') && request.session && !waitTarget && !job.isOutOfTime) {
       job.hasMoved = true
       return 0
     }
@@ -338,8 +340,8 @@ function waitsItself({ wait, after, staleMs }: ReadOptions & ConfirmOptions): bo
 }
 
 /** Requests with the same cause wait for the same daemons. Undefined if it waits for none. */
-function causeOf({ request: { session, options }, hasMoved }: Job): string | undefined {
-  const runs = session?.cause() || (hasMoved ? 'moved' : '')
+function waitTargetOf({ request: { session, options }, hasMoved }: Job): string | undefined {
+  const runs = session?.waitTarget() || (hasMoved ? 'moved' : '')
   if (runs === '' && !waitsItself(options)) return undefined
   const { wait, after, staleMs } = options
   // These characters of a version token are of its first writer (`daemon/data/token.ts`).

@@ -120,8 +120,8 @@ async function findInputNames(
         value: Symbol(),
         writable: true,
       })
-    const probed = await read(json).catch(() => undefined)
-    if (paths.every((path) => !findChange(partAt(output, path), partAt(probed, path))))
+    const outputOfInvalid = await read(json).catch(() => undefined)
+    if (paths.every((path) => !findChange(partAt(output, path), partAt(outputOfInvalid, path))))
       names.delete(name)
   }
   return names

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 
 // Together with those of leases, these requests are fewer than the 512 that a socket of the daemon takes.
-const PROMPT_REQUESTS_MAX = 32
+const NO_WAIT_REQUESTS_MAX = 32
 /** A waiting lane takes no more of these slots than it leaves free, so one alone takes half. */
 const WAITS_SHARED = 256
 /** The further slots are for the first request of a lane. */
@@ -44,15 +44,15 @@ interface Sender<Job> {
 }
 
 class Lane<Job> {
-  readonly cause: string | undefined
+  readonly waitTarget: string | undefined
   readonly inFlight = { requests: 0, calls: 0, bytes: 0 }
   /** How many requests have ended without a timeout. */
   answered = 0
   #first: Ticket<Job> | undefined
   #last: Ticket<Job> | undefined
 
-  constructor(cause?: string) {
-    this.cause = cause
+  constructor(waitTarget?: string) {
+    this.waitTarget = waitTarget
   }
 
   push(ticket: Ticket<Job>): void {
@@ -77,7 +77,7 @@ class Lane<Job> {
 
 export class RequestQueue<Job extends Load> {
   readonly #sender: Sender<Job>
-  readonly #prompt = { reads: new Lane<Job>(), writes: new Lane<Job>() }
+  readonly #noWait = { reads: new Lane<Job>(), writes: new Lane<Job>() }
   /** By cause. A lane is dropped when it has no job and no request. */
   readonly #waiting = new Map<string, Lane<Job>>()
   #waits = 0
@@ -86,9 +86,9 @@ export class RequestQueue<Job extends Load> {
     this.#sender = sender
   }
 
-  add(ticket: Ticket<Job>, kind: 'reads' | 'writes', cause?: string): void {
-    let lane = cause === undefined ? this.#prompt[kind] : this.#waiting.get(cause)
-    if (lane === undefined) this.#waiting.set(cause!, (lane = new Lane(cause)))
+  add(ticket: Ticket<Job>, kind: 'reads' | 'writes', waitTarget?: string): void {
+    let lane = waitTarget === undefined ? this.#noWait[kind] : this.#waiting.get(waitTarget)
+    if (lane === undefined) this.#waiting.set(waitTarget!, (lane = new Lane(waitTarget)))
     lane.push(ticket)
     this.#dispatch(lane)
   }
@@ -98,12 +98,13 @@ export class RequestQueue<Job extends Load> {
       if (!this.#hasRoom(lane, job)) return
       void this.#send(lane, this.#takeRequest(lane))
     }
-    if (lane.cause !== undefined && lane.inFlight.requests === 0) this.#waiting.delete(lane.cause)
+    if (lane.waitTarget !== undefined && lane.inFlight.requests === 0)
+      this.#waiting.delete(lane.waitTarget)
   }
 
-  #hasRoom({ cause, inFlight: { requests, calls, bytes } }: Lane<Job>, job: Job): boolean {
-    if (requests === 0) return cause === undefined || this.#waits < WAITS_MAX
-    const requestsMax = cause === undefined ? PROMPT_REQUESTS_MAX : WAITS_SHARED - this.#waits
+  #hasRoom({ waitTarget, inFlight: { requests, calls, bytes } }: Lane<Job>, job: Job): boolean {
+    if (requests === 0) return waitTarget === undefined || this.#waits < WAITS_MAX
+    const requestsMax = waitTarget === undefined ? NO_WAIT_REQUESTS_MAX : WAITS_SHARED - this.#waits
     if (requests >= requestsMax || calls >= CALLS_IN_FLIGHT_MAX) return false
     return job.bytes <= SHARED_BYTES_MAX || bytes + job.bytes <= BYTES_IN_FLIGHT_MAX
   }
@@ -142,21 +143,21 @@ export class RequestQueue<Job extends Load> {
       this.#sender.abandon(unsent, jobs, timeout)
     }
     this.#account(lane, jobs, -1)
-    if (lane.cause === undefined) return this.#dispatch(lane)
+    if (lane.waitTarget === undefined) return this.#dispatch(lane)
     // The lane that has had its slot goes last, so that the lanes take turns.
-    this.#waiting.delete(lane.cause)
-    this.#waiting.set(lane.cause, lane)
+    this.#waiting.delete(lane.waitTarget)
+    this.#waiting.set(lane.waitTarget, lane)
     for (const one of this.#waiting.values()) {
       if (this.#waits >= WAITS_MAX) break
       this.#dispatch(one)
     }
   }
 
-  #account({ cause, inFlight }: Lane<Job>, jobs: readonly Job[], sign: 1 | -1): void {
+  #account({ waitTarget, inFlight }: Lane<Job>, jobs: readonly Job[], sign: 1 | -1): void {
     inFlight.requests += sign
     inFlight.calls += sign * jobs.length
     for (const { bytes } of jobs) inFlight.bytes += sign * bytes
-    if (cause !== undefined) this.#waits += sign
+    if (waitTarget !== undefined) this.#waits += sign
     assert(this.#waits >= 0 && this.#waits <= WAITS_MAX, 'the waits exceed their slots')
   }
 }

@@ -53,7 +53,7 @@ export async function assembleTransport(
     guard: (name, call) => host.guard(name, call),
     heard: (peer) => links.recordPeerActivity(peer),
     published: () => {
-      links.probeLivenessAfterPublish()
+      links.pingAfterPublish()
       dialler.onWrite()
     },
     log,

@@ -17,7 +17,7 @@ export const BEHIND_RECORDS = Uint8Array.of(0x02)
 /** Before the commit marker. No entry has this key. */
 const BEFORE_ALL = Uint8Array.of(0x00)
 
-/** One step of `sweepSteps` covers about this much, so that a stop need not wait for long. */
+/** One step of `compactionSteps` covers about this much, so that a stop need not wait for long. */
 const STEP_BYTES = 16 * 1024 * 1024
 const POLL_MS = 20
 
@@ -85,7 +85,7 @@ export async function removePreviousLog(directory: string): Promise<void> {
   await unlink(path.join(directory, 'LOG.old')).catch(() => undefined)
 }
 
-export interface SweepStep {
+export interface CompactionStep {
   from: Uint8Array
   to: Uint8Array
   /** The first key of each table that begins in this range. */
@@ -93,10 +93,10 @@ export interface SweepStep {
 }
 
 /** Key ranges that together cover the store. */
-export async function sweepSteps(directory: string): Promise<SweepStep[]> {
+export async function compactionSteps(directory: string): Promise<CompactionStep[]> {
   const tables = [...(await readTables(directory)).values()]
   tables.sort((a, b) => Buffer.compare(a.firstKey, b.firstKey))
-  const steps: SweepStep[] = [{ from: BEFORE_ALL, to: BEHIND_RECORDS, firstKeys: [] }]
+  const steps: CompactionStep[] = [{ from: BEFORE_ALL, to: BEHIND_RECORDS, firstKeys: [] }]
   let bytes = 0
   for (const { firstKey, size } of tables) {
     if (bytes >= STEP_BYTES) {

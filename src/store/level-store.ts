@@ -83,7 +83,7 @@ import {
   metadataBytes,
   removeOrphanTables,
   removePreviousLog,
-  sweepSteps,
+  compactionSteps,
   tableBytes,
   topLevelBytes,
   waitForCompactions,
@@ -391,9 +391,9 @@ class LevelStore implements Store, StoreSpace {
     await waitForCompactions(this.#level, () => this.#inTurn(() => assertWritable(this.#level)))
   }
 
-  async sweep({ thorough }: { thorough: boolean }): Promise<boolean> {
+  async compact({ thorough }: { thorough: boolean }): Promise<boolean> {
     await this.flush()
-    for (const { from, to, firstKeys } of await sweepSteps(this.#directory)) {
+    for (const { from, to, firstKeys } of await compactionSteps(this.#directory)) {
       if (this.isBeingRead) return false
       if (thorough) for (const key of firstKeys) await this.#inTurn(() => this.#writeAgain(key))
       await this.#share.io(() => this.#compact(from, to))

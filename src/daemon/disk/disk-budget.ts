@@ -73,7 +73,7 @@ export class DiskBudget {
   #creditBytes = Infinity
   #largestBatchBytes = 0
   #measuring: Promise<void> | undefined
-  #sweeping: { tenant: Tenant; done: Promise<void> } | undefined
+  #compacting: { tenant: Tenant; done: Promise<void> } | undefined
   #stopPolling: (() => void) | undefined
 
   constructor(directory: string, log: Log, collectGarbage: () => void, valueFile?: ValueFile) {
@@ -220,8 +220,8 @@ export class DiskBudget {
       await tenant.space()?.settle()
       await this.measure()
     }
-    while (policy.lacksRoom(tenant, bytes) && this.#sweepIfDue(true)) {
-      await Promise.race([this.#sweeping?.done, sleep(STALL_POLL_MS)])
+    while (policy.lacksRoom(tenant, bytes) && this.#compactIfDue(true)) {
+      await Promise.race([this.#compacting?.done, sleep(STALL_POLL_MS)])
       await this.measure()
     }
     this.#creditBytes -= bytes
@@ -231,7 +231,7 @@ export class DiskBudget {
   }
 
   #mayReopen(tenant: Tenant): boolean {
-    return this.#sweeping?.tenant !== tenant && this.#policy.isReopenDue(tenant)
+    return this.#compacting?.tenant !== tenant && this.#policy.isReopenDue(tenant)
   }
 
   /** Call it only while a commit of this store waits, because then no other one can begin. */
@@ -273,45 +273,49 @@ export class DiskBudget {
 
   #giveSpaceBack(): void {
     if (this.#stopPolling === undefined) return
-    const isSweeping = this.#sweepIfDue(false)
+    const isCompacting = this.#compactIfDue(false)
     const { liveBytes, spareBytes } = this.#policy
-    this.#valueFileUpkeep?.poll(performance.now(), liveBytes, isSweeping, spareBytes < 0)
+    this.#valueFileUpkeep?.poll(performance.now(), liveBytes, isCompacting, spareBytes < 0)
   }
 
-  /** Returns whether a sweep is running. There is one at a time, because LevelDB has one background thread. */
-  #sweepIfDue(isStalled: boolean): boolean {
-    if (this.#sweeping !== undefined) return true
-    const tenant = this.#policy.chooseSweep(isStalled, this.#valueFileBytes, performance.now())
+  /** Returns whether a manual compaction is running. There is one at a time, because LevelDB has one background thread. */
+  #compactIfDue(isStalled: boolean): boolean {
+    if (this.#compacting !== undefined) return true
+    const tenant = this.#policy.chooseStoreToCompact(
+      isStalled,
+      this.#valueFileBytes,
+      performance.now(),
+    )
     if (tenant === undefined) return false
-    const done = this.#sweep(tenant).finally(() => {
-      this.#sweeping = undefined
-      // Sweeps without a pause would keep the next commit from reopening the store.
-      if (this.#stopPolling !== undefined && !this.#mayReopen(tenant)) this.#sweepIfDue(false)
+    const done = this.#compact(tenant).finally(() => {
+      this.#compacting = undefined
+      // Manual compactions without a pause would keep the next commit from reopening the store.
+      if (this.#stopPolling !== undefined && !this.#mayReopen(tenant)) this.#compactIfDue(false)
     })
-    this.#sweeping = { tenant, done }
+    this.#compacting = { tenant, done }
     return true
   }
 
-  async #sweep(tenant: Tenant): Promise<void> {
+  async #compact(tenant: Tenant): Promise<void> {
     const { user, account } = tenant
     const store = user.store()!
     const space = store.space!
     const bytesBefore = account.settledBytes
-    const undo = account.onSweepBegun()
+    const undo = account.onCompactionBegun()
     const run = async (thorough: boolean): Promise<boolean> => {
       tenant.activeUntil = Infinity
-      const isDone = await space.sweep({ thorough })
+      const isDone = await space.compact({ thorough })
       await measureStore(tenant, true)
       return isDone
     }
     try {
       if ((await run(false)) && (!account.hasHiddenGarbage || (await run(true)))) {
-        this.#policy.onSwept(tenant)
+        this.#policy.onCompacted(tenant)
         this.#log.debug({ bytesBefore, bytes: account.settledBytes }, 'a store was compacted')
       } else undo()
     } catch (err) {
       undo()
-      this.#policy.onSweepFailed(tenant, performance.now())
+      this.#policy.onCompactionFailed(tenant, performance.now())
       // Otherwise the store was closed meanwhile.
       if (this.#policy.stores.has(tenant) && user.store() === store) {
         this.#log.warn({ err }, 'a store could not be compacted, which is tried again')

@@ -4,7 +4,7 @@
  *
  * Maps stop growing while there is room to delete, to compact and to start (D1 disk-bound). Commits
  * wait while garbage is in that room (D2 stall), and stores give back what was deleted
- * (D3 space-returns). A *sweep* is a manual compaction of a whole store.
+ * (D3 space-returns). A *manual compaction* is one that the daemon starts, of a whole store.
  *
  * Rules: docs/internals/store.md#the-disk
  */
@@ -33,8 +33,8 @@ const MARGINS = {
 }
 /** With less free space, not even a small commit fits. */
 const EXHAUSTED_BYTES = 64 * KiB
-const SWEEP_RETRY_MS = 30_000
-/** A sweep that did not fit is tried again when the map has shrunk to this share. */
+const COMPACTION_RETRY_MS = 30_000
+/** A manual compaction that did not fit is tried again when the map has shrunk to this share. */
 const RETRY_SHARE = 7 / 8
 /** The metadata of all stores may take this share of the room for garbage, and at most these bytes. */
 const METADATA = { share: 1 / 8, bytesMax: 32 * MiB }
@@ -48,8 +48,8 @@ export interface StoreState {
   /** Undefined while the store is closed, or has failed. */
   space():
     Pick<StoreSpace, 'topLevelBytes' | 'isBeingRead' | 'isDamaged' | 'unflushedBytes'> | undefined
-  /** The monotonic time and the live data of the latest sweep, if that has failed. */
-  failedSweep?: { at: number; liveBytes: number } | undefined
+  /** The monotonic time and the live data of the latest manual compaction, if that has failed. */
+  failedCompaction?: { at: number; liveBytes: number } | undefined
 }
 
 export interface Measurement {
@@ -74,7 +74,7 @@ export class DiskPolicy<S extends StoreState = StoreState> {
    * plus the live data that they were allowed to add. They are swollen if overwrites that compress worse have taken them well above it.
    */
   #keptBytesMax = Infinity
-  #isSwollen = false
+  #overwritesExceedRoom = false
 
   get plan(): DiskPlan {
     return this.#plan
@@ -100,7 +100,7 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     this.#roomBytes = allowedBytes - keptBytes
     const explainedBytes = this.#keptBytesMax + this.#sum((account) => account.takeMeasuredGrowth())
     this.#keptBytesMax = Math.max(allowedBytes, Math.min(explainedBytes, keptBytes))
-    this.#isSwollen &&= this.#isFarAboveRoom(keptBytes)
+    this.#overwritesExceedRoom &&= this.#isFarAboveRoom(keptBytes)
   }
 
   /** The sizes to which a map of `mapBytes` may grow, and the size at which the disk must be measured again. */
@@ -130,7 +130,7 @@ export class DiskPolicy<S extends StoreState = StoreState> {
       exempt,
       forecast: sizeAt(room, margins.writes),
       commitBytes: Math.max(MiB, garbageBytes / 2, (this.spareBytes + garbageBytes) / 4),
-      isSwollen: this.#isSwollen && !isExhausted,
+      overwritesExceedRoom: this.#overwritesExceedRoom && !isExhausted,
     }
     return { limits, measureAtBytes: sizeAt(granted / 4, 0) }
   }
@@ -214,10 +214,10 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   }
 
   /**
-   * The store with the most garbage, of those that should be swept now.
+   * The store with the most garbage, of those that should be compacted now.
    * @param isStalled a commit waits for room
    */
-  chooseSweep(isStalled: boolean, valueFileBytes: number, now: number): S | undefined {
+  chooseStoreToCompact(isStalled: boolean, valueFileBytes: number, now: number): S | undefined {
     const { garbageBytes, memtableBytes } = this.#plan
     const isTight = isStalled || this.spareBytes < garbageBytes / 4
     const hasMuch = isStalled
@@ -226,41 +226,42 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     const isAboveTarget = this.isAboveTarget(valueFileBytes)
     let chosen: S | undefined
     for (const store of this.stores) {
-      const { account, failedSweep } = store
+      const { account, failedCompaction } = store
       const isNeeded =
         isTight &&
         (hasMuch || account.isQuiet(now)) &&
         account.garbageBytesMax > Math.max(account.settledBytes / 64, memtableBytes / 16)
-      const isDue = account.isSweepDue(now, isAboveTarget)
-      const hasShrunk = account.liveBytes < RETRY_SHARE * (failedSweep?.liveBytes ?? Infinity)
+      const isDue = account.isCompactionDue(now, isAboveTarget)
+      const hasShrunk = account.liveBytes < RETRY_SHARE * (failedCompaction?.liveBytes ?? Infinity)
       const mayFail = isStalled || (isDue && hasShrunk)
-      if (!(isDue || isNeeded) || !this.#canSweep(store, now, mayFail)) continue
+      if (!(isDue || isNeeded) || !this.#canCompact(store, now, mayFail)) continue
       if (account.garbageBytesMax > (chosen?.account.garbageBytesMax ?? 0)) chosen = store
     }
     return chosen
   }
 
-  onSwept(store: S): void {
-    store.account.onSwept()
-    store.failedSweep = undefined
-    // Only a sweep tells garbage from values that compress worse, and no value exceeds its own size.
+  onCompacted(store: S): void {
+    store.account.onCompacted()
+    store.failedCompaction = undefined
+    // Only a manual compaction tells garbage from values that compress worse, and no value exceeds its own size.
     const keptBytesMin = this.#sum(
       ({ settledBytes, garbageBytesMax, liveBytes, growthBytes }) =>
         Math.min(settledBytes - garbageBytesMax, liveBytes) - growthBytes,
     )
-    this.#isSwollen ||= this.#isFarAboveRoom(keptBytesMin)
+    this.#overwritesExceedRoom ||= this.#isFarAboveRoom(keptBytesMin)
   }
 
-  onSweepFailed(store: S, now: number): void {
-    store.failedSweep = { at: now, liveBytes: store.account.liveBytes }
+  onCompactionFailed(store: S, now: number): void {
+    store.failedCompaction = { at: now, liveBytes: store.account.liveBytes }
   }
 
   /** A compaction that runs out of space forces a reopen, so only a stalled commit or new deletes risk that. */
-  #canSweep(store: S, now: number, mayFail: boolean): boolean {
-    const { account, failedSweep } = store
+  #canCompact(store: S, now: number, mayFail: boolean): boolean {
+    const { account, failedCompaction } = store
     const space = store.space()
     if (space === undefined || space.isBeingRead || space.isDamaged) return false
-    if (failedSweep !== undefined && now < failedSweep.at + SWEEP_RETRY_MS) return false
+    if (failedCompaction !== undefined && now < failedCompaction.at + COMPACTION_RETRY_MS)
+      return false
     if (this.#hasUncompactableTables(store)) return false
     const needed = mayFail
       ? tableBytesOn(this.#volume)

@@ -19,8 +19,8 @@ const GARBAGE_BYTES_MIN = MiB
 export const GARBAGE_SHARE_MIN = 1 / 32
 /** Deletes have ended when they have paused for this long. */
 export const QUIET_MS = 10_000
-/** The share of garbage at which a store is swept, and for how long it must have been so (D3 space-returns). */
-const SWEEP = { quietShare: 1 / 5, busyShare: 1 / 2, busyMs: 60_000 }
+/** The share of garbage at which a store is compacted, and for how long it must have been so (D3 space-returns). */
+const COMPACTION = { quietShare: 1 / 5, busyShare: 1 / 2, busyMs: 60_000 }
 
 export function storedBytesOf({ puts, deletes }: RawBatch): number {
   let bytes = RECORD_OVERHEAD_BYTES * (puts.length + deletes.length)
@@ -39,20 +39,20 @@ export class StoreAccount {
   settledBytes = 0
   /** All tables and logs, also those of a compaction in progress and those that a reader keeps. */
   fileBytes = 0
-  /** LevelDB's `LOG` and `MANIFEST`. No sweep frees them, so they are not part of the usable space. */
+  /** LevelDB's `LOG` and `MANIFEST`. No manual compaction frees them, so they are not part of the usable space. */
   metadataBytes = 0
   /** What commits have added to the live data, and the policy has not yet seen on the disk. */
   growthBytes: number
   /** The part of that which was written before the latest measurement began. */
   #measuredGrowthBytes = 0
   #liveBytes: number
-  /** The most that `#liveBytes` has been since the latest sweep. */
+  /** The most that `#liveBytes` has been since the latest manual compaction. */
   #peakLiveBytes: number
-  /** What commits have made obsolete since the latest sweep began. At first that can be all that earlier runs have left. */
+  /** What commits have made obsolete since the latest manual compaction began. At first that can be all that earlier runs have left. */
   #obsoleteBytes = Infinity
   /** The part of that which is only assumed of earlier runs. */
   #assumedBytes = 0
-  /** What the latest sweep has left beside the items, such as the change log. */
+  /** What the latest manual compaction has left beside the items, such as the change log. */
   #otherBytes = 0
   /** Monotonic times: when garbage last grew notably, and since when it has been above the busy share. */
   #churn: { at: number; bytes: number }
@@ -104,7 +104,7 @@ export class StoreAccount {
     return Math.max(ofThisRun, this.garbageBytesMin)
   }
 
-  /** A sweep frees at least this much, however well the values compress. */
+  /** A manual compaction frees at least this much, however well the values compress. */
   get garbageBytesMin(): number {
     const excess = this.settledBytes - this.#liveBytes - this.#otherBytes
     return Math.max(0, Math.min(excess, this.#obsoleteBytes))
@@ -115,10 +115,10 @@ export class StoreAccount {
   }
 
   /**
-   * Whether a sweep is worth its writes on a disk with room. Call it after each measurement.
+   * Whether a manual compaction is worth its writes on a disk with room. Call it after each measurement.
    * @param isAboveTarget the directory has more than twice the live data, so that deletes must free all they can
    */
-  isSweepDue(now: number, isAboveTarget = false): boolean {
+  isCompactionDue(now: number, isAboveTarget = false): boolean {
     // Compression can hide garbage from `garbageBytesMin`, but not that the map has shrunk.
     const shrunkShare = 1 - this.#liveBytes / Math.max(1, this.#peakLiveBytes)
     const garbage = Math.max(
@@ -127,15 +127,19 @@ export class StoreAccount {
     )
     const exceeds = (share: number): boolean =>
       garbage > Math.max(share * this.settledBytes, GARBAGE_BYTES_MIN)
-    this.#wastefulSince = exceeds(SWEEP.busyShare) ? Math.min(this.#wastefulSince, now) : Infinity
+    this.#wastefulSince = exceeds(COMPACTION.busyShare)
+      ? Math.min(this.#wastefulSince, now)
+      : Infinity
     // An earlier run may have ended right after deletes.
     const hasShrunk = shrunkShare > GARBAGE_SHARE_MIN || this.#assumedBytes > 0
-    const quietShare = isAboveTarget && hasShrunk ? GARBAGE_SHARE_MIN : SWEEP.quietShare
-    return (exceeds(quietShare) && this.isQuiet(now)) || now >= this.#wastefulSince + SWEEP.busyMs
+    const quietShare = isAboveTarget && hasShrunk ? GARBAGE_SHARE_MIN : COMPACTION.quietShare
+    return (
+      (exceeds(quietShare) && this.isQuiet(now)) || now >= this.#wastefulSince + COMPACTION.busyMs
+    )
   }
 
-  /** Returns a function for a sweep that did not finish, which puts the garbage back on the account. */
-  onSweepBegun(): () => void {
+  /** Returns a function for a manual compaction that did not finish, which puts the garbage back on the account. */
+  onCompactionBegun(): () => void {
     const [obsolete, assumed, peak] = [this.#obsoleteBytes, this.#assumedBytes, this.#peakLiveBytes]
     this.#obsoleteBytes = this.#assumedBytes = 0
     this.#peakLiveBytes = this.#liveBytes
@@ -148,15 +152,15 @@ export class StoreAccount {
   }
 
   /**
-   * Whether a sweep has left much that nothing explains. While a store is read, a compaction can put
-   * a record and its deletion into one table of the lowest level, where only a thorough sweep finds them.
+   * Whether a manual compaction has left much that nothing explains. While a store is read, a compaction can put
+   * a record and its deletion into one table of the lowest level, where only a thorough compaction finds them.
    */
   get hasHiddenGarbage(): boolean {
     const hidden = this.#unexplainedBytes - this.#otherBytes
     return hidden > Math.max(this.settledBytes / 8, GARBAGE_BYTES_MIN)
   }
 
-  onSwept(): void {
+  onCompacted(): void {
     this.#otherBytes = this.#unexplainedBytes
   }
 

@@ -48,16 +48,16 @@ export class ValueFileUpkeep {
   /**
    * Call it each second.
    * @param liveBytes of all maps
-   * @param isSweeping a store is giving space back, which may be enough
+   * @param isCompacting a store is giving space back, which may be enough
    * @param isTight the stores need every free page
    */
-  poll(now: number, liveBytes: number, isSweeping: boolean, isTight: boolean): void {
+  poll(now: number, liveBytes: number, isCompacting: boolean, isTight: boolean): void {
     const hasShrunk = liveBytes < (1 - GARBAGE_SHARE_MIN) * this.#peakLiveBytes
     if (hasShrunk) this.#dueAt = now + QUIET_MS
     if (hasShrunk || liveBytes > this.#peakLiveBytes) this.#peakLiveBytes = liveBytes
     if (this.#isRunning) return
     const file = this.#file
-    if (now >= this.#dueAt && !isSweeping) {
+    if (now >= this.#dueAt && !isCompacting) {
       this.#dueAt = Infinity
       this.#isRunning = true
       void this.#reclaim().finally(() => (this.#isRunning = false))

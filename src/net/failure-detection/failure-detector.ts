@@ -12,7 +12,7 @@
 import { setPauseAwareTimeout } from '../deadlines.ts'
 
 /** Gossip goes around a broken path after twice this time at the latest. */
-const PROBE_MS = 3_000
+const SUSPECT_AFTER_MS = 3_000
 /** One ping at most doubles the round trip and adds this, so that one stall of the peer hardly counts. */
 const ROUND_TRIP_STEP_MS = 100
 /** Assumed until the first ping is answered. */
@@ -39,10 +39,10 @@ export class FailureDetector {
   #lastPingPosition = 0
   /** Monotonic times. */
   #pingedAt = -Infinity
-  #probedAt = -Infinity
+  #publishPingAt = -Infinity
   /** Counted in checks, so that a stall of this process is not blamed on the peer. */
   #unansweredMs = 0
-  #probe: { position: number; isLate: boolean; cancel: () => void } | undefined
+  #publishPing: { position: number; isLate: boolean; cancel: () => void } | undefined
 
   constructor(pingAfterMs: number, host: DetectorHost) {
     this.#pingAfterMs = pingAfterMs
@@ -80,19 +80,19 @@ export class FailureDetector {
   }
 
   /** Something was published that the peer should have got. */
-  probe(): void {
+  pingAfterPublish(): void {
     const now = performance.now()
-    if (this.#probe !== undefined || now - this.#probedAt < PROBE_MS) return
-    this.#probedAt = now
-    const probe = {
+    if (this.#publishPing !== undefined || now - this.#publishPingAt < SUSPECT_AFTER_MS) return
+    this.#publishPingAt = now
+    const ping = {
       position: this.#host.ping(),
       isLate: false,
-      cancel: setPauseAwareTimeout(PROBE_MS, () => {
-        probe.isLate = true
+      cancel: setPauseAwareTimeout(SUSPECT_AFTER_MS, () => {
+        ping.isLate = true
         this.#host.suspect(true)
       }),
     }
-    this.#probe = probe
+    this.#publishPing = ping
   }
 
   /** The acknowledged position has advanced, `delayMs` after its last byte was sent. */
@@ -103,14 +103,14 @@ export class FailureDetector {
     this.roundTripMs = Math.min(delayMs, mostMs)
     const isWaiting = position < this.#lastPingPosition
     this.unanswered = isWaiting ? { since: now, drainMs: this.#host.drainMs() } : undefined
-    const probe = this.#probe
-    if (probe === undefined || position < probe.position) return
+    const ping = this.#publishPing
+    if (ping === undefined || position < ping.position) return
     this.stop()
-    if (probe.isLate) this.#host.suspect(false)
+    if (ping.isLate) this.#host.suspect(false)
   }
 
   stop(): void {
-    this.#probe?.cancel()
-    this.#probe = undefined
+    this.#publishPing?.cancel()
+    this.#publishPing = undefined
   }
 }

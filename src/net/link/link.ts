@@ -456,8 +456,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Checks the link soon, because gossip was published that the peer should have got. */
-  probeLiveness(): void {
-    this.#acks?.detector.probe()
+  pingAfterPublish(): void {
+    this.#acks?.detector.pingAfterPublish()
   }
 
   /** Whether the peer acknowledges a ping in time. Unlike a frame in flight, that proves it alive now. */

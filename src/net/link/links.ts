@@ -153,8 +153,8 @@ export class Links {
   }
 
   /** Checks all links after gossip was published, so that it can be routed around a broken one. With a single link there is no other route. */
-  probeLivenessAfterPublish(): void {
-    if (this.#peers.size > 1) for (const [, link] of this.entries()) link.probeLiveness()
+  pingAfterPublish(): void {
+    if (this.#peers.size > 1) for (const [, link] of this.entries()) link.pingAfterPublish()
   }
 
   send(peer: PeerId, lane: Lane, bytes: Uint8Array): boolean {

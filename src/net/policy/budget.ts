@@ -36,7 +36,7 @@ export class Budget {
   }
 
   /** Whether the bucket has not been empty since a dial failed. */
-  hasDialDebt(now: number): boolean {
+  isDrainingFailedDials(now: number): boolean {
     return this.#drainedAt > now && this.#pauseEndsBy > -Infinity
   }
 

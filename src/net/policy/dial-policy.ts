@@ -178,7 +178,7 @@ export class DialPolicy {
   onRetransmitting({ peer, upAt, address = '' }: LinkSample): void {
     const watch = this.#links.get(peer)
     if (watch?.sample.upAt === upAt && watch.stall?.wasDown === false)
-      this.#paths.hurry(address, 'down')
+      this.#paths.probeSoon(address, 'down')
   }
 
   onDialStep(dial: Dial, address: string, step: DialStep, tookMs = 0): void {
@@ -199,12 +199,12 @@ export class DialPolicy {
     const now = this.#now()
     for (const path of record.paths) {
       const answer = record.answers.get(path)
-      if (answer === undefined) this.#paths.doubt(path)
-      if (answer === undefined && path !== record.cause) continue
+      if (answer === undefined) this.#paths.onDialUnanswered(path)
+      if (answer === undefined && path !== record.triggerPath) continue
       // A leaf that reaches its own member again, by the address of its ticket, ends that dial itself.
       if (answer !== 'refused' && this.#watchAt(path) !== undefined) continue
       this.#onAnswerWithoutLink(path, answer === 'refused', record.beganAt)
-      if (path === record.cause && answer === 'refused') this.#backoff.onBanned(path, now)
+      if (path === record.triggerPath && answer === 'refused') this.#backoff.onBanned(path, now)
     }
     if (this.#heardAt >= record.beganAt) return
     // A lookup that has failed counts as a packet.
@@ -228,9 +228,9 @@ export class DialPolicy {
     const now = this.#now()
     this.#updateLinks(links, now)
     if (now >= this.#missingDueAt) this.#updateMissingPeers(now)
-    if (this.#hasJustReturned) this.#tryNetwork()
+    if (this.#hasJustReturned) this.#onNetworkReturned()
     this.#watchPaths(now)
-    const nextLinkAt = Math.min(this.#checkAfterWrite(now), this.#tendStalledLinks(now))
+    const nextLinkAt = Math.min(this.#checkAfterWrite(now), this.#checkStalledLinks(now))
     const nextDialAt = this.#beginDueDials(now)
     this.#beginDueProbe(now)
     const nextProbeAt = this.#paths.nextProbeAt()
@@ -334,7 +334,7 @@ export class DialPolicy {
   }
 
   /** From another network a peer may be reachable only at another address, which a dial finds sooner than probes do. */
-  #tryNetwork(): void {
+  #onNetworkReturned(): void {
     this.#hasJustReturned = false
     for (const watch of this.#links.values()) this.#ping(watch)
     const first = this.#firstMissing
@@ -343,12 +343,12 @@ export class DialPolicy {
   }
 
   #watchPaths(now: number): void {
-    const isQuiet = this.#tuning.isMetered && now - this.#localChangeAt > METERED_PROBING_MS
+    const isProbingPaused = this.#tuning.isMetered && now - this.#localChangeAt > METERED_PROBING_MS
     const interests: PathInterest[] = []
     for (const { stall, sample, isReplacing } of this.#links.values()) {
       if (stall === undefined || isReplacing || sample.address === undefined) continue
       const { address, roundTripMs } = sample
-      const intervalMs = isQuiet ? Infinity : PROBE_INTERVAL_MS
+      const intervalMs = isProbingPaused ? Infinity : PROBE_INTERVAL_MS
       interests.push({ address, roundTripMs, intervalMs, isUrgent: true })
     }
     const first = this.#firstMissing
@@ -357,7 +357,7 @@ export class DialPolicy {
       const { at = this.#startedAt, roundTripMs } = this.#losses.get(peer) ?? {}
       const baseMs = isNeeded ? PROBE_INTERVAL_MS : UNNEEDED_PROBE_INTERVAL_MS
       const onlineMs = Math.max(baseMs, (now - at) * PROBE_INTERVAL_SHARE)
-      const intervalMs = isQuiet ? Infinity : this.#isCutOff ? PROBE_INTERVAL_MS : onlineMs
+      const intervalMs = isProbingPaused ? Infinity : this.#isCutOff ? PROBE_INTERVAL_MS : onlineMs
       const isUrgent = (one === first && one.isPreferred) || this.#isJustLost(one)
       interests.push({ address, roundTripMs, intervalMs, isUrgent })
     }
@@ -387,7 +387,7 @@ export class DialPolicy {
   }
 
   /** Returns when the next verdict about a link is due. */
-  #tendStalledLinks(now: number): number {
+  #checkStalledLinks(now: number): number {
     let nextAt = Infinity
     for (const watch of this.#links.values()) {
       const { stall, sample: link } = watch
@@ -405,7 +405,7 @@ export class DialPolicy {
       const { address = '', unansweredSince = now } = link
       // A machine that was away has acknowledged nothing, so its peers have backed off as in an outage.
       const wasAway = watch.hasLostAddress || unansweredSince < this.#returnedAt + SLEEP_MS
-      if (!stall.isProbed) this.#paths.hurry(address, wasAway ? 'down' : 'unknown')
+      if (!stall.isProbed) this.#paths.probeSoon(address, wasAway ? 'down' : 'unknown')
       stall.isProbed = true
       const path = this.#paths.stateOf(address)
       if (path === 'down' && !stall.wasDown) {
@@ -465,7 +465,7 @@ export class DialPolicy {
     const { address } = missing
     const record = this.#begin(missing.dialNow(address, !this.#backoff.has(address)))
     record.freshUntil = record.beganAt + SYN_RETRY_MS + 3 * roundTripMs
-    if (this.#paths.stateOf(address) === 'up') record.cause = address
+    if (this.#paths.stateOf(address) === 'up') record.triggerPath = address
   }
 
   #cancel(dial: Dial): void {
@@ -480,7 +480,7 @@ export class DialPolicy {
     if (now < this.#dialsDueAt) return this.#dialsDueAt
     // A daemon that starts tries many addresses at once. One that has met silence tries one at a time.
     const isSerial =
-      this.#budget.hasDialDebt(now) || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
+      this.#budget.isDrainingFailedDials(now) || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
     const most = isSerial ? 1 - this.#dials.size : Infinity
     const lastLinks = new Set(Array.from(this.#losses.values(), ({ address }) => address))
     // Further addresses of a peer may lead to another machine, so their refusals hold up no dial.

@@ -13,7 +13,7 @@ export class DialRecord {
   /** It began on news of the network. Until then it is not replaced when another of its addresses answers. */
   freshUntil = -Infinity
   /** The path whose answer to a probe has caused the dial. */
-  cause: string | undefined
+  triggerPath: string | undefined
   /** The latest step on each path that has answered. */
   readonly answers = new Map<string, Exclude<DialStep, 'silent'>>()
   handshakeBytes = 0
@@ -40,7 +40,7 @@ export class DialRecord {
   /** Answers on the old network no longer count: their sockets are dead, and they may have come from a captive portal. */
   onNetworkChanged(): void {
     this.freshUntil = -Infinity
-    this.cause = undefined
+    this.triggerPath = undefined
     this.answers.clear()
   }
 }

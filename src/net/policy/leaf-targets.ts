@@ -142,8 +142,8 @@ export class LeafTargets implements Targets {
   /** The jitter spreads the leaves of a member that has restarted. */
   #scheduleSearch(): void {
     const { now, random, uplink, tuning } = this.#deps
-    const isContent = uplink()?.isImpaired === false && !this.isCutOff
-    const pauseMs = isContent
+    const hasHealthyUplink = uplink()?.isImpaired === false && !this.isCutOff
+    const pauseMs = hasHealthyUplink
       ? tuning.moveAfterMs * (1 - random() / 2)
       : backoffMs(tuning, ++this.#searches + 1, random)
     this.#dueAt = now() + pauseMs

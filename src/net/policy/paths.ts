@@ -15,8 +15,8 @@ export const SYN_RETRY_MS = 1_000
 /** Ends before the kernel's first retry. */
 const PROBE_TIMEOUT_MS = 900
 /** While the round trip is unknown, one probe in so many waits long enough for any. */
-const PATIENT_PROBE_EVERY = 8
-const PATIENT_TIMEOUT_MS = 5_000
+const LONG_PROBE_EVERY = 8
+const LONG_PROBE_TIMEOUT_MS = 5_000
 /** A peer that shuts down closes its port within this time after its links, and an earlier answer would end the probing. */
 const SHUTDOWN_MS = 1_000
 /** One probe in so many goes to a path that is not urgent, if one is due. */
@@ -89,19 +89,19 @@ export class Paths {
   }
 
   /** Probes a path without waiting for its interval. */
-  hurry(address: string, state: PathState): void {
+  probeSoon(address: string, state: PathState): void {
     const path = this.#paths.get(address)
     if (path !== undefined) Object.assign(path, { state, probedAt: -Infinity })
   }
 
   /** The machine is on another network, so every path counts as down, and is probed at once. */
   restart(): void {
-    for (const address of this.#paths.keys()) this.hurry(address, 'down')
+    for (const address of this.#paths.keys()) this.probeSoon(address, 'down')
     this.#nextProbeAt = -Infinity
   }
 
   /** A dial has not reached the address, so an earlier answer no longer holds. Without one, the path is down. */
-  doubt(address: string): void {
+  onDialUnanswered(address: string): void {
     const path = this.#paths.get(address)
     if (path?.state === 'up') path.state = 'unknown'
     else if (path?.answeredAt === -Infinity) path.state = 'down'
@@ -167,6 +167,6 @@ export function synsWithin(ms: number): number {
 
 function timeoutOf({ roundTripMs, probes }: Path, mayWait: boolean): number {
   if (roundTripMs !== undefined) return Math.max(PROBE_TIMEOUT_MS, 2 * roundTripMs)
-  const isPatient = mayWait && probes % PATIENT_PROBE_EVERY === 0
-  return isPatient ? PATIENT_TIMEOUT_MS : PROBE_TIMEOUT_MS
+  const isLong = mayWait && probes % LONG_PROBE_EVERY === 0
+  return isLong ? LONG_PROBE_TIMEOUT_MS : PROBE_TIMEOUT_MS
 }

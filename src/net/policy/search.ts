@@ -23,10 +23,10 @@ export function selectForSearch<T extends Unreached>(
   dialling: number,
   random: () => number,
 ): T[] {
-  const strangers = unreached.filter(({ isProven }) => !isProven)
+  const unproven = unreached.filter(({ isProven }) => !isProven)
   const proven = unreached.filter(({ isProven }) => isProven)
   // Dials that time out must leave room for a hub.
-  const stranger = dialling < SEARCH_DIALS_MAX / 2 ? shuffled(strangers, random).slice(0, 1) : []
+  const oneUnproven = dialling < SEARCH_DIALS_MAX / 2 ? shuffled(unproven, random).slice(0, 1) : []
   const inTurn = proven.sort((a, b) => a.searchedAt - b.searchedAt)
-  return [...stranger, ...inTurn].slice(0, SEARCH_DIALS_MAX - dialling)
+  return [...oneUnproven, ...inTurn].slice(0, SEARCH_DIALS_MAX - dialling)
 }

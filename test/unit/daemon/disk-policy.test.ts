@@ -80,15 +80,15 @@ class Daemon {
     return this
   }
 
-  sweep(keptBytes = this.liveBytes): void {
-    this.store.account.onSweepBegun()
+  compact(keptBytes = this.liveBytes): void {
+    this.store.account.onCompactionBegun()
     this.fileBytes = keptBytes
     this.measure()
-    this.policy.onSwept(this.store)
+    this.policy.onCompacted(this.store)
   }
 
-  isSweepChosen(isStalled: boolean): boolean {
-    return this.policy.chooseSweep(isStalled, 0, this.#disk.now) !== undefined
+  isCompactionChosen(isStalled: boolean): boolean {
+    return this.policy.chooseStoreToCompact(isStalled, 0, this.#disk.now) !== undefined
   }
 }
 
@@ -164,33 +164,33 @@ describe('the policy of a disk', () => {
     assert.equal(daemon.policy.isReopenDue(daemon.store), false)
   })
 
-  it('stalls overwrites while the disk still has room for a sweep, and resumes after it', () => {
+  it('stalls overwrites while the disk still has room for a manual compaction, and resumes after it', () => {
     const disk = new Disk(64)
     const daemon = new Daemon(disk).fill()
     assert.equal(daemon.policy.lacksRoom(daemon.store, KiB), false)
     while (!daemon.policy.lacksRoom(daemon.store, KiB)) daemon.commit(100 * KiB, 0)
     assert.ok(disk.freeBytes > 13 * MiB)
-    assert.equal(daemon.isSweepChosen(true), true)
-    daemon.sweep()
+    assert.equal(daemon.isCompactionChosen(true), true)
+    daemon.compact()
     assert.deepEqual(
-      [daemon.policy.lacksRoom(daemon.store, KiB), daemon.isSweepChosen(false)],
+      [daemon.policy.lacksRoom(daemon.store, KiB), daemon.isCompactionChosen(false)],
       [false, false],
     )
   })
 
-  it('sweeps no store that is damaged or being read, and waits after a sweep that failed', () => {
+  it('compacts no store that is damaged or being read, and waits after a manual compaction that failed', () => {
     const disk = new Disk(64)
     const daemon = new Daemon(disk).fill()
     daemon.commit(5 * MiB, 0)
     for (const state of ['isDamaged', 'isBeingRead'] as const) {
       daemon.space[state] = true
-      assert.equal(daemon.isSweepChosen(true), false, state)
+      assert.equal(daemon.isCompactionChosen(true), false, state)
       daemon.space[state] = false
     }
-    daemon.policy.onSweepFailed(daemon.store, disk.now)
-    assert.equal(daemon.isSweepChosen(true), false)
+    daemon.policy.onCompactionFailed(daemon.store, disk.now)
+    assert.equal(daemon.isCompactionChosen(true), false)
     disk.now += 60_000
-    assert.equal(daemon.isSweepChosen(true), true)
+    assert.equal(daemon.isCompactionChosen(true), true)
   })
 
   it('charges overwrites once they have grown the store, but not because others have filled the disk', () => {
@@ -199,14 +199,14 @@ describe('the policy of a disk', () => {
     const bound = daemon.fileBytes
     // The values take half of their size.
     daemon.commit(0, bound)
-    daemon.sweep(bound)
+    daemon.compact(bound)
     disk.foreignBytes = 10 * MiB
-    daemon.sweep(bound)
-    assert.equal(daemon.limits.isSwollen, false)
-    daemon.sweep(bound + 5 * MiB)
-    assert.equal(daemon.limits.isSwollen, true)
-    daemon.sweep(bound / 2)
-    assert.equal(daemon.limits.isSwollen, false)
+    daemon.compact(bound)
+    assert.equal(daemon.limits.overwritesExceedRoom, false)
+    daemon.compact(bound + 5 * MiB)
+    assert.equal(daemon.limits.overwritesExceedRoom, true)
+    daemon.compact(bound / 2)
+    assert.equal(daemon.limits.overwritesExceedRoom, false)
   })
 
   it('does not take a write that was admitted before others filled the disk for worse compression', () => {
@@ -216,13 +216,13 @@ describe('the policy of a disk', () => {
     disk.foreignBytes = 40 * MiB
     daemon.measure()
     daemon.commit(4 * MiB)
-    daemon.sweep()
-    assert.equal(daemon.limits.isSwollen, false)
+    daemon.compact()
+    assert.equal(daemon.limits.overwritesExceedRoom, false)
   })
 
-  it('does not take what a sweep has left beside the items for worse compression', () => {
+  it('does not take what a manual compaction has left beside the items for worse compression', () => {
     const daemon = new Daemon(new Disk(64)).fill()
-    daemon.sweep(daemon.liveBytes + 4 * MiB)
-    assert.equal(daemon.limits.isSwollen, false)
+    daemon.compact(daemon.liveBytes + 4 * MiB)
+    assert.equal(daemon.limits.overwritesExceedRoom, false)
   })
 })

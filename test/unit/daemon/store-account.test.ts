@@ -1,4 +1,4 @@
-/** When a store is swept on a disk with room. */
+/** When a store is compacted on a disk with room. */
 import assert from 'node:assert/strict'
 import { StoreAccount } from '../../../src/daemon/disk/store-account.ts'
 
@@ -10,39 +10,39 @@ function accountOf(liveBytes: number, settledBytes: number): StoreAccount {
 }
 
 describe('the account of a store', () => {
-  it('never sweeps one that has only grown, by commits with much overhead too', () => {
+  it('never compacts one that has only grown, by commits with much overhead too', () => {
     const account = accountOf(0, 0)
     for (let mib = 1; mib <= 100; mib++) {
       account.onCommitted(3 * MiB, mib * MiB, mib * SECOND)
       account.settledBytes = 1.05 * mib * MiB
-      assert.equal(account.isSweepDue(mib * SECOND), false)
+      assert.equal(account.isCompactionDue(mib * SECOND), false)
     }
-    assert.equal(account.isSweepDue(1_000 * SECOND), false)
+    assert.equal(account.isCompactionDue(1_000 * SECOND), false)
   })
 
   for (const [what, ratio] of Object.entries({ random: 1, compressible: 1 / 8 })) {
-    it(`sweeps once when deletes of ${what} values have ended`, () => {
+    it(`compacts once when deletes of ${what} values have ended`, () => {
       const account = accountOf(100 * MiB, ratio * 100 * MiB)
       account.onCommitted(0, 60 * MiB, 100 * SECOND)
       assert.deepEqual(
-        [account.isSweepDue(101 * SECOND), account.isSweepDue(120 * SECOND)],
+        [account.isCompactionDue(101 * SECOND), account.isCompactionDue(120 * SECOND)],
         [false, true],
       )
-      account.onSweepBegun()
+      account.onCompactionBegun()
       account.settledBytes = ratio * 60 * MiB
       assert.equal(account.hasHiddenGarbage, false)
-      account.onSwept()
-      assert.equal(account.isSweepDue(1_000 * SECOND), false)
+      account.onCompacted()
+      assert.equal(account.isCompactionDue(1_000 * SECOND), false)
     })
   }
 
-  it('sweeps for a tenth of garbage only above the target, and after deletes', () => {
+  it('compacts for a tenth of garbage only above the target, and after deletes', () => {
     const dueAfter = (liveBytes: number, isAboveTarget: boolean): boolean => {
       const account = accountOf(100 * MiB, 100 * MiB)
-      account.onSweepBegun()
+      account.onCompactionBegun()
       account.onCommitted(liveBytes - 90 * MiB, liveBytes, 0)
       account.settledBytes = liveBytes + 10 * MiB
-      return account.isSweepDue(20 * SECOND, isAboveTarget)
+      return account.isCompactionDue(20 * SECOND, isAboveTarget)
     }
     assert.deepEqual(
       [dueAfter(90 * MiB, true), dueAfter(90 * MiB, false), dueAfter(100 * MiB, true)],
@@ -50,20 +50,20 @@ describe('the account of a store', () => {
     )
   })
 
-  it('finds the garbage of an earlier run, and keeps it after a sweep that did not finish', () => {
+  it('finds the garbage of an earlier run, and keeps it after a manual compaction that did not finish', () => {
     const account = accountOf(10 * MiB, 100 * MiB)
-    assert.equal(account.isSweepDue(20 * SECOND), true)
-    account.onSweepBegun()()
+    assert.equal(account.isCompactionDue(20 * SECOND), true)
+    account.onCompactionBegun()()
     assert.equal(account.garbageBytesMin, 90 * MiB)
-    account.onSweepBegun()
+    account.onCompactionBegun()
     assert.equal(account.hasHiddenGarbage, true)
   })
 
-  it('sweeps a busy store only when half of it has been garbage for a minute', () => {
+  it('compacts a busy store only when half of it has been garbage for a minute', () => {
     const account = accountOf(100 * MiB, 150 * MiB)
     const dueAt = (second: number): boolean => {
       account.onCommitted(10 * MiB, 100 * MiB, second * SECOND)
-      return account.isSweepDue(second * SECOND)
+      return account.isCompactionDue(second * SECOND)
     }
     assert.deepEqual([0, 100].map(dueAt), [false, false])
     account.settledBytes = 250 * MiB

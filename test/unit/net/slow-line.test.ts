@@ -204,13 +204,13 @@ describe('a peer link on a simulated network', () => {
     assert.ok(packets >= 3 && packets <= 10, `${packets} packets`)
   })
 
-  it('is marked as suspect a few seconds after an unanswered probe, until the response arrives', async () => {
+  it('is marked as suspect a few seconds after an unanswered ping, until the response arrives', async () => {
     const { line, near, when } = await linked(64 * KBIT)
-    near.probeLiveness()
+    near.pingAfterPublish()
     await time.pass(4_000)
     assert.deepEqual(when('near', 'suspect'), [])
     line.throttle(64 * KBIT, 4_000)
-    near.probeLiveness()
+    near.pingAfterPublish()
     await time.pass(4_000)
     assert.deepEqual([when('near', 'suspect').length, when('near', 'trusted').length], [1, 0])
     await time.pass(5_000)

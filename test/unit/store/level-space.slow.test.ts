@@ -37,36 +37,36 @@ describe('the space of a store', () => {
 
   const tables = (): string[] => readdirSync(directory).filter((name) => name.endsWith('.ldb'))
 
-  it('shrinks by a sweep, which leaves the tables alone that have nothing to free', async () => {
+  it('shrinks by a manual compaction, which leaves the tables alone that have nothing to free', async () => {
     const store = await open()
     await put(store, keys(0, 640))
     await store.commit({ puts: [], deletes: keys(0, 160) }, { sync: true })
-    assert.equal(await store.space!.sweep({ thorough: false }), true)
+    assert.equal(await store.space!.compact({ thorough: false }), true)
     assert.ok((await store.sizeBytes()) < 31 * MiB)
     await store.space!.settle()
-    await store.space!.sweep({ thorough: false })
+    await store.space!.compact({ thorough: false })
     const before = tables()
-    await store.space!.sweep({ thorough: false })
+    await store.space!.compact({ thorough: false })
     assert.ok(before.filter((name) => !tables().includes(name)).length <= 1)
     assert.equal(await countRecords(store), 480)
   })
 
-  it('needs a thorough sweep for what was compacted while a reader kept it', async () => {
+  it('needs a thorough compaction for what was compacted while a reader kept it', async () => {
     const store = await open()
     await put(store, keys(0, 128))
     // The second one takes the tables to level 2, below which no flush goes.
-    for (let count = 0; count < 2; count++) await store.space!.sweep({ thorough: false })
+    for (let count = 0; count < 2; count++) await store.space!.compact({ thorough: false })
     const reader = store.load((what) => assert.fail(what))[Symbol.asyncIterator]()
     await reader.next()
     await store.commit({ puts: [], deletes: keys(0, 112) }, { sync: true })
-    assert.equal(await store.space!.sweep({ thorough: false }), false)
-    // LevelDB's own compactions do not wait for readers. This sweep stands in for them.
+    assert.equal(await store.space!.compact({ thorough: false }), false)
+    // LevelDB's own compactions do not wait for readers. This manual compaction stands in for them.
     Object.defineProperty(store, 'isBeingRead', { value: false })
-    await store.space!.sweep({ thorough: false })
+    await store.space!.compact({ thorough: false })
     await reader.return?.()
-    await store.space!.sweep({ thorough: false })
+    await store.space!.compact({ thorough: false })
     assert.ok((await store.space!.settledBytes()) > 4 * MiB)
-    await store.space!.sweep({ thorough: true })
+    await store.space!.compact({ thorough: true })
     assert.ok((await store.space!.settledBytes()) < 1.1 * MiB)
     await store.close()
     assert.equal(await countRecords(await open()), 16)

@@ -271,10 +271,10 @@ describe('a replica with values on disk', () => {
     assert.ok(replica.bytes - replica.memory.overcountBytes < 1.05 * MiB)
   })
 
-  it('can only be deleted while overwrites have swollen the store', () => {
+  it('can only be deleted while overwrites exceed the room on the disk', () => {
     write(put('a'), put('b'))
     const { bytes } = replica
-    replica.memory.setDiskLimits({ ...both(bytes), forecast: bytes, isSwollen: true })
+    replica.memory.setDiskLimits({ ...both(bytes), forecast: bytes, overwritesExceedRoom: true })
     assert.equal(write({ op: 'delete', key: 'b' }), 'done')
     assert.equal(write(put('a', 100)), 'STORE_FAILED')
   })
