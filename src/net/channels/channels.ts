@@ -53,7 +53,7 @@ export class Channels implements ChannelHost {
       started: (map) => this.#onMapStarted(map),
       wrote: () => options.wrote?.(),
       closed: (map) => this.#onMapClosed(map),
-      // A copy needs a second way to get here.
+      // With one member link no duplicate can arrive, so the cache is skipped.
       isCopy: (id) => this.#memberLinks > 1 && this.#seen.put(toBinaryString(id), undefined),
       mayWrite: (author, map) => options.mayWrite(author, map),
       guard: (name, call) => callCatchingErrors(log, name, call),

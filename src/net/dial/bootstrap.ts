@@ -16,9 +16,9 @@ import type { Resolve } from '../connect/lookup.ts'
 import type { BackoffTuning } from '../policy/targets.ts'
 import type { PeerId } from '../transport.ts'
 
-/** Addresses of one name that are used. */
+/** At most this many addresses of one DNS name are used. */
 const ADDRESSES_MAX = 1024
-/** Longest pause while a new fleet waits for its addresses. */
+/** While a new fleet is forming, its names are resolved at least this often. */
 const URGENT_MS = 2_000
 
 export interface Endpoint {
@@ -28,7 +28,7 @@ export interface Endpoint {
   address: string
   /** Whether the address leads to this process. */
   isOwn: boolean
-  /** Who answered the last dial; or why nobody did. Both are absent before the first one. */
+  /** The peer that answered the last dial, or in `failure` why none did. Both are absent before the first dial. */
   peer?: PeerId
   failure?: Failure
 }
@@ -45,12 +45,14 @@ export interface BootstrapHost {
 interface Source {
   configured: string
   isName: boolean
-  /** Absent until a name was resolved once, with any result. A failure leaves those of before. */
+  /**
+   * The addresses are undefined until the first lookup of a name has ended. A failed lookup keeps the previous ones.
+   */
   addresses: string[] | undefined
   /** Why the last lookup failed. */
   failure?: Failure | undefined
   lookups: number
-  /** Absent during a lookup. */
+  /** The timer of the next lookup. It is undefined while a lookup runs. */
   timer?: NodeJS.Timeout | undefined
 }
 
@@ -86,7 +88,10 @@ export class Bootstrap {
     return this.#sources.flatMap(({ addresses = [] }) => addresses)
   }
 
-  /** What a configured address stands for. Undefined for any other, and for a name before its first lookup has ended. */
+  /**
+   * Returns the addresses that a configured address resolves to. The result is undefined if it is not configured, or if
+   * its first lookup has not ended.
+   */
   addressesOf(configured: string): string[] | undefined {
     return this.#sources.find((source) => source.configured === configured)?.addresses
   }
@@ -107,12 +112,15 @@ export class Bootstrap {
     return addresses === undefined ? [name] : known
   }
 
-  /** Names at which no daemon answers. One dead address among others is no failure: names list pods that are starting. */
+  /**
+   * Returns a failure for each DNS name at which no daemon answers. One dead address among others does not count,
+   * because names also list pods that are starting.
+   */
   dnsNameFailures(): Failure[] {
     return this.#sources.flatMap((source) => {
       const failures = this.#endpointsOf(source).flatMap((one) => (one.isOwn ? [] : [one.failure]))
       if (!source.isName || failures.includes(undefined)) return []
-      // A refusal says more than silence.
+      // Any other failure is reported in preference to "unreachable", because it tells the operator more.
       const failure = failures.find((one) => one?.kind !== 'unreachable') ?? failures.at(-1)
       return failure === undefined ? [] : [{ ...failure, address: source.configured }]
     })

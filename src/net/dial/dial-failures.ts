@@ -39,7 +39,10 @@ export class DialFailures {
     this.#isKnown = isKnown
   }
 
-  /** No address of this peer led to a link. If an operator tried it by hand only, nothing is missing. */
+  /**
+   * Records that no address of a peer led to a link. The failure is not listed if the peer is neither configured nor in
+   * the address book, as after a manual dial.
+   */
   recordFailure(addresses: readonly string[], error: unknown): void {
     const [address] = addresses
     if (address === undefined) return
@@ -116,7 +119,10 @@ export class DialFailures {
       if (one === peer) this.#peerByAddress.delete(address)
   }
 
-  /** Right after a link has ended, this says whether one of the two sides ended it on purpose. */
+  /**
+   * Whether a failure is recorded for the peer. Right after its link has ended, this means that one side ended it on
+   * purpose.
+   */
   hasFailure(peer: PeerId): boolean {
     return this.#failures.has(peer)
   }

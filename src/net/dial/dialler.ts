@@ -18,7 +18,7 @@ export const REAL_ENVIRONMENT: Environment = {
   random: () => Math.random(),
 }
 
-/** Why a stalled link ends. */
+/** The reason with which a stalled link is closed when it is replaced. */
 export const REPLACED = 'it stayed silent, and a new connection replaces it'
 
 export interface WatchedLink {
@@ -35,19 +35,19 @@ export interface DialControl {
   progress: DialProgress
   /** Whether the link with this peer is stalled, so that the connection of the dial should take its place. */
   isReplaceable(peer: PeerId): boolean
-  /** The dial is no longer wanted. That is no failure. */
+  /** This signal aborts when the dial is no longer wanted, which does not count as a failure. */
   cancelled: AbortSignal
 }
 
 export interface DiallerHost {
   /** Dials until a link is up. */
   dial(addresses: string[], control: DialControl): Promise<PeerId>
-  /** Those that are up. */
+  /** Returns the links that are up. */
   links(): WatchedLink[]
   /** The machine may be on another network now. */
   networkChanged?(): void
   names: Pick<KnownNames, 'resolve' | 'onLinked'>
-  /** Takes the place of real probes. */
+  /** Tests pass this to replace the real TCP probes. */
   prober?: Pick<Prober, 'probe' | 'remember'>
 }
 
@@ -74,7 +74,7 @@ export class Dialler {
     this.#step()
   }
 
-  /** The host ends the dials that are in progress. */
+  /** Stops the timer and the probes. The host must end the dials that are in progress. */
   stop(): void {
     this.#state = 'stopped'
     clearTimeout(this.#timer)
@@ -105,7 +105,7 @@ export class Dialler {
   }
 
   #step(): void {
-    // An action may end a link, which changes the targets.
+    // An action may end a link, which calls this method again. That step is deferred until the current one has ended.
     if (this.#state === 'stepping') this.#state = 'step-again'
     if (this.#state !== 'waiting') return
     clearTimeout(this.#timer)

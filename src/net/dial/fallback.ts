@@ -8,7 +8,7 @@ import { shuffled } from '../policy/neighbourhood.ts'
 import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
 
-/** Addresses of members in one round of a daemon without a link. A roster may have thousands. */
+/** A daemon without a link tries this many addresses of members in one round, because a roster may have thousands. */
 const MEMBER_ADDRESSES_MAX = 4
 
 export interface FallbackHost {
@@ -19,12 +19,15 @@ export interface FallbackHost {
   addresses(): string[]
   /** Whether the dial loop uses the entry of this peer in the book. */
   isDialled(peer: PeerId): boolean
-  /** Whether the member list reaches it, or knows that it has left. */
+  /** Whether the member list shows the peer as reachable, or as having left. */
   isAccountedFor(peer: PeerId): boolean
   isOwn(address: string): boolean
 }
 
-/** An address of a ticket names no peer: the roster decides about whoever answers there. */
+/**
+ * Returns the addresses for one round. Those from tickets have no peer id, so the roster decides whether to admit the
+ * peer that answers.
+ */
 export function fallbackAddresses(host: FallbackHost, isAlone: boolean): string[] {
   const { self, roster, book } = host
   const entries = [...book.entries()].filter(

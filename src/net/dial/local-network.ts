@@ -8,12 +8,12 @@ import type { MachineSample } from '../policy/dial-policy.ts'
 const LISTING_SHARE = 1 / 200
 const LISTING_FRESH_MS = 100
 const TABLE_FRESH_MS = 200
-/** Linux has then waited for at least 1.4 s, and waits as long again. */
+/** After this many retransmissions Linux has waited for at least 1.4 s, and waits as long again before the next. */
 const RETRANSMISSIONS_MIN = 3
 /** The columns of /proc/net/tcp. */
 const [LOCAL, REMOTE, RETRANSMISSIONS] = [1, 2, 6]
 
-/** All daemons of a process share these. */
+/** These caches are shared by all daemons of a process. */
 let listing = { addresses: new Set<string>(), freshUntil: -Infinity }
 let table = { rows: Promise.resolve<string[]>([]), readAt: -Infinity }
 

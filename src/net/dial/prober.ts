@@ -10,7 +10,7 @@ import { timeoutSignal } from '../deadlines.ts'
 import type { Probe, ProbeResult } from '../policy/paths.ts'
 import { hostOf, portOf, proxyFor } from '../websocket/proxy.ts'
 
-/** More than an address book has peers. */
+/** This bound exceeds the number of peers in a full address book. */
 const ENDPOINTS_MAX = 2_048
 /** The pause between two lookups of a name that has never led to a link: after a failure, and after a success. */
 const LOOKUP_RETRY_MS = 5_000
@@ -26,7 +26,7 @@ type Names = Pick<KnownNames, 'resolve' | 'onLinked'>
 interface SourcePort {
   /** Absent until the kernel has chosen one. */
   port?: number | undefined
-  /** Monotonic. */
+  /** The port is reused until this monotonic time. */
   usedUntil: number
 }
 
@@ -34,11 +34,14 @@ interface Endpoint {
   /** IP addresses. */
   hosts: Promise<string[]>
   port: number
-  /** Monotonic. Infinite during a lookup. */
+  /**
+   * The monotonic time until which `hosts` needs no new lookup. It is infinite during a lookup, and for a known IP
+   * address.
+   */
   freshUntil: number
-  /** Selects the next host. */
+  /** The next probe goes to the host at this index, modulo their number. */
   turn: number
-  /** Those that no probe is using. Probes of one path overlap, so it needs a few. */
+  /** The source ports that no probe is using. Probes of one path overlap, so a path needs several. */
   freePorts: SourcePort[]
 }
 
@@ -52,32 +55,35 @@ export class Prober {
     this.#names = names
   }
 
-  /** Later probes go where this socket went. So they need no DNS, which an outage takes away too. */
+  /**
+   * Directs later probes to the IP address of this socket. They then need no DNS, which usually fails in an outage too.
+   */
   remember(address: string, { remoteAddress: host, remotePort: port }: Socket): void {
     if (host === undefined || port === undefined) return
     this.#store(address, endpointAt(host, port))
     this.#names.onLinked(firstHopOf(address).host, host)
   }
 
-  /** Never rejects. */
+  /** Sends one probe. It never rejects: an error counts as silence. */
   async probe({ address, beganAt, timeoutMs }: Probe): Promise<ProbeResult> {
     try {
       const endpoint = this.#endpointOf(address)
       const hosts = await endpoint.hosts
       // Some addresses of a name may not be reachable from here, so they take turns until one answers.
       const host = hosts[endpoint.turn % hosts.length]
-      // Probes that have waited for a lookup must not all leave at once.
+      // A probe that has timed out during the lookup is dropped. Otherwise all that waited for it would be sent at
+      // once.
       const isLate = performance.now() - beganAt > timeoutMs
       if (host === undefined || isLate || this.#closing.aborted) return 'silent'
       const source = takeSourcePort(endpoint)
       const turn = endpoint.turn++
       const result = await connectAndReset(host, endpoint.port, source, timeoutMs, this.#closing)
       if (result !== 'silent') endpoint.turn = turn
-      // The next connect from the port of a completed one could meet its remains at the peer.
+      // The port of an accepted connection is not reused, because the peer may still have state for that connection.
       if (result !== 'answered') endpoint.freePorts.push(source)
       return result
     } catch {
-      // The dial reports a malformed proxy.
+      // A malformed proxy setting throws here. The dial reports that error, so the probe need not.
       return 'silent'
     }
   }

@@ -79,7 +79,7 @@ export class FailureDetector {
     this.#host.ping()
   }
 
-  /** Something was published that the peer should have got. */
+  /** Pings the peer after gossip was published, and marks the link as suspect if the answer is late. */
   pingAfterPublish(): void {
     const now = performance.now()
     if (this.#publishPing !== undefined || now - this.#publishPingAt < SUSPECT_AFTER_MS) return

@@ -8,15 +8,21 @@
 import { pathOf } from './targets.ts'
 import type { BackoffTuning, MissingPeer } from './targets.ts'
 
-/** In units of `dialBackoffMinMs`. By default connects are 2.25 s apart, then 4.5 s, and then 9 s. */
+/** The pauses are multiples of `dialBackoffMinMs`. By default connects are 2.25 s apart, then 4.5 s, and then 9 s. */
 const FIRST_PAUSE = 4.5
 const LONGEST_PAUSE = 18
-/** `ufw limit` allows five SYNs in 30 s, and counts those that it refuses. The window is in the same units, with a margin. */
+/**
+ * The firewall rule `ufw limit` allows five SYNs in 30 s, and also counts those that it refuses. The window is a
+ * multiple of `dialBackoffMinMs`: 30.5 s by default.
+ */
 const WINDOW = 61
 const WINDOW_SYNS_MAX = 5
-/** After ten minutes the pause of probes grows with the outage, so that devices behind one NAT get below such a limit together. */
+/**
+ * The pause between probes is at least this share of the outage, which matters after ten minutes. Devices behind one
+ * NAT then fall below a firewall's limit together.
+ */
 const PROBE_PAUSE_SHARE = 1 / 70
-/** More than an address book has peers. */
+/** This bound exceeds the number of peers in a full address book. */
 const ADDRESSES_MAX = 2_048
 
 interface Backoff {
@@ -39,7 +45,7 @@ export class AnswerBackoff {
     return this.#byPath.has(path)
   }
 
-  /** `beganAt`: of the probe or the dial. */
+  /** Starts or updates the backoff of an address. `beganAt` is when the probe or the dial began. */
   onAnswerWithoutLink(path: string, isRefusal: boolean, beganAt: number, now: number): void {
     const known = this.#byPath.get(path)
     if (known !== undefined) {
@@ -54,7 +60,7 @@ export class AnswerBackoff {
     if (this.#byPath.size > ADDRESSES_MAX) this.#byPath.delete(oldest)
   }
 
-  /** A probe or a dial begins. */
+  /** Counts a probe or a dial that begins now. */
   onConnect(path: string, now: number): void {
     const backoff = this.#byPath.get(path)
     if (backoff !== undefined) backoff.connects++
@@ -101,8 +107,9 @@ export class AnswerBackoff {
   }
 
   /**
-   * The addresses of one peer may lead to one firewall, so of those that have answered only the first is probed. If that is
-   * the peer's preferred address, its machine is there, and its silent addresses are not probed either.
+   * Selects the addresses to probe. All addresses of a peer may share one firewall, so only the first of those that
+   * have answered is probed. If that is the peer's preferred address, its machine is up, and its silent addresses are
+   * skipped too.
    */
   selectForProbing(missing: readonly MissingPeer[]): MissingPeer[] {
     const ofAnsweringPeers = new Set<string>()

@@ -5,22 +5,25 @@
  */
 import type { BackoffTuning } from './targets.ts'
 
-/** With IPv6. */
+/** A SYN has this size with IPv6, and less with IPv4. */
 const SYN_BYTES = 94
-/** Four SYNs a second by default. */
+/** The bucket drains this many SYNs in each `dialBackoffMinMs`, which is four a second by default. */
 const SYNS_PER_BACKOFF_MIN = 2
 const BURST_SYNS = 20
 /** The first handshakes are free, so that only their backoff delays the link with a hub that restarts behind a web server. */
 const FREE_HANDSHAKE_BYTES = 200_000
-/** Parallel dials to peers with many addresses must not hold up the next one for longer. */
+/** The budget delays a dial by at most this time, even after parallel dials to many addresses have overdrawn it. */
 const PAUSE_MS_MAX = 60_000
 
 export class Budget {
   readonly #msPerSyn: number
   readonly #backoffMaxMs: number
-  /** The bucket is empty by then. */
+  /** The time at which the bucket will be empty, if nothing more is spent. */
   #drainedAt = -Infinity
-  /** When the pause after the latest failed dial ends at the latest. -Infinity if the bucket has been empty since. */
+  /**
+   * The latest time until which the last failed dial may delay the next. It is -Infinity if the bucket has been empty
+   * since.
+   */
   #pauseEndsBy = -Infinity
   #freeBytes = FREE_HANDSHAKE_BYTES
 
@@ -40,7 +43,7 @@ export class Budget {
     return this.#drainedAt > now && this.#pauseEndsBy > -Infinity
   }
 
-  /** Whether failed handshakes have used it up, as behind a captive portal that answers at every address. */
+  /** Whether failed handshakes have used up the budget, as behind a captive portal that answers at every address. */
   isSpentOnHandshakes(now: number): boolean {
     return this.#freeBytes === 0 && now < this.dialDueAt
   }
@@ -57,12 +60,15 @@ export class Budget {
     const costSyns = syns + (handshakeBytes - freeBytes) / SYN_BYTES
     if (costSyns === 0) return
     this.spend(costSyns, now)
-    // No probe notices the end of a failing handshake, so there the configured backoff is the longest pause.
+    // A probe cannot tell when handshakes work again, so after a failed one the pause is at most the configured
+    // backoff.
     this.#pauseEndsBy =
       now + Math.min(PAUSE_MS_MAX, handshakeBytes > 0 ? this.#backoffMaxMs : Infinity)
   }
 
-  /** A peer is heard, or the machine is on another network. */
+  /**
+   * Restores the whole budget. Call it when a message arrives from a peer, or when the machine is on another network.
+   */
   reset(): void {
     this.#drainedAt = this.#pauseEndsBy = -Infinity
     this.#freeBytes = FREE_HANDSHAKE_BYTES

@@ -31,30 +31,48 @@ import type {
   Targets,
 } from './targets.ts'
 
-/** Of more links only the quietest is checked, so that the cost of a write does not grow with the fleet. */
+/** With more links than this, a write pings only the quietest one, so that its cost does not grow with the fleet. */
 const CHECKED_LINKS_MAX = 4
 const PROBE_INTERVAL_MS = 500
-/** For a peer that another path reaches, or that never had a link. A daemon that is cut off spends its whole budget. */
+/**
+ * This interval applies to a peer that is reachable through others, or that never had a link. A daemon that is cut off
+ * probes all peers at the shorter interval.
+ */
 const UNNEEDED_PROBE_INTERVAL_MS = 5_000
-/** The links that one outage breaks all end within this time. */
+/** Links that fail within this time of each other are attributed to the same outage. */
 const ONE_OUTAGE_MS = 60_000
-/** While other links work, the interval is at least this share of the outage: 500 ms after ten minutes, 72 s after a day. */
+/**
+ * While other links work, the probe interval is at least this share of the time since the peer was lost: 500 ms after
+ * ten minutes, 72 s after a day.
+ */
 const PROBE_INTERVAL_SHARE = 1 / 1_200
-/** A link has this long, and a round trip, to answer by itself when its path returns. */
+/** When its path returns, a stalled link gets this time plus a round trip to recover before it is replaced. */
 const REPLACE_GRACE_MS = 50
-/** What a new link takes. TCP waits about as long again as a link has been silent, so a shorter silence is left to it. */
+/**
+ * A new link takes this many round trips. TCP retransmits after about as long again as a link has been silent, so a
+ * link with a shorter silence recovers sooner than it could be replaced.
+ */
 const DIAL_ROUND_TRIPS = 8
 /** A metered daemon probes only for this long after a change of its own network. A route may follow its address by seconds. */
 const METERED_PROBING_MS = 5_000
-/** The machine has slept if two looks at its network are further apart, and the process was not busy meanwhile. */
+/**
+ * The machine was suspended if two samples of it are further apart than this, and the process used little CPU time
+ * between them.
+ */
 const SLEEP_MS = 2_000
 const SLEEP_CPU_SHARE = 1 / 10
-/** How often `step` runs while a write, a ping or a probe waits, and otherwise. */
+/**
+ * `step` runs at the first interval while a link is being checked or the daemon is cut off, and otherwise at the
+ * second.
+ */
 const BUSY_STEP_MS = 250
 const IDLE_STEP_MS = 1_000
 
 export interface PolicyTuning extends BackoffTuning {
-  /** Whether each byte costs. Such a daemon does not check its silent links, and hardly probes. */
+  /**
+   * A metered daemon pays for traffic, so it pings no link after a write, and probes only after a change of its own
+   * network.
+   */
   isMetered: boolean
 }
 
@@ -72,7 +90,7 @@ export interface MachineSample {
   cpuMs: number
 }
 
-/** The last link with a peer. */
+/** A loss records when the last link with a peer failed, and which address and round trip it had. */
 interface Loss extends Pick<LinkSample, 'address' | 'roundTripMs'> {
   at: number
 }
@@ -86,29 +104,38 @@ export class DialPolicy {
   readonly #paths: Paths
   readonly #links = new Map<PeerId, LinkWatch>()
   readonly #losses = new Map<PeerId, Loss>()
-  /** Their links have ended or need a replacement since the previous step, and they are dialled in this one. */
+  /**
+   * These peers are dialled at once in the next update, because their links need a replacement, or have ended right
+   * after an outage or a suspend.
+   */
   readonly #replaced = new Set<PeerId>()
   readonly #dials = new Map<Dial, DialRecord>()
   readonly #startedAt: number
   #actions: Action[] = []
-  /** With the address that is probed. */
+  /** The peers that are wanted and have no working link. Each has the address of its last link, if it had one. */
   #missing: MissingPeer[] = []
-  /** Those of `#missing` that are probed, and `#firstMissing` at each of its other addresses. */
+  /** The missing peers that are probed. `#firstMissing` can appear once for each of its addresses. */
   #probed: MissingPeer[] = []
   #isCutOff = true
   /** When a link was last stalled or lost. */
   #failedAt = -Infinity
   #dialsDueAt = -Infinity
   #missingDueAt = -Infinity
-  /** The last message on any link. The budget of dials goes by this, because `#isCutOff` can be late. */
+  /**
+   * When the last message arrived on any link. Failed dials are charged by this time, because `#isCutOff` notices an
+   * outage late.
+   */
   #heardAt = -Infinity
-  /** The first and the last write since the previous step. */
+  /** The times of the first and the last local write since the previous step. */
   #writes: number[] = []
   #machine: MachineSample | undefined
   #localChangeAt = -Infinity
   /** When the machine woke up, or got an address while it was cut off. */
   #returnedAt = -Infinity
-  /** The links are pinged in the next step, when their samples are fresh. */
+  /**
+   * The machine has just woken up or got an address. The next step pings the links, because only it has fresh samples
+   * of them.
+   */
   #hasJustReturned = false
 
   constructor(targets: Targets, tuning: PolicyTuning, { now }: Pick<Environment, 'now'>) {
@@ -121,12 +148,12 @@ export class DialPolicy {
     this.#startedAt = now()
   }
 
-  /** Whom the daemon wants, or when, may have changed. */
+  /** Call this when the set of wanted peers, or the time of their next dial, may have changed. */
   onTargetsChanged(): void {
     this.#dialsDueAt = this.#missingDueAt = -Infinity
   }
 
-  /** This daemon has sent a write to its peers. It needs no `step` of its own. */
+  /** Records that this daemon has sent a write. The next regular `step` handles it, so the caller need not run one. */
   onWrite(): void {
     if (!this.#tuning.isMetered) this.#writes[Math.min(this.#writes.length, 1)] = this.#now()
   }
@@ -148,7 +175,7 @@ export class DialPolicy {
         watch.hasLostAddress && [...addresses].some((one) => !watch.firstAddresses.has(one))
     }
     if (!hasSlept && [...addresses].every((one) => before.addresses.has(one))) return false
-    // Containers come and go on a machine that is online, and that changes nothing.
+    // A new address does not matter to a daemon that has working links: it is usually that of a container.
     if (!this.#isCutOff && !hasSlept) return false
     this.#localChangeAt = this.#returnedAt = this.#now()
     this.#hasJustReturned = true
@@ -174,7 +201,10 @@ export class DialPolicy {
     return this.#links.get(peer)?.isReplacing === true
   }
 
-  /** The kernel has repeated a segment of this link several times in vain. */
+  /**
+   * Marks the path of a stalled link as down, because the kernel has retransmitted on it several times without an
+   * acknowledgement.
+   */
   onRetransmitting({ peer, upAt, address = '' }: LinkSample): void {
     const watch = this.#links.get(peer)
     if (watch?.sample.upAt === upAt && watch.stall?.wasDown === false)
@@ -207,12 +237,12 @@ export class DialPolicy {
       if (path === record.triggerPath && answer === 'refused') this.#backoff.onBanned(path, now)
     }
     if (this.#heardAt >= record.beganAt) return
-    // A lookup that has failed counts as a packet.
+    // Each unanswered address costs at least one packet, so that failed DNS lookups are charged too.
     const packets = Math.max(record.wastedPackets, record.paths.length - record.answers.size)
     this.#budget.spendOnDial(packets, record.handshakeBytes, now)
   }
 
-  /** The link at this address, unless it awaits a replacement. */
+  /** Returns the link at this address, unless it awaits a replacement. */
   #watchAt(path: string): LinkWatch | undefined {
     return [...this.#links.values()].find((one) => one.sample.address === path && !one.isReplacing)
   }
@@ -247,7 +277,7 @@ export class DialPolicy {
       if (upAt.get(peer) === sample.upAt) continue
       this.#links.delete(peer)
       this.#recordLoss(sample, now)
-      // A peer that has given up on a machine that was away resets its first packet.
+      // After a suspend or a move, the peer may have closed the link, and answers its next packet with a reset.
       const wasAway = hasMoved || now < this.#returnedAt + SLEEP_MS
       if (isReplacing) this.#targets.setReplacing(peer, false)
       else if (wasAway || (stall?.replaceAt ?? Infinity) < Infinity) this.#replaced.add(peer)
@@ -264,7 +294,8 @@ export class DialPolicy {
       this.#heardAt = Math.max(this.#heardAt, link.receivedAt)
     }
     this.#writes = []
-    // The budget is too small to probe all links soon, so one lost path explains the stalls of all.
+    // The budget cannot probe all links quickly. So the daemon counts as cut off if all links are stalled and one path
+    // is known to be down.
     const watches = [...this.#links.values()].filter(({ isReplacing }) => !isReplacing)
     const isDown =
       watches.length < Math.max(1, links.length) ||
@@ -297,10 +328,11 @@ export class DialPolicy {
   }
 
   #updateMissingPeers(now: number): void {
-    // Whether another path leads to a peer changes without an event.
+    // No event reports that a peer has become reachable through others, so the list is recomputed periodically.
     this.#missingDueAt = now + IDLE_STEP_MS
     this.#missing = this.#missingPeers(this.#isCutOff)
-    // Its other links may be stalled too, so the peer of a replaced link is dialled even if there are enough.
+    // The daemon's other links may be stalled too, so the peer of a replaced link is dialled even if there are enough
+    // links.
     if (this.#replaced.size > 0)
       for (const one of this.#missingPeers(true))
         if (this.#replaced.delete(one.peer ?? '')) this.#dialAtOnce(one)
@@ -322,7 +354,9 @@ export class DialPolicy {
     }))
   }
 
-  /** The peer that matters most to a daemon that is cut off. */
+  /**
+   * The peer that a daemon which is cut off tries first: one lost in the latest outage, or else the first missing one.
+   */
   get #firstMissing(): MissingPeer | undefined {
     if (!this.#isCutOff) return undefined
     return this.#missing.find((one) => this.#isJustLost(one)) ?? this.#missing[0]
@@ -333,7 +367,10 @@ export class DialPolicy {
     return isNeeded && (this.#losses.get(peer)?.at ?? -Infinity) >= this.#failedAt - ONE_OUTAGE_MS
   }
 
-  /** From another network a peer may be reachable only at another address, which a dial finds sooner than probes do. */
+  /**
+   * Pings all links after a suspend or a change of network. Without a link it also dials at once: the peer may now be
+   * reachable only at another address, which a dial finds sooner than probes do.
+   */
   #onNetworkReturned(): void {
     this.#hasJustReturned = false
     for (const watch of this.#links.values()) this.#ping(watch)
@@ -372,7 +409,7 @@ export class DialPolicy {
     if (this.#isCutOff) this.#budget.spend(synsWithin(probe.timeoutMs), now)
   }
 
-  /** Returns when the next check is due. */
+  /** Pings links that have stayed silent after a local write. Returns when the next check is due. */
   #checkAfterWrite(now: number): number {
     const unconfirmed = [...this.#links.values()].filter(
       (watch) => watch.wroteAt !== undefined && watch.mayPing,
@@ -386,13 +423,15 @@ export class DialPolicy {
     return now + BUSY_STEP_MS
   }
 
-  /** Returns when the next verdict about a link is due. */
+  /**
+   * Pings links that may have failed, and probes the paths of stalled ones. Returns when a link must be checked again.
+   */
   #checkStalledLinks(now: number): number {
     let nextAt = Infinity
     for (const watch of this.#links.values()) {
       const { stall, sample: link } = watch
       if (watch.isReplacing) {
-        // The step that notices a recovery cancels the dial.
+        // Steps stay frequent, so that the dial is cancelled soon if the link recovers.
         nextAt = Math.min(nextAt, now + BUSY_STEP_MS)
         continue
       }
@@ -403,7 +442,8 @@ export class DialPolicy {
         continue
       }
       const { address = '', unansweredSince = now } = link
-      // A machine that was away has acknowledged nothing, so its peers have backed off as in an outage.
+      // A machine that was suspended or lost its address has acknowledged nothing, so its peers' TCP has backed off as
+      // in an outage.
       const wasAway = watch.hasLostAddress || unansweredSince < this.#returnedAt + SLEEP_MS
       if (!stall.isProbed) this.#paths.probeSoon(address, wasAway ? 'down' : 'unknown')
       stall.isProbed = true
@@ -437,7 +477,8 @@ export class DialPolicy {
     this.#paths.onAnswer(address, now)
     const watch = this.#watchAt(address)
     if (watch?.stall !== undefined) {
-      // The probe may have waited for ARP, and the round trip of the link may include the outage.
+      // Both estimates can be too high: the probe may have waited for ARP, and the link's round trip may include the
+      // outage.
       const roundTripMs = Math.min(now - beganAt, watch.sample.roundTripMs)
       const { unansweredSince = now } = watch.sample
       const paysOffAt = unansweredSince - watch.sleptMs + DIAL_ROUND_TRIPS * roundTripMs
@@ -449,13 +490,17 @@ export class DialPolicy {
       this.#dialAtOnce(missing)
   }
 
-  /** A dial from the time of the outage waits for the kernel's next SYN, so a new one takes its place. */
+  /**
+   * Dials a peer without waiting for its backoff. A dial that began during the outage is cancelled, because it would
+   * wait for the kernel's next SYN retransmission.
+   */
   #dialAtOnce(missing: MissingPeer): void {
     const dial = missing.dialInProgress()
     const state = dial && this.#dials.get(dial)
     if (dial !== undefined && state !== undefined) {
       if (this.#now() < state.freshUntil && state.paths.includes(missing.address)) return
-      // Another address of the peer may lead to another machine, as that of a container does, so its handshake does not count.
+      // A handshake keeps the dial alive only at a probed address. Another address of the peer, such as that of a
+      // container, may lead to a different machine.
       const awaited = [missing, ...this.#missing].map(({ address }) => state.answers.get(address))
       if (awaited.includes('handshake')) return
       this.#cancel(dial)
@@ -473,17 +518,19 @@ export class DialPolicy {
     this.#actions.push({ type: 'cancel', dial })
   }
 
-  /** Returns when the next ones are due. */
+  /** Begins the dials that their backoff and the budget allow. Returns when the next ones are due. */
   #beginDueDials(now: number): number {
     const heldUntil = this.#budget.dialDueAt
     if (now < heldUntil) return heldUntil
     if (now < this.#dialsDueAt) return this.#dialsDueAt
-    // A daemon that starts tries many addresses at once. One that has met silence tries one at a time.
+    // A starting daemon dials many addresses in parallel. During an outage it dials one at a time, to stay within the
+    // budget.
     const isSerial =
       this.#budget.isDrainingFailedDials(now) || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
     const most = isSerial ? 1 - this.#dials.size : Infinity
     const lastLinks = new Set(Array.from(this.#losses.values(), ({ address }) => address))
-    // Further addresses of a peer may lead to another machine, so their refusals hold up no dial.
+    // Only a refusal at a peer's first address or at that of a lost link delays its dial. The others may lead to a
+    // different machine.
     const dueAtOf: DialDueAt = (addresses) => {
       const paths = addresses.map(pathOf).filter((path, i) => i === 0 || lastLinks.has(path))
       return Math.max(...paths.map((path) => this.#backoff.dialDueAt(path)))

@@ -1,23 +1,29 @@
-/** What the sockets of one dial have met, and what they have cost. A name has a socket for each of its IP addresses. */
+/**
+ * Records how the addresses of one dial have answered, and the traffic that this has cost. A DNS name has a socket for
+ * each of its IP addresses.
+ */
 import { isWebSocket } from '../../text/addresses.ts'
 import { synsWithin } from './paths.ts'
 import { pathOf } from './targets.ts'
 import type { DialStep } from './targets.ts'
 
-/** A connect and its failed handshake. That of a WebSocket has TLS and HTTP. */
+/** The estimated bytes of a connect and a failed handshake. A WebSocket adds TLS and HTTP. */
 const HANDSHAKE_BYTES = { tcp: 2_000, webSocket: 6_000 }
 
 export class DialRecord {
   readonly paths: readonly string[]
   readonly beganAt: number
-  /** It began on news of the network. Until then it is not replaced when another of its addresses answers. */
+  /**
+   * A dial that began because the network returned is not replaced before this time, even if another of its addresses
+   * answers a probe.
+   */
   freshUntil = -Infinity
   /** The path whose answer to a probe has caused the dial. */
   triggerPath: string | undefined
   /** The latest step on each path that has answered. */
   readonly answers = new Map<string, Exclude<DialStep, 'silent'>>()
   handshakeBytes = 0
-  /** The SYNs that nothing has accepted, and the resets for them. */
+  /** Counts the SYNs that were not accepted, and the resets that answered them. */
   wastedPackets = 0
 
   constructor(addresses: readonly string[], now: number) {

@@ -22,9 +22,9 @@ export interface LeafTargetsDeps extends Environment {
   /** The addresses of each candidate of a new search. */
   candidates: () => string[][]
   uplink: () => { isImpaired: boolean } | undefined
-  /** The addresses of the member of the link, that of the link first. */
+  /** Returns the addresses of the linked member, beginning with the one that the link uses. */
   uplinkAddresses: () => string[]
-  /** Each candidate has failed. */
+  /** Reports that every candidate of a search has failed. */
   searchFailed: () => void
   changed: () => void
   tuning: LeafDialTuning
@@ -32,14 +32,14 @@ export interface LeafTargetsDeps extends Environment {
 
 export class LeafTargets implements Targets {
   readonly #deps: LeafTargetsDeps
-  /** Of the latest search. */
+  /** The candidates of the latest search. */
   #candidates: string[][] = []
-  /** Those that the search has yet to dial; absent between searches. */
+  /** The candidates that the current search has yet to dial. It is undefined between searches. */
   #untried: string[][] | undefined
   #dial: Dial | undefined
-  /** The last member, as a candidate. */
+  /** The addresses of the member whose link was lost last. */
   #lost: string[] | undefined
-  /** The member whose stalled link awaits a replacement, as a candidate. */
+  /** The addresses of the member whose stalled link awaits a replacement. */
   #stalled: string[] | undefined
   /** Searches since a link was last stable. */
   #searches = 0
@@ -56,11 +56,14 @@ export class LeafTargets implements Targets {
     return this.#untried !== undefined
   }
 
-  /** The link is lost, or its member has reported on its health. `lost` has the addresses of that member, that of the link first. */
+  /**
+   * Call this when the link is lost, or its member has reported on its health. `lost` has the addresses of a lost
+   * member, beginning with the one that the link used.
+   */
   onUplinkChanged(wasStable: boolean, lost?: string[]): void {
     if (wasStable) this.#searches = 0
     this.#lost = lost
-    // A search that began beside the link has left its member out.
+    // A search that began while the link was up does not include its member, so that is added.
     if (lost !== undefined) this.#untried?.unshift(lost)
     if (this.#untried === undefined) this.#scheduleSearch()
     this.#deps.changed()
@@ -139,7 +142,7 @@ export class LeafTargets implements Targets {
     this.#scheduleSearch()
   }
 
-  /** The jitter spreads the leaves of a member that has restarted. */
+  /** Jitter keeps the leaves of a restarted member from all dialling it at once. */
   #scheduleSearch(): void {
     const { now, random, uplink, tuning } = this.#deps
     const hasHealthyUplink = uplink()?.isImpaired === false && !this.isCutOff

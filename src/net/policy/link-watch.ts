@@ -8,21 +8,30 @@ import type { PeerId } from '../transport.ts'
 
 /** A link is pinged if nothing has arrived for this long after a write, or in a feed. TCP's own retries cover a shorter outage. */
 export const SILENCE_MS = 1_250
-/** Messages that have come for this long without such a silence are a *feed*. Its end costs one ping. */
+/**
+ * A *feed* is a series of messages that has lasted this long without a gap of `SILENCE_MS`. When it stops, the link is
+ * pinged once.
+ */
 const FEED_MS = 5_000
 /** An answer is overdue after this time and two round trips. */
 const ANSWER_MS = 300
-/** About one full segment. Fewer bytes prove little: after an outage one direction can work while the other is in backoff. */
+/**
+ * Data counts as streaming in if about one full TCP segment has arrived between two samples. Fewer bytes prove little:
+ * after an outage one direction can work while the other is in backoff.
+ */
 const STREAMING_BYTES = 1_000
-/** The pause between two full segments at 16 kbit/s. */
+/** A stream may pause for this long, which covers the gap between two full segments at 16 kbit/s. */
 const STREAMING_PAUSE_MS = 1_000
 
 /** A link at one moment. Times are monotonic. */
 export interface LinkSample {
   peer: PeerId
-  /** Tells it from the next link with that peer. */
+  /** When the link came up. This distinguishes it from a later link with the same peer. */
   upAt: number
-  /** Where a probe and a dial reach the peer, without a peer id. Absent if this daemon cannot dial it, or should spare it. */
+  /**
+   * The address at which a probe or a dial reaches the peer, without a peer id. It is absent if this daemon cannot dial
+   * the peer, or if the peer is metered or answers no pings.
+   */
   address: string | undefined
   /** The IP address of its socket on this machine. */
   localAddress: string | undefined
@@ -35,7 +44,10 @@ export interface LinkSample {
   roundTripMs: number
   /** Since when a ping has waited without any acknowledgement. */
   unansweredSince: number | undefined
-  /** How long a slow line needs for what is queued before that ping, and what the end of the link would waste of a transfer. */
+  /**
+   * The extra time that the ping gets: what a slow line needs for the bytes queued before it, plus the time invested in
+   * an unfinished transfer, which a new link would repeat.
+   */
   patienceMs: number
 }
 
@@ -43,7 +55,10 @@ export function answerTimeoutMs(roundTripMs: number): number {
   return ANSWER_MS + 2 * roundTripMs
 }
 
-/** It sees each message: samples are too far apart to tell a feed from one message in two seconds. */
+/**
+ * Detects a feed from the arrival of each message. Samples of the link are too far apart to tell a feed from one
+ * message in two seconds.
+ */
 export class Arrivals {
   receivedAt = -Infinity
   fedAt = -Infinity
@@ -58,15 +73,17 @@ export class Arrivals {
 
 export class LinkWatch {
   sample: LinkSample
-  /** The first write after the last message from the peer. */
+  /** The time of the first local write since the last message from the peer. */
   wroteAt: number | undefined
   /** Its local address has disappeared, so nothing that is queued can arrive. */
   hasLostAddress = false
-  /** And the machine has another address than its `firstAddresses`, so the lost one is unlikely to return. */
+  /**
+   * The link has lost its local address, and the machine has gained another one, so the lost one is unlikely to return.
+   */
   hasMoved = false
   /** A new link with its peer is wanted. This one stays open until then, and may still recover. */
   isReplacing = false
-  /** Those of the machine when the link came up. */
+  /** The addresses that the machine had when the link came up. */
   readonly firstAddresses: ReadonlySet<string>
   /** The machine has slept for this long since the last answer, so a queue has had that time to drain. */
   sleptMs = 0
@@ -77,7 +94,7 @@ export class LinkWatch {
         /** When to ask the kernel next whether it retransmits. */
         inspectAt: number
         wasDown: boolean
-        /** Its path has returned, and an answer on the link had time to follow by then. */
+        /** When the link is replaced unless it has answered. It is Infinity until its path returns after being down. */
         replaceAt: number
       }
     | undefined
@@ -113,18 +130,21 @@ export class LinkWatch {
     return this.isReplacing || now >= Math.max(this.stall.replaceAt, this.stalledAt)
   }
 
-  /** One ping that waits is enough. */
+  /** A link is pinged only if its sample has an address, and no earlier ping is still unanswered. */
   get mayPing(): boolean {
     return this.sample.address !== undefined && this.sample.unansweredSince === undefined
   }
 
-  /** When its feed counts as stopped. A peer that cannot dial this daemon has no other way to be missed. */
+  /**
+   * When the peer's feed counts as stopped. This daemon must notice that itself, because the peer may be unable to dial
+   * it.
+   */
   get feedStopsAt(): number {
     const stopsAt = this.sample.fedAt + SILENCE_MS
     return this.mayPing && this.sample.receivedAt < stopsAt ? stopsAt : Infinity
   }
 
-  /** When it stalls, unless something arrives before. */
+  /** When the link counts as stalled, unless something arrives before. */
   get stalledAt(): number {
     const { address, unansweredSince = Infinity, roundTripMs, patienceMs } = this.sample
     if (address === undefined) return Infinity
@@ -132,7 +152,7 @@ export class LinkWatch {
     const overdueAt =
       unansweredSince + answerTimeoutMs(roundTripMs) + Math.max(0, patienceMs - this.sleptMs)
     const { since, until } = this.#stream
-    // One burst is no stream: it is all that comes when only the peer's direction has recovered.
+    // A single burst gets only the short pause, because one also arrives when only the peer's direction has recovered.
     const pauseMs = until - since > ANSWER_MS ? STREAMING_PAUSE_MS : ANSWER_MS
     return Math.max(overdueAt, until + pauseMs)
   }

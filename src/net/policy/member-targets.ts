@@ -37,44 +37,59 @@ export interface MemberDialTuning extends BackoffTuning {
   exploreIntervalMs: number
 }
 
-/** Dials at the same time. Many dead addresses must not delay a good one for long, nor cost much. */
+/**
+ * This many dials may run at once. Fewer would let dead addresses delay a good one, and more would cost too much
+ * traffic.
+ */
 const PARALLEL_DIALS_MAX = 8
-/** After this many failures in a row a peer counts as gone. */
+/** A peer with more consecutive failures than this counts as unlikely to answer, and is dialled last. */
 const LIKELY_FAILURES_MAX = 1
-/** How long after the last attempt such a peer is tried again. The fleet may have been partitioned, and have healed since. */
+/**
+ * An unlikely peer counts as likely again this long after its last dial was due, because a partition may have healed
+ * since.
+ */
 const UNLIKELY_FOR_MS = 10 * 60_000
-/** Peers that were discovered but never met. The network may be full of untrusted hosts. */
+/** Bounds the peers that were discovered and never met, because any host on the network can announce one. */
 const DISCOVERED_MAX = 64
 /** After this time a discovered peer that was never met is forgotten, unless it is discovered again. */
 const DISCOVERED_FOR_MS = 10 * 60_000
-/** Addresses that a name no longer lists keep their backoff, because some names list another part each time. */
+/**
+ * This many addresses keep their backoff after DNS has stopped listing them, because some names return a different
+ * subset each time.
+ */
 const UNLISTED_MAX = 1024
-/** Pause between rounds of fallback addresses while there is a link. Most of them lead nowhere. */
+/** While there is a link, rounds of fallback addresses are this far apart, because most of these addresses are dead. */
 const FALLBACK_LINKED_MS = 10 * 60_000
-/** More bootstrap addresses are a directory of the fleet, most of which lead to members that a path reaches. */
+/**
+ * A longer list of bootstrap addresses counts as a *directory* of the fleet. Its untried entries are not searched,
+ * because most lead to members that are reachable already.
+ */
 const SEARCHED_BOOTSTRAP_MAX = 16
 /** For how long two peers that pruned their link do not dial each other, while another path joins them. */
 const PRUNE_BACKOFF_MS = 10 * 60_000
 /** A daemon without a link logs why after this many failures of a peer. */
 const CUT_OFF_FAILURES = 3
-/** One in so many failures of a bootstrap address is logged, which is about the longest backoff. */
+/** One in this many failures of a bootstrap address is logged. */
 const LOGGED_FAILURE_EVERY = 8
-/** Different reasons that are logged in one outage. */
+/** At most this many different reasons for failed dials are logged in one outage. */
 const CUT_OFF_REASONS_MAX = 8
-/** The member list and the address book change without an event. */
+/**
+ * The targets are recomputed at least this often, because no event reports changes of the member list or the address
+ * book.
+ */
 const RECONSIDER_MS = 60_000
 
 interface Target {
   /** A configured address, or one of a configured name; absent for a peer of the address book. */
   bootstrap: string | undefined
   hasAnswered?: boolean
-  /** It was a neighbour, or has answered in place of one. */
+  /** Whether the peer has had a link with this daemon, or has answered at the address of another peer. */
   isProven?: boolean
   searchedAt?: number
   /** The peer that answered there, or that must answer. */
   peer: PeerId | undefined
   failures: number
-  /** Since its last link, and not in a blip. */
+  /** Counts the failures since the last link, except those right after a stable link ended (`BLIP_MS`). */
   reportableFailures?: number
   dueAt: number
   dial?: Dial | undefined
@@ -84,7 +99,7 @@ type Attempts = Pick<Target, 'bootstrap' | 'failures' | 'reportableFailures'>
 
 export interface MemberTargetsDeps extends Environment {
   self: PeerId
-  /** Other dials may be due now. */
+  /** Tells the dialler that other dials may be due now. */
   changed: () => void
   /** The linked peers. */
   linked: () => ReadonlySet<PeerId>
@@ -94,12 +109,17 @@ export interface MemberTargetsDeps extends Environment {
   isOwn: (address: string) => boolean
   /** Whether the peer has left the fleet. A bootstrap address is dialled anyway: another daemon may answer there. */
   isGone?: (peer: PeerId) => boolean
-  /** Whether some path leads to the peer. Without it, nobody is searched for. */
+  /**
+   * Whether a chain of links leads to the peer. If this function is absent, there is no search for unreachable members.
+   */
   isReachable?: ((peer: PeerId) => boolean) | undefined
   /** Whether each bootstrap address is dialled until it has answered, even if there are enough links. */
   needsAllBootstrap?: () => boolean
   roster?: Pick<RosterPort, 'hasRoster' | 'isRemoved'> | undefined
-  /** The addresses for one round, each of another peer or of none. */
+  /**
+   * Returns the fallback addresses for one round. Each is dialled separately, because they need not belong to the same
+   * peer.
+   */
   fallback?: ((isAlone: boolean) => string[]) | undefined
   book: Pick<AddressBook, 'entries' | 'get' | 'hasMet'>
   tuning: MemberDialTuning
@@ -114,7 +134,7 @@ export class MemberTargets implements Targets {
   readonly #byPeer = new Map<PeerId, Target>()
   /** Peers that must not be dialled before a given time. */
   readonly #paused = new Map<PeerId, number>()
-  /** The same for all but the search. */
+  /** Peers whose link was pruned, with the time before which only the search may dial them. */
   readonly #pruned = new Map<PeerId, number>()
   /** Peers whose stalled link awaits a replacement. */
   readonly #replacing = new Set<PeerId>()
@@ -236,7 +256,7 @@ export class MemberTargets implements Targets {
     this.#deps.changed()
   }
 
-  /** One of the two ends closes the link, because it has enough. */
+  /** Delays the next dial to a peer whose link one end closes because it has enough links. */
   onLinkPruned(peer: PeerId): void {
     this.#pruned.set(peer, this.#deps.now() + PRUNE_BACKOFF_MS)
   }
@@ -272,13 +292,17 @@ export class MemberTargets implements Targets {
       else if (most < Infinity) waiting.push(target)
       else if (this.#dialling < PARALLEL_DIALS_MAX) dials.push(this.#dial(target))
     }
-    // Scarce dials go in turn. By priority, a few dead bootstrap addresses would take them all.
+    // When the number of dials is limited, the longest overdue target goes first. In order of priority, a few dead
+    // bootstrap addresses would take every dial.
     waiting.sort((a, b) => a.dueAt - b.dueAt)
     for (const target of waiting.slice(0, most)) dials.push(this.#dial(target))
     return { dials, nextAt: Math.min(nextAt, this.#beginSearchRound(now, dials)) }
   }
 
-  /** Former neighbours and bootstrap addresses, as far as a link with them is wanted. A daemon that is cut off wants anybody. */
+  /**
+   * Returns the former neighbours and bootstrap addresses with which a link is wanted. A daemon that is cut off wants a
+   * link with any known peer.
+   */
   missingPeers(isCutOff: boolean): MissingPeer[] {
     const { isReachable, isOwn, allows, isGone, book, tuning } = this.#deps
     const links = this.#linked()
@@ -335,7 +359,10 @@ export class MemberTargets implements Targets {
     return search.dueAt
   }
 
-  /** Those that no path reaches, and that the dial loop leaves out. */
+  /**
+   * Returns the targets that no chain of links reaches, and that ordinary dials skip because there are enough links or
+   * theirs was pruned.
+   */
   #unreachedTargets(isReachable: (peer: PeerId) => boolean): Target[] {
     const busy = this.#busyPeers()
     const isDirectory = this.#bootstrap.length > SEARCHED_BOOTSTRAP_MAX
@@ -399,7 +426,7 @@ export class MemberTargets implements Targets {
     }
   }
 
-  /** What should be dialled now or later, the most urgent first. */
+  /** Yields the targets that should be dialled now or later, the most urgent first. */
   *#targetsByPriority(exploring: boolean): Generator<Target> {
     const { self } = this.#deps
     const busy = this.#busyPeers()
@@ -435,7 +462,7 @@ export class MemberTargets implements Targets {
     }
   }
 
-  /** Those that are linked, or being dialled. */
+  /** Returns the peers that are linked or being dialled. */
   #busyPeers(): Set<PeerId> {
     const busy = new Set(this.#linked())
     for (const { dial, peer } of this.#allTargets())
@@ -454,7 +481,10 @@ export class MemberTargets implements Targets {
     )
   }
 
-  /** A bootstrap address that may be dialled. */
+  /**
+   * A bootstrap address may be dialled unless it is this daemon's own, or its peer is linked, being dialled or not
+   * admitted.
+   */
   #mayDialBootstrap(target: Target, busy: ReadonlySet<PeerId>): boolean {
     if (target.dial !== undefined || this.#deps.isOwn(target.bootstrap ?? '')) return false
     const { peer, bootstrap = '' } = target
@@ -487,7 +517,8 @@ export class MemberTargets implements Targets {
   #targetFromAddressBook(peer: PeerId): Target {
     let target = this.#byPeer.get(peer)
     if (target === undefined) {
-      // Not at once: in a fleet that starts together, all would dial each other in both directions.
+      // The first dial is delayed with jitter. Otherwise the members of a fleet that starts together would dial each
+      // other in both directions.
       const dueAt = this.#deps.now() + this.#backoffMs(0)
       target = { bootstrap: undefined, peer, failures: 0, dueAt }
       this.#byPeer.set(peer, target)
@@ -519,7 +550,10 @@ export class MemberTargets implements Targets {
     return (target.dial = { addresses, onEnd })
   }
 
-  /** The address that has `answered` a probe comes first, but a bootstrap address keeps that place: failures are listed by it. */
+  /**
+   * The address that has `answered` a probe comes first. Only a bootstrap address precedes it, because failures are
+   * recorded under the first address.
+   */
   #addressesOf({ bootstrap, peer = '', failures }: Target, answered?: string): string[] {
     const first = answered === undefined || peer === '' ? [] : [`${answered}/p2p/${peer}`]
     const ofPeer = [...new Set([...first, ...this.#addressesOfPeer(peer)])]
@@ -546,7 +580,7 @@ export class MemberTargets implements Targets {
       const isNews = !this.#discovered.has(peer)
       this.#addDiscoveredPeer(peer, addresses.map(addressWithoutPeerId))
       if (!isNews || !this.#discovered.has(peer)) continue
-      // It may have replaced the hub of this site.
+      // The peer that answered may have replaced the hub of this site, so the search treats it like a former neighbour.
       this.#targetFromAddressBook(peer).isProven = true
       this.#searchSoon()
     }

@@ -34,7 +34,7 @@ const UNPRUNED_LINK_SHARE = 2 / 3
 
 const POSITION_BYTES = 6
 const CIRCLE = 2 ** (8 * POSITION_BYTES)
-/** How many positions are kept in memory; others are computed again. More than an address book has. */
+/** This many ring positions are cached, which is more than an address book has peers. */
 const POSITIONS_KEPT_MAX = 4096
 
 const positions = new Map<PeerId, number>()

@@ -2,22 +2,28 @@
  * Whether packets reach an address, found by probes. A *probe* is a TCP connect that is reset at once: it costs one SYN
  * while nothing answers, and no handshake when something does.
  *
- * A path is probed until it answers, and all probes of a daemon share one budget. Only the change from `down` to `up` is
- * news. An address that answers from the start says nothing about the peer behind it, which may be stalled or refuse.
- * Only silence is probed quickly: an address that has answered in vain waits for `answer-backoff.ts`.
+ * A path is probed until it answers, and all probes of a daemon share one budget. Only a change from `down` to `up` triggers
+ * a dial. An address that answers from the start says nothing about the peer behind it, which may be stalled or refuse.
+ * Only silence is probed quickly: an address that has answered without leading to a link backs off (`answer-backoff.ts`).
  */
 import type { AnswerBackoff } from './answer-backoff.ts'
 
-/** Three SYNs a second: 222 B/s with IPv4, and 282 with IPv6. */
+/** Probes send at most three SYNs a second: 222 B/s with IPv4, and 282 with IPv6. */
 const MS_PER_SYN = 1_000 / 3
 /** The kernel repeats a SYN after this time at the earliest. */
 export const SYN_RETRY_MS = 1_000
-/** Ends before the kernel's first retry. */
+/** A probe times out before the kernel's first retransmission, so that it costs one SYN. */
 const PROBE_TIMEOUT_MS = 900
-/** While the round trip is unknown, one probe in so many waits long enough for any. */
+/**
+ * While the round trip of a path is unknown, one in this many probes has the long timeout, so that a distant peer can
+ * answer.
+ */
 const LONG_PROBE_EVERY = 8
 const LONG_PROBE_TIMEOUT_MS = 5_000
-/** A peer that shuts down closes its port within this time after its links, and an earlier answer would end the probing. */
+/**
+ * A peer that shuts down closes its port within this time after its links. An earlier probe would be answered, and the
+ * path would wrongly count as up.
+ */
 const SHUTDOWN_MS = 1_000
 /** One probe in so many goes to a path that is not urgent, if one is due. */
 const NOT_URGENT_EVERY = 4
@@ -41,7 +47,7 @@ export interface PathInterest {
 
 interface Path extends PathInterest {
   state: PathState
-  /** The silence of probes that began earlier does not say that the path is down. */
+  /** When a probe was last answered. The timeout of a probe that began earlier does not mark the path as down. */
   answeredAt: number
   probedAt: number
   probes: number
@@ -61,7 +67,7 @@ export class Paths {
     return this.#paths.get(address)?.state ?? 'unknown'
   }
 
-  /** Of those that had a link. */
+  /** Ignores paths that never carried a link, because their silence is no sign of an outage. */
   get isAnyUrgentPathDown(): boolean {
     return [...this.#paths.values()].some(
       ({ isUrgent, roundTripMs, state }) =>
@@ -69,7 +75,10 @@ export class Paths {
     )
   }
 
-  /** Keeps exactly these paths. A new one is first probed an interval from now, and not within `SHUTDOWN_MS`. Of two interests in one address, the first counts. */
+  /**
+   * Replaces the set of watched paths. A new path is first probed after its interval, and not within `SHUTDOWN_MS`. If
+   * an address is listed twice, the first entry counts.
+   */
   watch(interests: readonly PathInterest[], now: number): void {
     const watched = new Set<string>()
     for (const interest of interests) {
@@ -78,7 +87,8 @@ export class Paths {
       const path = this.#paths.get(interest.address)
       if (path !== undefined) Object.assign(path, interest)
       else {
-        // Paths take turns, so their counts begin apart. Otherwise all patient probes would come in one round.
+        // Each path starts with a different count. Otherwise the long probes of all paths would fall into the same
+        // round.
         const probes = this.#paths.size
         const probedAt = now + Math.max(0, SHUTDOWN_MS - interest.intervalMs)
         const fresh = { answeredAt: -Infinity, probedAt, probes }
@@ -100,7 +110,10 @@ export class Paths {
     this.#nextProbeAt = -Infinity
   }
 
-  /** A dial has not reached the address, so an earlier answer no longer holds. Without one, the path is down. */
+  /**
+   * A dial got no answer at this address. A path that was up is probed again, and one that has never answered counts as
+   * down.
+   */
   onDialUnanswered(address: string): void {
     const path = this.#paths.get(address)
     if (path?.state === 'up') path.state = 'unknown'
@@ -110,7 +123,7 @@ export class Paths {
   onAnswer(address: string, now: number): void {
     const path = this.#paths.get(address)
     if (path === undefined) return
-    // The other paths have probably returned, too.
+    // The other paths have probably returned too, so the next probe need not wait for the rate limit.
     this.#nextProbeAt = -Infinity
     Object.assign(path, { state: 'up', answeredAt: now })
   }
@@ -141,13 +154,13 @@ export class Paths {
     this.#probes++
     next.probes++
     next.probedAt = now
-    // A patient probe holds up the others.
+    // A long probe delays the following ones, so there is none while an urgent path is down.
     const timeoutMs = timeoutOf(next, !this.isAnyUrgentPathDown)
     this.#nextProbeAt = now + MS_PER_SYN * synsWithin(timeoutMs)
     return { address: next.address, beganAt: now, timeoutMs }
   }
 
-  /** When `takeProbe` has the next one. */
+  /** Returns when the next probe is due. */
   nextProbeAt(): number {
     let dueAt = Infinity
     for (const path of this.#paths.values()) dueAt = Math.min(dueAt, this.#dueAtOf(path))

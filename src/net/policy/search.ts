@@ -7,17 +7,23 @@
  */
 import { shuffled } from './neighbourhood.ts'
 
-/** Dials of the search at the same time. They take no slot of the dial loop, because most are in vain. */
+/**
+ * The search runs at most this many dials at once. They do not count towards the limit of ordinary dials, because most
+ * of them fail.
+ */
 const SEARCH_DIALS_MAX = 8
 
 export interface Unreached {
-  /** It is configured, or was a neighbour. The addresses of others may be private to another site. */
+  /** Whether the peer is configured or has had a link. The addresses of other peers may be private to another site. */
   isProven: boolean
   /** Monotonic time of the latest dial by the search. */
   searchedAt: number
 }
 
-/** Whom one round dials: one stranger, and the proven ones in turn. `dialling` is left from earlier rounds. */
+/**
+ * Selects the peers for one round: a random unproven one, and the proven ones in rotation. `dialling` counts the dials
+ * of earlier rounds that still run.
+ */
 export function selectForSearch<T extends Unreached>(
   unreached: readonly T[],
   dialling: number,
@@ -25,7 +31,8 @@ export function selectForSearch<T extends Unreached>(
 ): T[] {
   const unproven = unreached.filter(({ isProven }) => !isProven)
   const proven = unreached.filter(({ isProven }) => isProven)
-  // Dials that time out must leave room for a hub.
+  // Dials to unproven peers often time out, so they begin only while half of the slots are free for proven ones, such
+  // as a hub.
   const oneUnproven = dialling < SEARCH_DIALS_MAX / 2 ? shuffled(unproven, random).slice(0, 1) : []
   const inTurn = proven.sort((a, b) => a.searchedAt - b.searchedAt)
   return [...oneUnproven, ...inTurn].slice(0, SEARCH_DIALS_MAX - dialling)

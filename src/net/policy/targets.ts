@@ -4,7 +4,10 @@ import type { PeerId } from '../transport.ts'
 /** If a link lasted this long, the next backoff begins from the shortest wait. */
 export const LINK_STABLE_MS = 10_000
 
-/** Failed dials are no warning for this long after a stable link has ended. A hub may restart, or a route follow its address. */
+/**
+ * A *blip* is this time after a stable link has ended. Failed dials in it are not logged as warnings, because a hub may
+ * be restarting, or a new address may still lack its route.
+ */
 export const BLIP_MS = 10_000
 
 export interface BackoffTuning {
@@ -21,7 +24,7 @@ export interface Environment {
 }
 
 export interface DialFailure {
-  /** For people. */
+  /** The reason is text for logs and diagnostics. */
   reason: string
   /** The peers that answered in place of the one that was dialled. */
   otherPeers: PeerId[]
@@ -41,24 +44,26 @@ export function isFailure(outcome: DialOutcome): outcome is DialFailure {
 export type DialStep = 'silent' | 'refused' | 'accepted' | 'handshake' | 'failed'
 
 export interface Dial {
-  /** Those of one peer. */
+  /** All these addresses belong to one peer. */
   readonly addresses: string[]
-  /** Called once. */
+  /** The policy calls this once, when the dial has succeeded, failed or been cancelled. */
   onEnd: (outcome: DialOutcome) => void
 }
 
-/** A peer that is worth a probe. */
+/** A peer that the daemon wants a link with and has no working link to. Its address may be probed. */
 export interface MissingPeer {
   peer: PeerId | undefined
-  /** Without a peer id. The address of the peer's last link takes its place. */
+  /**
+   * The address to probe, without a peer id. The policy prefers the address of the peer's last link, if there was one.
+   */
   address: string
-  /** Whether that address is configured or has worked, and not only the first of a list. */
+  /** Whether `address` is configured or has worked before, and is not merely the first of a list. */
   isPreferred: boolean
-  /** All that it is known by. */
+  /** Returns all known addresses of the peer. */
   addresses(): string[]
-  /** Whether it had a link with this daemon, and no other path leads to it. */
+  /** Whether the peer had a link with this daemon, and is not reachable through other members. */
   isNeeded: boolean
-  /** The dial that a new one would replace. */
+  /** Returns the running dial that `dialNow` would replace. */
   dialInProgress(): Dial | undefined
   /** Begins a dial to the address that has answered. */
   dialNow(address: string, resetsBackoff: boolean): Dial
@@ -80,12 +85,15 @@ export interface Targets {
   setReplacing(peer: PeerId, isReplacing: boolean): void
 }
 
-/** The name of the path to an address. Parsing it would cost too much for a thousand peers in each step. */
+/**
+ * Returns the address without its peer id, which identifies a *path*. A multiaddr parser would be too slow for a
+ * thousand peers in each step.
+ */
 export function pathOf(address: string): string {
   return address.split('/p2p/', 1)[0]!
 }
 
-/** Exponential, and half of it is jitter. */
+/** The backoff doubles with each failure. Jitter shortens it by up to half. */
 export function backoffMs(tuning: BackoffTuning, failures: number, random: () => number): number {
   const { dialBackoffMinMs, dialBackoffMaxMs } = tuning
   const ceiling = Math.min(dialBackoffMaxMs, dialBackoffMinMs * 2 ** Math.max(0, failures - 1))

@@ -117,7 +117,7 @@ describe('the dial loop', () => {
       })
     }
 
-    it('dials a bootstrap address that has never answered, but not a directory of the fleet', async () => {
+    it('dials a bootstrap address that has never answered, but not each address of a long bootstrap list', async () => {
       const directory = Array.from({ length: 100 }, (_, i) => at(i + 1))
       start(directory, FULL, { isReachable })
       assert.deepEqual(await timesWithin(MINUTE_MS), [])
@@ -149,7 +149,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await peersWithin(TUNING.dialBackoffMaxMs), [P])
     })
 
-    it('keeps to a pause that a peer has asked for', async () => {
+    it('does not dial a peer during a pause that the peer has asked for', async () => {
       know(P)
       start([], FULL, { isReachable }).pause(P, MINUTE_MS)
       dials.length = 0
@@ -342,7 +342,7 @@ describe('the dial loop', () => {
       )
     })
 
-    it('takes its turn among dead bootstrap addresses that use up the budget', async () => {
+    it('still dials a known peer while dead bootstrap addresses use up the budget', async () => {
       know(P)
       const dead = [2, 3, 4, 5, 6, 7].map((port) => `${at(port)}/p2p/${peerId(port)}`)
       start(dead, { dialBackoffMaxMs: 1_000 }, { isSilent: (address) => address !== at(1) })
@@ -441,7 +441,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await peersWithin(2 * MINUTE_MS), [P])
     })
 
-    it('still probes one additional address per interval, with jitter', async () => {
+    it('still dials one additional address per interval, with jitter', async () => {
       time.random = 0.75
       start([at(1), at(2)], { linksWanted: 0, exploreIntervalMs: 80_000 })
       assert.deepEqual(await timesWithin(300_000), [100_000, 200_000, 300_000])

@@ -33,7 +33,7 @@ describe('the probes of paths', () => {
     assert.ok(share > 0.2 && share < 0.3, `a share of ${share}`)
   })
 
-  it('sometimes wait for a peer of unknown distance, but not while an urgent path is down', () => {
+  it('sometimes use the long timeout if the round trip is unknown, but not while an urgent path is down', () => {
     const waits = (paths: Paths): boolean =>
       probeInVain(paths).some(({ timeoutMs }) => timeoutMs > 3_000)
     const distant = { address: 'distant', isUrgent: false, roundTripMs: undefined }
@@ -51,7 +51,7 @@ describe('the probes of paths', () => {
     assert.equal(paths.stateOf('hub'), 'up')
   })
 
-  it('believe a refusal that follows the answer of a distant peer', () => {
+  it('mark a path as down if a refusal follows the answer of a distant peer', () => {
     const paths = watching({ address: 'hub', roundTripMs: 3_000 })
     paths.onAnswer('hub', 3_500)
     paths.onRefusal('hub')

@@ -91,7 +91,7 @@ describe('a probe', () => {
     assert.equal(lookups, 2)
   })
 
-  it('goes where the last link went, without a lookup', async () => {
+  it('goes to the IP address of the last link, without a DNS lookup', async () => {
     const address = '/dns/gone.test/tcp/443/tls/ws'
     const socket = connect(port, '127.0.0.1')
     await once(socket, 'connect')

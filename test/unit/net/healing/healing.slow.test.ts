@@ -168,7 +168,7 @@ describe('the dial policy on a model network', function () {
       assert.ok(tookMs > 0 && tookMs <= mostMs, `${tookMs} ms`)
     })
 
-    it(`sends nothing new from a ${role} that is idle`, () => {
+    it(`adds no traffic to a ${role} that is idle`, () => {
       const clock = new VirtualClock()
       const peers = [new ModelPeer(1)]
       const daemon = new ModelDaemon({
@@ -238,7 +238,7 @@ describe('the dial policy on a model network', function () {
       }
     })
 
-    it(`lets containers come and go on a ${role} without a ping, a probe or a dial`, () => {
+    it(`sends no ping, probe or dial when a ${role} gains or loses the addresses of containers`, () => {
       const history = History.begin(SEED, { ...NEAR, role, peers: 1, profile: 'metered' })
       const { daemon } = history
       const costs = (): number[] => [daemon.pings, daemon.line.syns.length]
