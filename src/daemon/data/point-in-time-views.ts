@@ -11,7 +11,7 @@ import { CollectionReader } from './entry-reader.ts'
 import type { EntryReader } from './entry-reader.ts'
 import { toBinaryArgument } from './operation-types.ts'
 
-/** Views at once, and pinned collections as many. Each looks at every change. */
+/** Limits the open views, and separately the pinned collections, because each of them inspects every change. */
 const VIEWS_MAX = 64
 /** A template may take a minute. */
 const VIEW_TIMEOUT_MS = 120_000

@@ -1,7 +1,7 @@
 /**
- * The shell of `disk-policy.ts`. It measures the disk and the stores of all maps, and carries out
- * what the policy decides: limits, stalls, flushes, sweeps and reopenings. It also maintains the
- * reserve and the value file.
+ * Does the I/O for `disk-policy.ts`. It measures the disk and the stores of all maps, and carries out what the policy
+ * decides: it limits maps, stalls commits, and flushes, compacts and reopens stores. It also maintains the reserve file
+ * and the value file.
  *
  * Rules: docs/internals/store.md#the-disk
  */
@@ -38,11 +38,14 @@ export interface DiskUser {
 }
 
 export interface DiskShare {
-  /** Returns a promise if the batch must wait for room. That rejects with STORE_FAILED if none can be made. */
+  /**
+   * Returns a promise if the batch must wait for disk space. The promise rejects with STORE_FAILED if the batch cannot
+   * fit.
+   */
   admit(batch: RawBatch): Promise<void> | undefined
-  /** Call it when the map has this batch. */
+  /** Call this after the batch has been committed and applied to the map. */
   onCommitted(batch: RawBatch): void
-  /** By how much all stores together may grow, until the first map refuses to. */
+  /** Returns by how many bytes all stores together may grow before any map refuses writes. */
   roomBytes(): number
   stop(): void
 }
@@ -51,13 +54,19 @@ interface Tenant extends StoreState {
   user: DiskUser
   space(): StoreSpace | undefined
   flushing: Promise<void> | undefined
-  /** What commits have written since a `load` began that has not ended. */
+  /**
+   * The bytes that commits have written while the store is being read. A reader's snapshot keeps the tables that they
+   * replace.
+   */
   writtenBesideReader: number
   unmeasuredBytes: number
-  /** The size of the map at which the disk is measured again. A small item has several times the size that it takes there. */
+  /**
+   * The disk is measured again when the map exceeds this size. The written bytes alone would not do: a small item
+   * counts several times as much in the map as on the disk.
+   */
   measureAtBytes: number
   isReopening: boolean
-  /** Monotonic times. */
+  /** The store is measured until a measurement has begun after `activeUntil`. Both times are monotonic. */
   activeUntil: number
   measuredAt: number
 }
@@ -69,7 +78,7 @@ export class DiskBudget {
   readonly #valueFile: ValueFile | undefined
   readonly #valueFileUpkeep: ValueFileUpkeep | undefined
   readonly #policy = new DiskPolicy<Tenant>()
-  /** What commits may write before the disk is measured again. */
+  /** Commits may write this many more bytes before the disk must be measured again. */
   #creditBytes = Infinity
   #largestBatchBytes = 0
   #measuring: Promise<void> | undefined
@@ -90,7 +99,10 @@ export class DiskBudget {
     this.reserve = new DiskReserve(directory)
   }
 
-  /** Begins the upkeep. Call it when the maps of the start are open, which may need the space of the reserve. */
+  /**
+   * Starts the periodic measurements and compactions. Call it only after the initial maps are open, because opening
+   * them may need the space of the reserve file.
+   */
   start(): void {
     const upkeep = (): void => void this.measure().then(() => this.#giveSpaceBack())
     this.#stopPolling = runEverySecond(upkeep)
@@ -129,7 +141,7 @@ export class DiskBudget {
     }
   }
 
-  /** Updates the plan and the limits of all maps. If the disk does not tell, they stay. */
+  /** Updates the plan and the limits of all maps. If the measurement fails, the previous ones stay. */
   measure(): Promise<void> {
     return (this.#measuring ??= this.#takeMeasurement()
       .then(
@@ -143,7 +155,8 @@ export class DiskBudget {
     const policy = this.#policy
     const reserveBytes = await this.reserve.allocatedBytes()
     const before = await measureVolume(this.#directory)
-    // Listing thousands of tables is worth it only if a compaction's files can decide anything.
+    // Listing thousands of tables is slow, so it is skipped while there is so much space that the temporary files of a
+    // compaction do not matter.
     const isAmple = policy.isAmple(before)
     const now = performance.now()
     const active = [...policy.stores].filter(
@@ -234,7 +247,10 @@ export class DiskBudget {
     return this.#compacting?.tenant !== tenant && this.#policy.isReopenDue(tenant)
   }
 
-  /** Call it only while a commit of this store waits, because then no other one can begin. */
+  /**
+   * Reopens a store to shrink its metadata. Call it only while a commit of this store waits, because no other commit
+   * can begin then.
+   */
   async #reopen(tenant: Tenant): Promise<void> {
     const space = tenant.space()!
     tenant.isReopening = true
@@ -252,7 +268,7 @@ export class DiskBudget {
       if (!this.#policy.mustInterruptReaders(tenant, tenant.writtenBesideReader)) continue
       const space = tenant.space()!
       await space.interruptReaders()
-      // LevelDB deletes the tables that they have kept after its next flush.
+      // LevelDB deletes the tables that the readers have kept only after its next flush.
       await space.flush().catch(() => undefined)
       await this.measure()
     }
@@ -289,7 +305,7 @@ export class DiskBudget {
     if (tenant === undefined) return false
     const done = this.#compact(tenant).finally(() => {
       this.#compacting = undefined
-      // Manual compactions without a pause would keep the next commit from reopening the store.
+      // A store is not reopened during a manual compaction, so the next one waits if a reopening is due.
       if (this.#stopPolling !== undefined && !this.#mayReopen(tenant)) this.#compactIfDue(false)
     })
     this.#compacting = { tenant, done }
@@ -316,14 +332,14 @@ export class DiskBudget {
     } catch (err) {
       undo()
       this.#policy.onCompactionFailed(tenant, performance.now())
-      // Otherwise the store was closed meanwhile.
+      // The error is expected if the store was closed or replaced during the compaction.
       if (this.#policy.stores.has(tenant) && user.store() === store) {
         this.#log.warn({ err }, 'a store could not be compacted, which is tried again')
         user.onCompactionFailed()
       }
     }
     tenant.activeUntil = performance.now() + ACTIVE_MS
-    // A measurement in progress may have seen the old tables.
+    // A measurement in progress may have seen the old tables, so a new one follows it.
     await this.#measuring
     tenant.measuredAt = -Infinity
     await this.measure()
@@ -337,7 +353,7 @@ function measureIntervalMs(storeBytes: number, isDiskAmple: boolean): number {
   return isSmall || isDiskAmple ? RELAXED_MEASURE_MS : 0
 }
 
-/** A store that is closed or has failed keeps its figures. */
+/** Updates the account of a store. If the store is closed or has failed, the account keeps its previous sizes. */
 async function measureStore(tenant: Tenant, listsFiles: boolean): Promise<void> {
   const { user, account } = tenant
   tenant.measuredAt = performance.now()

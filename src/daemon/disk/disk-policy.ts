@@ -1,10 +1,10 @@
 /**
- * Decides how the stores of a daemon use its disk. It has no I/O, clock or timer: `disk-budget.ts`
- * gives it measurements and commits, and carries out what it decides.
+ * Decides how the stores of a daemon use its disk. It has no I/O, clock or timer: `disk-budget.ts` gives it
+ * measurements and commits, and carries out what it decides.
  *
- * Maps stop growing while there is room to delete, to compact and to start (D1 disk-bound). Commits
- * wait while garbage is in that room (D2 stall), and stores give back what was deleted
- * (D3 space-returns). A *manual compaction* is one that the daemon starts, of a whole store.
+ * Maps stop growing early enough to leave *working room* for deletes, compactions and a restart (D1 disk-bound).
+ * Commits wait while garbage occupies that room (D2 stall), and stores return the space of deleted records (D3
+ * space-returns). A *manual compaction* is one that the daemon starts, of a whole store.
  *
  * Rules: docs/internals/store.md#the-disk
  */
@@ -24,17 +24,23 @@ import { UsableSpace } from './usable-space.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
-/** What each writer may take of the room for garbage, or must leave beyond it. `default` stays writable longest (N4 map-isolation). */
+/**
+ * How far local writes and those of peers may exceed the limit for live data, as a share of the space that is planned
+ * for garbage. Named maps stop short of the limit, so that `default` stays writable longest (N4 map-isolation).
+ */
 const MARGINS = {
   default: { writes: 0, peers: 1 / 4 },
   named: { writes: -1 / 4, peers: -1 / 8 },
-  /** TTL changes and tombstones of any map lead to free space. */
+  /** TTL changes and tombstones get the largest margin in every map, because they lead to free space. */
   exempt: { writes: 3 / 8, peers: 1 / 2 },
 }
 /** With less free space, not even a small commit fits. */
 const EXHAUSTED_BYTES = 64 * KiB
 const COMPACTION_RETRY_MS = 30_000
-/** A manual compaction that did not fit is tried again when the map has shrunk to this share. */
+/**
+ * After a manual compaction has failed, another one that may not fit is risked when the live data has shrunk to this
+ * share.
+ */
 const RETRY_SHARE = 7 / 8
 /** The metadata of all stores may take this share of the room for garbage, and at most these bytes. */
 const METADATA = { share: 1 / 8, bytesMax: 32 * MiB }
@@ -48,7 +54,7 @@ export interface StoreState {
   /** Undefined while the store is closed, or has failed. */
   space():
     Pick<StoreSpace, 'topLevelBytes' | 'isBeingRead' | 'isDamaged' | 'unflushedBytes'> | undefined
-  /** The monotonic time and the live data of the latest manual compaction, if that has failed. */
+  /** If the latest manual compaction has failed, this has its monotonic time and the size of the live data then. */
   failedCompaction?: { at: number; liveBytes: number } | undefined
 }
 
@@ -56,7 +62,7 @@ export interface Measurement {
   /** The volume before and after the stores were measured. A compaction may have changed it in between. */
   before: Volume
   after: Volume
-  /** What the reserve has taken since the start. */
+  /** The bytes that the reserve file has allocated since the daemon started. */
   reserveTakenBytes: number
   /** The daemon's files beside the stores: the reserve and the value file. */
   otherOwnBytes: number
@@ -67,11 +73,12 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   readonly usableSpace = new UsableSpace()
   #plan = planDisk(UNLIMITED_VOLUME, Infinity)
   #volume = UNLIMITED_VOLUME
-  /** By how much the live data may grow. Negative beyond the bound. */
+  /** The live data may grow by this many bytes. The number is negative if it exceeds its limit already. */
   #roomBytes = Infinity
   /**
-   * What the stores may keep: all that the plan allows, or the least that they have had since they are beyond that,
-   * plus the live data that they were allowed to add. They are swollen if overwrites that compress worse have taken them well above it.
+   * The expected upper bound of the stores' size without garbage. It is what the plan allows. If they exceed that, it
+   * is their smallest size since then, plus the live data that they were allowed to add. A size well above it means
+   * that overwrites compress worse than the values that they replaced, and sets `#overwritesExceedRoom`.
    */
   #keptBytesMax = Infinity
   #overwritesExceedRoom = false
@@ -80,11 +87,12 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     return this.#plan
   }
 
-  /** Call it after the accounts have their new sizes. */
+  /** Recomputes the plan and the limits. The accounts of the stores must have their new sizes already. */
   onMeasured({ before, after, reserveTakenBytes, otherOwnBytes }: Measurement, now: number): void {
     this.#volume = after
     const fileBytes = this.#sum((account) => account.fileBytes)
-    // What the reserve has taken is gone for good, so it must not pass for a dip.
+    // The filter ignores brief drops of free space, but the reserve file's growth is permanent. So that growth is added
+    // before the filter, and subtracted after it.
     const measuredBytes =
       Math.min(freeBytesForStores(before), this.#freeBytes) + reserveTakenBytes + fileBytes
     const steadyBytes = this.usableSpace.update(measuredBytes, this.#plan.workingBytes / 2, now)
@@ -107,10 +115,11 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   limitsOf({ isNamed }: S, mapBytes: number): { limits: DiskLimits; measureAtBytes: number } {
     const { garbageBytes } = this.#plan
     const margins = isNamed ? MARGINS.named : MARGINS.default
-    // A disk that takes no delete either has failed. The next commit reports that, to health checks and peers too.
+    // A disk that is too full even for a delete gets no limit. The next commit then fails, which health checks and
+    // peers can see.
     const isExhausted = this.#volume.freeBytes < EXHAUSTED_BYTES
     const room = isExhausted ? Infinity : this.#roomBytes
-    // A write is in the log and in a table at once, so it gets half of a large room.
+    // A write is briefly both in the log and in a table, so only about half of a large free space is granted at a time.
     const granted = Math.min(room, (room + garbageBytes) / 2)
     const sizeAt = (growth: number, margin: number): number =>
       mapBytes + Math.max(0, Math.floor(growth + margin * garbageBytes))
@@ -135,25 +144,25 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     return { limits, measureAtBytes: sizeAt(granted / 4, 0) }
   }
 
-  /** By how much all stores together may grow, until the first map refuses to. */
+  /** The bytes by which all stores together may grow before any map refuses writes. */
   get roomOfFirstMapToFill(): number {
     const hasNamed = [...this.stores].some(({ isNamed }) => isNamed)
     const { writes } = hasNamed ? MARGINS.named : MARGINS.default
     return Math.max(0, Math.floor(this.#roomBytes + writes * this.#plan.garbageBytes))
   }
 
-  /** The free space beyond what the plan keeps free. Garbage takes from it. */
+  /** The free space beyond what the plan sets aside. It is negative if garbage or live data has used some of that. */
   get spareBytes(): number {
     const { workingBytes, neighbourBytes, garbageBytes } = this.#plan
     return this.#freeBytes - workingBytes - neighbourBytes - garbageBytes
   }
 
-  /** What commits may write before the disk is measured again. */
+  /** Commits may write this many bytes before the disk must be measured again. */
   get creditBytes(): number {
     return Math.max(this.spareBytes, this.#plan.memtableBytes) / 4
   }
 
-  /** Whether so much is free that the files of a running compaction decide nothing. */
+  /** Whether so much is free that the temporary files of a running compaction cannot affect any decision. */
   isAmple(volume: Volume): boolean {
     return freeBytesForStores(volume) > 4 * (this.#plan.workingBytes + this.#plan.garbageBytes)
   }
@@ -168,12 +177,18 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     return left < Math.min(storeBytes, Math.max(compactionBytes, topBytes + memtableBytes + bytes))
   }
 
-  /** A store cannot be opened while its log does not fit into a table, and the reserve covers only usual logs. */
+  /**
+   * Refuses a large commit that does not fit twice. Opening a store copies its log into a table, and the reserve file
+   * covers only a log of the usual size.
+   */
   refusesCommit(bytes: number): boolean {
     return bytes > this.#plan.memtableBytes && this.#volume.freeBytes < 2 * bytes
   }
 
-  /** A reader keeps every table that compactions replace, and several may follow each other between two measurements. */
+  /**
+   * Whether the readers of a store must be aborted to free space. A reader's snapshot keeps every table that
+   * compactions replace, and several compactions may run between two measurements.
+   */
   mustInterruptReaders(store: S, writtenBesideReader: number): boolean {
     const { compactionBytes, memtableBytes, workingBytes, neighbourBytes } = this.#plan
     if (store.space()?.isBeingRead !== true || writtenBesideReader < memtableBytes) return false
@@ -187,7 +202,7 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     if (memtableBytes === MEMTABLE_BYTES_MAX) return false
     const unflushedBytes = store.space()?.unflushedBytes ?? 0
     if (unflushedBytes <= memtableBytes) return false
-    // A start must be able to turn the log into a table.
+    // The flush may be put off only while a restart would still have space to turn the log into a table.
     const mayWait = this.#freeBytes > unflushedBytes + 2 * (memtableBytes + committedBytes)
     return !(mayWait && this.#hasUncompactableTables(store))
   }
@@ -208,7 +223,10 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     return this.#sum((account) => account.liveBytes)
   }
 
-  /** A value on disk is there twice, so that the target then leaves little room for garbage (D3 space-returns). */
+  /**
+   * Whether the stores and the value file exceed the target of twice the live data (D3 space-returns). A value in the
+   * value file is also in its store, so such values leave little of the target for garbage.
+   */
   isAboveTarget(valueFileBytes: number): boolean {
     return this.#sum((account) => account.settledBytes) + valueFileBytes > 2 * this.liveBytes
   }
@@ -243,7 +261,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   onCompacted(store: S): void {
     store.account.onCompacted()
     store.failedCompaction = undefined
-    // Only a manual compaction tells garbage from values that compress worse, and no value exceeds its own size.
+    // Only after a manual compaction can garbage be told from values that compress worse. A store counts with at most
+    // its uncompressed live data, so that other records are not blamed on compression.
     const keptBytesMin = this.#sum(
       ({ settledBytes, garbageBytesMax, liveBytes, growthBytes }) =>
         Math.min(settledBytes - garbageBytesMax, liveBytes) - growthBytes,
@@ -270,8 +289,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   }
 
   /**
-   * Whether the large tables of a release up to 0.7.0 cannot be compacted until keys are deleted. A flush
-   * can make that compaction due, and LevelDB then takes no delete either.
+   * Whether the store has large tables from a release up to 0.7.0, whose compaction does not fit until keys are
+   * deleted. A flush can trigger that compaction, and after its failure LevelDB refuses deletes too.
    */
   #hasUncompactableTables(store: S): boolean {
     const space = store.space()
@@ -285,7 +304,7 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     )
   }
 
-  /** Peers and TTLs may take less than this margin. */
+  /** The margin is the largest that any writer gets, so admitted writes of peers and TTL changes cannot exceed it. */
   #isFarAboveRoom(keptBytes: number): boolean {
     return keptBytes > this.#keptBytesMax + MARGINS.exempt.peers * this.#plan.garbageBytes
   }

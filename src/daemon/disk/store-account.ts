@@ -8,18 +8,21 @@ import { ITEM_OVERHEAD_BYTES } from '../../core/map/item.ts'
 import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 
 const MiB = 1024 * 1024
-/** What the store adds to a record: a prefix, a checksum, LevelDB's tag and lengths. */
+/** The store adds this much to each record: a prefix, a checksum, and LevelDB's tag and lengths. */
 const RECORD_OVERHEAD_BYTES = 16
 /** The record of an item has its dot as the key, and its hash. */
 const ITEM_RECORD_BYTES = 25 + 16 + RECORD_OVERHEAD_BYTES
 
-/** Less is not worth a compaction on a disk with room. */
+/** Less garbage than this is not worth a compaction while the disk has room. */
 const GARBAGE_BYTES_MIN = MiB
-/** Nothing is rewritten to free a smaller share of it, however large the directory is. */
+/** A store or a log of values is not rewritten to free a smaller share than this, however large the directory is. */
 export const GARBAGE_SHARE_MIN = 1 / 32
-/** Deletes have ended when they have paused for this long. */
+/** A burst of deletes counts as ended when garbage has not grown notably for this long. */
 export const QUIET_MS = 10_000
-/** The share of garbage at which a store is compacted, and for how long it must have been so (D3 space-returns). */
+/**
+ * A quiet store is compacted at `quietShare` of garbage, and a busy one after `busyMs` above `busyShare` (D3
+ * space-returns).
+ */
 const COMPACTION = { quietShare: 1 / 5, busyShare: 1 / 2, busyMs: 60_000 }
 
 export function storedBytesOf({ puts, deletes }: RawBatch): number {
@@ -29,30 +32,35 @@ export function storedBytesOf({ puts, deletes }: RawBatch): number {
   return bytes
 }
 
-/** The records of a map's items before compression. It errs upward, by the lengths of the keys. */
+/**
+ * Estimates the uncompressed size of the records of a map's items. The estimate is too high by the lengths of the keys.
+ */
 export function liveBytesOf({ bytes, size }: { bytes: number; size: number }): number {
   return bytes - size * (ITEM_OVERHEAD_BYTES - ITEM_RECORD_BYTES)
 }
 
 export class StoreAccount {
-  /** The tables and the log, by the latest measurement. */
+  /** The size of the tables and the log at the latest measurement, without the output of a running compaction. */
   settledBytes = 0
   /** All tables and logs, also those of a compaction in progress and those that a reader keeps. */
   fileBytes = 0
   /** LevelDB's `LOG` and `MANIFEST`. No manual compaction frees them, so they are not part of the usable space. */
   metadataBytes = 0
-  /** What commits have added to the live data, and the policy has not yet seen on the disk. */
+  /** The bytes that commits have added to the live data, and that no measurement has reported to the policy yet. */
   growthBytes: number
-  /** The part of that which was written before the latest measurement began. */
+  /** The part of `growthBytes` that was written before the latest measurement began. */
   #measuredGrowthBytes = 0
   #liveBytes: number
   /** The most that `#liveBytes` has been since the latest manual compaction. */
   #peakLiveBytes: number
-  /** What commits have made obsolete since the latest manual compaction began. At first that can be all that earlier runs have left. */
+  /**
+   * The bytes that commits have made obsolete since the latest manual compaction began. After a start, the whole store
+   * is assumed to be obsolete, because the garbage of earlier runs is unknown.
+   */
   #obsoleteBytes = Infinity
-  /** The part of that which is only assumed of earlier runs. */
+  /** The part of `#obsoleteBytes` that was assumed at the start, and not counted. */
   #assumedBytes = 0
-  /** What the latest manual compaction has left beside the items, such as the change log. */
+  /** The bytes that the latest manual compaction has left beside the items, such as the change log. */
   #otherBytes = 0
   /** Monotonic times: when garbage last grew notably, and since when it has been above the busy share. */
   #churn: { at: number; bytes: number }
@@ -63,7 +71,7 @@ export class StoreAccount {
     this.#churn = { at: now, bytes: 0 }
   }
 
-  /** @param growthBytes its value when the measurement began */
+  /** @param growthBytes the value that `this.growthBytes` had when the measurement began */
   onMeasured(settledBytes: number, fileBytes: number, growthBytes = this.growthBytes): void {
     this.#measuredGrowthBytes = Math.min(growthBytes, this.growthBytes)
     this.settledBytes = settledBytes
@@ -93,12 +101,12 @@ export class StoreAccount {
     return this.#liveBytes
   }
 
-  /** LevelDB may have dropped some or all of this by itself. */
+  /** This is an upper bound, because LevelDB's own compactions may have dropped some or all of the garbage. */
   get garbageBytesMax(): number {
     return Math.min(this.#obsoleteBytes, this.settledBytes)
   }
 
-  /** Like `garbageBytesMax`, but of earlier runs only what is certain. */
+  /** Estimates the garbage like `garbageBytesMax`, but counts that of earlier runs only as far as it is certain. */
   get likelyGarbageBytes(): number {
     const ofThisRun = Math.min(this.#obsoleteBytes - this.#assumedBytes, this.settledBytes)
     return Math.max(ofThisRun, this.garbageBytesMin)
@@ -130,7 +138,8 @@ export class StoreAccount {
     this.#wastefulSince = exceeds(COMPACTION.busyShare)
       ? Math.min(this.#wastefulSince, now)
       : Infinity
-    // An earlier run may have ended right after deletes.
+    // A store that was not compacted since the start counts as shrunk, because an earlier run may have ended right
+    // after deletes.
     const hasShrunk = shrunkShare > GARBAGE_SHARE_MIN || this.#assumedBytes > 0
     const quietShare = isAboveTarget && hasShrunk ? GARBAGE_SHARE_MIN : COMPACTION.quietShare
     return (
@@ -138,7 +147,7 @@ export class StoreAccount {
     )
   }
 
-  /** Returns a function for a manual compaction that did not finish, which puts the garbage back on the account. */
+  /** Resets the count of garbage. Returns a function that restores it, for a compaction that does not finish. */
   onCompactionBegun(): () => void {
     const [obsolete, assumed, peak] = [this.#obsoleteBytes, this.#assumedBytes, this.#peakLiveBytes]
     this.#obsoleteBytes = this.#assumedBytes = 0
@@ -152,8 +161,9 @@ export class StoreAccount {
   }
 
   /**
-   * Whether a manual compaction has left much that nothing explains. While a store is read, a compaction can put
-   * a record and its deletion into one table of the lowest level, where only a thorough compaction finds them.
+   * Whether a manual compaction has left many bytes that are neither live nor known garbage. While a store is read,
+   * LevelDB can put a record and its deletion into one table of the lowest level, which only a thorough compaction
+   * rewrites.
    */
   get hasHiddenGarbage(): boolean {
     const hidden = this.#unexplainedBytes - this.#otherBytes

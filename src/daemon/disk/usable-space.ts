@@ -1,9 +1,9 @@
 /**
- * Filters the measurements of the space that the stores have or could take (D1 disk-bound).
+ * Smooths the measurements of the space that the stores occupy or could occupy (D1 disk-bound).
  *
- * A measurement adds the free space and the files, and a compaction changes both between the two
- * looks. So a single one can be too high, by tables that count twice. It can be too low for longer,
- * because the file system frees a deleted table with a delay.
+ * A measurement adds the free space and the size of the files, which are read one after the other while a compaction
+ * may change both. So a single measurement can be too high, because tables count twice. Several in a row can be too
+ * low, because the file system frees a deleted table with a delay.
  */
 
 const DIP_MS = 3_000
@@ -13,7 +13,10 @@ export class UsableSpace {
   /** For each of the recent measurements, the lower of it and its predecessor. */
   #confirmed: { bytes: number; at: number }[] = []
 
-  /** The next measurement counts by itself, because it includes a store that the previous one lacked. */
+  /**
+   * Accepts a rise in the next measurement without confirmation, because it includes a store that the previous one
+   * lacked.
+   */
   expectRise(): void {
     this.#previousBytes = Infinity
   }

@@ -12,7 +12,10 @@ import { GARBAGE_SHARE_MIN, QUIET_MS } from './store-account.ts'
 const MiB = 1024 * 1024
 /** One step shrinks the file by at most this much, which takes about 20 ms. */
 const SHRINK_BYTES_MAX = 16 * MiB
-/** What is copied between two garbage collections. The file can grow by as much meanwhile. */
+/**
+ * One round copies about this share of the file between two garbage collections. The file can grow by as much
+ * meanwhile.
+ */
 const ROUND = { share: 1 / 8, bytesMin: 16 * MiB }
 /** Each step blocks all clients, so it is followed by a pause of this many times its length. */
 const PAUSE_FACTOR = 2
@@ -28,9 +31,12 @@ export interface UpkeepHost {
 export class ValueFileUpkeep {
   readonly #file: ValueFile
   readonly #host: UpkeepHost
-  /** It begins above any size, because an earlier run may have ended right after deletes. */
+  /**
+   * The peak starts at Infinity, so that the first poll schedules a run: the previous process may have ended right
+   * after deletes.
+   */
   #peakLiveBytes = Infinity
-  /** A monotonic time. */
+  /** The monotonic time at which space is reclaimed next. */
   #dueAt = Infinity
   #isRunning = false
   #isStopped = false
@@ -47,8 +53,8 @@ export class ValueFileUpkeep {
 
   /**
    * Call it each second.
-   * @param liveBytes of all maps
-   * @param isCompacting a store is giving space back, which may be enough
+   * @param liveBytes the live data of all maps
+   * @param isCompacting a store is being compacted, which may free enough space
    * @param isTight the stores need every free page
    */
   poll(now: number, liveBytes: number, isCompacting: boolean, isTight: boolean): void {
@@ -62,7 +68,8 @@ export class ValueFileUpkeep {
       this.#isRunning = true
       void this.#reclaim().finally(() => (this.#isRunning = false))
     }
-    // Pages that a busy file frees are soon used again, and moving others there would only wear the disk.
+    // A busy file soon reuses its free pages, so it is shrunk only if it has many. Moving pages earlier would only wear
+    // the disk.
     else if (this.#holeBytes > (isTight ? file.usedBytes / 16 : file.usedBytes) + MiB)
       file.shrink(SHRINK_BYTES_MAX)
   }
@@ -77,7 +84,7 @@ export class ValueFileUpkeep {
     for (const { diskBytes } of this.#host.replicas()) liveBytes += diskBytes
     if (file.sizeBytes <= (1 + GARBAGE_SHARE_MIN) * liveBytes + MiB) return
     await this.#step(() => this.#host.collectGarbage())
-    // Overwrites leave new garbage for ever, so one run copies at most the size of the values.
+    // Overwrites can produce garbage endlessly, so one run stops after it has copied the size of the live values.
     for (let left = this.#host.isAboveTarget() ? liveBytes : 0; left > 0;) {
       const copied = await this.#compactLogs(
         Math.max(Math.min(ROUND.share * file.usedBytes, file.roomBytes), ROUND.bytesMin),
@@ -92,7 +99,7 @@ export class ValueFileUpkeep {
     }
   }
 
-  /** Returns how much it has copied. */
+  /** Compacts logs until about `bytesMax` are copied or none has enough garbage. Returns the copied bytes. */
   async #compactLogs(bytesMax: number): Promise<number> {
     let copied = 0
     while (copied < bytesMax) {
@@ -111,7 +118,7 @@ export class ValueFileUpkeep {
     return 0
   }
 
-  /** The pause also lets V8 report the logs that it has collected. */
+  /** Runs `work` and then pauses, so that clients are served and V8 can report the logs that it has collected. */
   async #step<T>(work: () => T): Promise<T | undefined> {
     if (this.#isStopped) return undefined
     const began = performance.now()

@@ -193,7 +193,7 @@ describe('the policy of a disk', () => {
     assert.equal(daemon.isCompactionChosen(true), true)
   })
 
-  it('charges overwrites once they have grown the store, but not because others have filled the disk', () => {
+  it('counts overwrites as growth once they have grown the store, but not because others have filled the disk', () => {
     const disk = new Disk(64)
     const daemon = new Daemon(disk).fill()
     const bound = daemon.fileBytes
@@ -209,7 +209,7 @@ describe('the policy of a disk', () => {
     assert.equal(daemon.limits.overwritesExceedRoom, false)
   })
 
-  it('does not take a write that was admitted before others filled the disk for worse compression', () => {
+  it('does not blame compression for a write that was admitted before others filled the disk', () => {
     const disk = new Disk(64)
     const daemon = new Daemon(disk)
     daemon.commit(10 * MiB)
@@ -220,7 +220,7 @@ describe('the policy of a disk', () => {
     assert.equal(daemon.limits.overwritesExceedRoom, false)
   })
 
-  it('does not take what a manual compaction has left beside the items for worse compression', () => {
+  it('does not blame compression for records other than items that a manual compaction has left', () => {
     const daemon = new Daemon(new Disk(64)).fill()
     daemon.compact(daemon.liveBytes + 4 * MiB)
     assert.equal(daemon.limits.overwritesExceedRoom, false)

@@ -10,7 +10,7 @@ function accountOf(liveBytes: number, settledBytes: number): StoreAccount {
 }
 
 describe('the account of a store', () => {
-  it('never compacts one that has only grown, by commits with much overhead too', () => {
+  it('never compacts a store that has only grown, even if its commits had much overhead', () => {
     const account = accountOf(0, 0)
     for (let mib = 1; mib <= 100; mib++) {
       account.onCommitted(3 * MiB, mib * MiB, mib * SECOND)
@@ -36,7 +36,7 @@ describe('the account of a store', () => {
     })
   }
 
-  it('compacts for a tenth of garbage only above the target, and after deletes', () => {
+  it('compacts a store with a tenth of garbage only after deletes, and above the target size', () => {
     const dueAfter = (liveBytes: number, isAboveTarget: boolean): boolean => {
       const account = accountOf(100 * MiB, 100 * MiB)
       account.onCompactionBegun()

@@ -27,7 +27,7 @@ describe('the usable space of a disk', () => {
     assert.deepEqual(estimatesOf([46, 46, 46, 46, 40, 40, 46, 46]), Array(8).fill(46))
   })
 
-  it('falls at once beyond a dip, and all the way within seconds', () => {
+  it('falls at once by what exceeds a tolerated dip, and by the rest within seconds', () => {
     assert.deepEqual(estimatesOf([46, 20, 20, 20, 20]), [46, 30, 30, 30, 20])
   })
 })
