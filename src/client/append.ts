@@ -35,13 +35,14 @@ export async function appendAll(
     if (client.unconfirmed !== undefined) throw client.unconfirmed
     return producer.total
   } finally {
-    // After an abort a request may still be in flight, and only the receipt stops a duplicate of it.
+    // Closing deletes the receipt. After an abort it must stay: a request may still be in flight, and only the receipt
+    // prevents a duplicate.
     if (!call.signal.aborted) await producer.close()
   }
 }
 
 class QueuedProducerClient implements ProducerClient {
-  /** As with any write, TOO_FEW_PEERS means that all is stored. So it is thrown at the end. */
+  /** Holds a TOO_FEW_PEERS error. The batch is stored despite it, so the append goes on and throws it at the end. */
   unconfirmed: unknown
   readonly #calls: MapCalls
   readonly #call: Call
@@ -53,7 +54,10 @@ class QueuedProducerClient implements ProducerClient {
     this.#options = options
   }
 
-  /** Deletes a receipt. Behind a queue of other appends, receipts would pile up, and displace those that a retry needs. */
+  /**
+   * Deletes a receipt, bypassing the request queue. Otherwise receipts would pile up behind other appends, and displace
+   * those that a retry needs.
+   */
   delete(key: Uint8Array): Promise<Written> {
     return this.#calls.controlOfWrite(this.#options, 0).delete(key)
   }

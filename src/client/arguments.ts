@@ -1,6 +1,7 @@
 /**
- * An argument is obeyed or refused, also in a program without types. Only an unknown option that promises nothing is
- * let pass, with a warning, because released programs may give one.
+ * Validates the arguments of the client's methods, also for programs without types: an argument either takes effect or
+ * is rejected. An unknown option that cannot make the result wrong only causes a warning, because existing programs may
+ * pass one.
  */
 import { EXPIRY_MS_MAX, PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../api/limits.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
@@ -9,7 +10,7 @@ import { findClosestName } from '../util/nearest.ts'
 import type { ConfirmOptions, SessionOptions } from './options.ts'
 import type { Value } from './text.ts'
 
-/** Returns the value as the client needs it. Throws if it cannot be obeyed. */
+/** Converts an option to the form that the client needs. Throws if the value is invalid. */
 type Reader = (value: unknown, name: string) => unknown
 
 export interface Signature {
@@ -20,7 +21,7 @@ export interface Signature {
   isStrict?: true
   /** Options of other calls that are refused if this one lacks them: without their effect, the result would be wrong. */
   refuses?: readonly string[]
-  /** The second argument has names and their values. */
+  /** If this is set, the second argument is a record of names and values. */
   record?: string
   /** The method is a generator, which throws when it is read. */
   streams?: true
@@ -186,7 +187,10 @@ export const SESSION: Signature = {
   isStrict: true,
 }
 
-/** `session` is synchronous, and programs catch only its calls. So those reject a number out of range. Throws BAD_REQUEST. */
+/**
+ * Checks the numeric options of a session. Its calls do this, not `session` itself, which is synchronous and whose
+ * errors programs do not catch. Throws BAD_REQUEST.
+ */
 export function checkSessionRanges(options: SessionOptions): void {
   waitMs(options.timeoutMs ?? 0, 'timeoutMs')
   anyNumber(options.deadlineMs ?? 0, 'deadlineMs')
@@ -262,7 +266,7 @@ export const METHODS = {
   rpop: POP,
 } satisfies Record<string, Signature>
 
-/** The calls of a typed client have always refused every unknown option. */
+/** Derives the signature for a typed client, which rejects every unknown option. */
 function ofJson({ options = {}, ...signature }: Signature, more = {}): Signature {
   const { as: _as, fields: _fields, delimiter: _delimiter, ...kept } = options
   return { ...signature, options: { ...kept, ...more }, isStrict: true }
@@ -298,12 +302,15 @@ export function splitVariadic(given: Variadic): [Value[], ConfirmOptions] {
   return [given.slice(0, -1) as Value[], validateOptions('a write', removing(0), last)]
 }
 
-/** The released formats of `daemon/data/token.ts`. */
+/** These patterns match the released formats of version tokens (`daemon/data/token.ts`). */
 const VARINT = '[\\x80-\\xff]{0,7}[\\x00-\\x7f]'
 const DOT = `.{16}${VARINT}`
 const TOKEN = new RegExp(`^(?:\\x01.{4}|\\x02.{4}${DOT}${VARINT})(?:${DOT})*$`, 's')
 
-/** Without the key, the checksum cannot be verified. So some random keys have this shape, too. */
+/**
+ * Whether the text looks like a version token. Its checksum cannot be verified without the key, so some random keys
+ * match too.
+ */
 function hasShapeOfToken(text: string): boolean {
   const bytes = Buffer.from(text, 'base64url')
   return bytes.toString('base64url') === text && TOKEN.test(bytes.toString('latin1'))
@@ -352,7 +359,7 @@ export function validateArguments(
   args: unknown[],
 ): unknown[] {
   const { before, options: known = {}, record } = signature
-  // As in keys.map(map.get, map), which adds an index and the array.
+  // A method that is used as a callback, as in keys.map(map.get, map), also gets an index and the array.
   if (Array.isArray(args[2]) && typeof args[1] === 'number' && args[2][args[1]] === args[0])
     return args.slice(0, before)
   if (record !== undefined && !isRecord(args[1])) {
@@ -392,7 +399,8 @@ function validateOptions(
     else if (value === null && (name === 'timeoutMs' || name in CALL)) delete options[name]
   }
   if (known.timeoutMs === timeoutMs && options.timeoutMs !== undefined) {
-    // Programs give one timeout to all calls. Only a call that waits for other daemons has always refused one out of range.
+    // Programs pass the same timeout to all calls, so one that is out of range is rejected only by a call that waits
+    // for other daemons.
     const waits = ['wait', 'after', 'staleMs'].some(
       (name) => name in known && options[name] !== undefined,
     )

@@ -1,13 +1,16 @@
 /**
- * One call of the client: its deadline, its signals, and its turn among the writes of its keys. A burst
- * keeps thousands alive, so it allocates what only some need on use.
+ * Holds the state of one call of the client: its deadline, its signals, and its turn among the writes of its keys. A
+ * burst keeps thousands of calls alive, so optional parts are allocated on first use.
  */
 import { HearsayError } from '../errors.ts'
 import type { Turn } from './key-order.ts'
 
 /** The greatest delay of a timer. */
 const TIMER_MS_MAX = 2 ** 31 - 1
-/** A wait for other daemons ends so long before the deadline, so that the error of the daemon can name the cause. */
+/**
+ * A wait for other daemons ends this long before the deadline, so that the caller gets the daemon's specific error
+ * instead of TIMEOUT.
+ */
 const ANSWER_MARGIN = { msMax: 500, share: 1 / 4 }
 
 export class Call {
@@ -16,10 +19,10 @@ export class Call {
   readonly waitsEndAt: number
   /** From when `timeoutMs` counts. */
   waitsFrom = this.startedAt
-  /** False until it has waited for a turn, a slot or an answer. */
+  /** Whether the call has already waited for its turn, for a slot in the queue or for an answer. */
   hasWaited = false
   turn: Turn<Call> | undefined
-  /** Withdraws the request of the current step. */
+  /** The call invokes this when it fails, to cancel its pending request or `merge`. */
   onFailure: ((reason: unknown) => void) | undefined
   readonly #deadlineMs: number
   readonly #onEnd: () => void
@@ -44,7 +47,7 @@ export class Call {
     this.#unsubscribes.push(onAbort(signal, () => this.fail(signal.reason)))
   }
 
-  /** Aborts when the call fails. It is made on use, since a write needs none. */
+  /** This signal aborts when the call fails. It is created on first use, because most writes need none. */
   get signal(): AbortSignal {
     this.#aborter ??= new AbortController()
     if (this.#failure !== undefined) this.#aborter.abort(this.#failure.reason)
@@ -120,7 +123,8 @@ export function onAbort(signal: AbortSignal, subscriber: () => void): () => void
   let subscription = subscriptions.get(signal)
   if (subscription === undefined) {
     const all = new Set<() => void>()
-    // The latest first: an earlier write that ends passes its turn on, and the next would be sent.
+    // Subscribers are notified in reverse order. Otherwise an aborted write would pass its turn to the next one, which
+    // would be sent before its own abort.
     subscription = { all, notify: () => [...all].reverse().forEach((one) => one()) }
     subscriptions.set(signal, subscription)
     signal.addEventListener('abort', subscription.notify)

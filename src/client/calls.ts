@@ -18,9 +18,12 @@ import { KeyOrder } from './key-order.ts'
 import type { CallOptions, ConfirmOptions, ReadOptions, SessionOptions } from './options.ts'
 import { decodeUtf8 } from './text.ts'
 
-/** Unfinished calls. Each keeps its arguments in memory. */
+/** Limits the unfinished calls, because each keeps its arguments in memory. */
 const CALLS_MAX = 100_000
-/** Beside `retryTimeoutMs`. It is enough for that many calls, also if each needs a commit of its own. */
+/**
+ * The default deadline is this time plus `retryTimeoutMs`. It suffices for `CALLS_MAX` calls, even if each needs its
+ * own commit.
+ */
 const DEADLINE_MS = 10 * 60_000
 
 export interface Settings {
@@ -28,7 +31,7 @@ export interface Settings {
   map?: string
   retryTimeoutMs: number
   deadlineMs?: number | undefined
-  /** Ends the client. */
+  /** Aborting this signal ends the client and all its calls. */
   signal?: AbortSignal | undefined
 }
 
@@ -38,7 +41,10 @@ export class Calls {
   /** The run of the daemon that has last served a session. */
   run: string | undefined
   readonly #order = new KeyOrder<Call>()
-  /** Within the `merge` of an update, the order of its own writes. They would otherwise wait for that update, and it for them. */
+  /**
+   * Writes inside the `merge` of an update have separate key queues. Otherwise they would wait for the update, which
+   * waits for them.
+   */
   readonly #merge = new AsyncLocalStorage<{ order: KeyOrder<Call> | undefined }>()
   #merges = 0
   #unfinished = 0
@@ -74,7 +80,7 @@ export class Calls {
     return call
   }
 
-  /** Runs the `merge` of an update. Its time is no wait for other daemons. */
+  /** Runs the `merge` of an update. The time that it takes is not deducted from the call's `timeoutMs`. */
   async merge<T>(call: Call, merge: () => Promise<T>): Promise<T> {
     const began = performance.now()
     const scope: { order: KeyOrder<Call> | undefined } = { order: new KeyOrder() }
@@ -89,7 +95,7 @@ export class Calls {
     } finally {
       call.onFailure = scope.order = undefined
       call.waitsFrom += performance.now() - began
-      // While it is enabled, it slows every promise of the process.
+      // An enabled AsyncLocalStorage slows down every promise of the process.
       if (--this.#merges === 0) this.#merge.disable()
     }
   }
@@ -110,7 +116,7 @@ export type Ask<T> = Request<T>['ask']
 export class MapCalls {
   readonly control: ControlClient
   readonly #calls: Calls
-  /** Tells its keys from those of other maps. Empty for the map of `connect`. */
+  /** This prefix separates the key queues of different maps. It is empty for the map of `connect`. */
   readonly #keyPrefix: string
   readonly #session: SessionState | undefined
 
@@ -143,7 +149,7 @@ export class MapCalls {
     return [new MapCalls(calls, this.control.inSession(tracker), this.#keyPrefix, session), tracker]
   }
 
-  /** The client for a watch, which has no deadline and takes no slot. */
+  /** Returns the client for a watch, which has no deadline and bypasses the request queue. */
   controlOfWatch(): ControlClient {
     this.#checkSession()
     if (this.#session?.allowBehind !== true) return this.control
@@ -163,13 +169,13 @@ export class MapCalls {
     return this.run(options, (call) => this.#read(call, options, ask))
   }
 
-  /** A read whose result is a stream. Only a deadline in its own options also covers the time of its reader. */
+  /** Runs a read whose result is a stream. The deadline covers the iteration only if the call's own options set it. */
   async *stream<T>(options: ReadOptions, open: Ask<AsyncIterable<T>>): AsyncGenerator<T, void> {
     const call = this.#begin(options)
     try {
       const items = await call.race(() => this.#read(call, options, open), true)
       if (options.deadlineMs === undefined) call.cancelDeadline()
-      // A reader may drop the stream without ending it, and the call would count for ever.
+      // The caller may abandon the stream without closing it, and the call would then count as unfinished for ever.
       if ((options.deadlineMs ?? options.signal ?? this.settings.signal) === undefined) call.end()
       for await (const item of items) {
         call.throwIfFailed()
@@ -183,12 +189,12 @@ export class MapCalls {
     }
   }
 
-  /** One write. `ask` sends it in a request of its own. */
+  /** Runs one write. `ask` is used if the write is sent in a request of its own. */
   write(operation: SentOperation, options: ConfirmOptions, ask: Ask<Written>): Promise<Written> {
     return this.#write([operation], options, ask)
   }
 
-  /** One write that takes its turn now, and is sent when `prepare` has made it. */
+  /** Runs a write that joins the queue of its key now, and is sent when `prepare` has produced its operation. */
   writeWhenReady(
     key: Uint8Array,
     options: ConfirmOptions,
@@ -201,7 +207,7 @@ export class MapCalls {
     })
   }
 
-  /** Atomic writes. */
+  /** Applies the operations atomically. */
   async batch(operations: readonly SentOperation[], options: ConfirmOptions): Promise<Written[]> {
     if (operations.length === 0) return []
     const ask: Ask<Written[]> = (control, timeoutMs) =>
@@ -210,7 +216,10 @@ export class MapCalls {
     return [await this.#write(operations, options, async (...args) => (await ask(...args))[0]!)]
   }
 
-  /** A read and a write in one turn of the key. `merge` makes the write from what `read` has found. */
+  /**
+   * Reads and then writes a key, with no other write of this client to it in between. `merge` makes the write from what
+   * `read` has found.
+   */
   update<Found>(
     key: Uint8Array,
     options: ReadOptions & ConfirmOptions,
@@ -221,7 +230,8 @@ export class MapCalls {
     const { after: _after, staleMs: _staleMs, ...writing } = options
     const session = this.#waitOfWrite(options)
     return this.run(options, async (call) => {
-      // A wait for other daemons comes before the turn, where it holds up no other write.
+      // The wait for other daemons happens before the update joins the queue of its key, so that it delays no other
+      // write.
       if ((options.after ?? options.staleMs) !== undefined)
         await this.#send(call, 'read', reading, session, (control, ms) =>
           read(control, withTimeout(reading, ms)),
@@ -233,7 +243,7 @@ export class MapCalls {
     })
   }
 
-  /** One request of a write that takes no turn, and is retried by its own rules. */
+  /** Sends one request of a write that joins no key queue. The caller handles its retries. */
   attempt<T>(call: Call, options: ConfirmOptions, bytes: number, ask: Ask<T>): Promise<T> {
     call.waitsFrom = performance.now()
     return this.#send(call, 'once', options, this.#waitOfWrite(options), ask, bytes)
@@ -251,7 +261,9 @@ export class MapCalls {
     return this.#waitOfSession(allowWriteBehind ?? this.#session?.allowWriteBehind)
   }
 
-  /** `behindMs` replaces the time after which a request is served behind. */
+  /**
+   * `behindMs` overrides how long the daemon tries to catch up with the session before it serves the request anyway.
+   */
   #waitOfSession(allowsBehind = false, behindMs?: number): SessionWait | undefined {
     if (this.#session === undefined) return undefined
     const { waitTarget, timeoutMs } = this.#session
@@ -297,8 +309,8 @@ export class MapCalls {
   }
 
   /**
-   * Joins the order of the keys: at once, or when the promise resolves if its session has moved. The
-   * later requests of the call wait for that turn.
+   * Adds the call to the queues of its keys, so that its later requests wait for earlier writes. If the session comes
+   * from another daemon, that happens only after this one has caught up, and a promise is returned.
    */
   #takeTurn(
     call: Call,
@@ -321,8 +333,9 @@ export class MapCalls {
   }
 
   /**
-   * Waits until the daemon has all of the session. That may be hopeless, so it happens before the
-   * write takes its turn. The writes of the session pass here one by one, which keeps their order.
+   * Waits until the daemon has all writes that the session has seen. That may never happen, so a write waits here
+   * before it joins the queues of its keys, where it would block others. The writes of a session pass one by one, which
+   * keeps their order.
    */
   async #catchUp(call: Call, session: SessionState, wait: SessionWait): Promise<void> {
     const turn = (call.turn = session.catchingUp.take([''], call))
@@ -331,7 +344,8 @@ export class MapCalls {
       call.hasWaited = true
     }
     if (session.waitTarget() === '') return
-    // The daemon has tried to catch up for as long as this write stood behind one that it then refused.
+    // The time that this write has queued behind a refused one is deducted, because the daemon was already trying to
+    // catch up then.
     const usedMs = Math.max(0, (session.refusedAt ?? 0) - call.startedAt)
     const timeoutMs = wait.timeoutMs && Math.max(0, wait.timeoutMs - usedMs)
     try {
@@ -349,7 +363,8 @@ export class MapCalls {
     ask: Ask<T>,
   ): Promise<T> {
     const [only, second] = operations as [SentOperation, SentOperation?]
-    // The answers of a request keep their order, so a write that waits for the values of its token would delay the others.
+    // A write with a token is sent alone. It may wait for the values that the token names, and would delay the later
+    // answers of a shared request.
     const shared = second === undefined && !('token' in only && only.token) ? only : undefined
     const kind = operations.every(isIdempotent) ? 'idempotent' : 'write'
     return this.#send(
@@ -386,7 +401,7 @@ export function withTimeout<T extends object>(
   return timeoutMs === undefined ? options : { ...options, timeoutMs }
 }
 
-/** The bytes of their keys, values and so on. */
+/** Sums the sizes of the operations' binary fields, such as keys and values. */
 function sizeOf(operations: readonly SentOperation[]): number {
   let bytes = 0
   for (const operation of operations)

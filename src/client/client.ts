@@ -388,7 +388,7 @@ function decodeSiblings(key: string, entry: EntryView | undefined, as: As['as'])
   return withToken(values, entry?.token ?? tokenOfAbsentKey(encodeKey(key)))
 }
 
-/** In a listing, `after` is a key, and nothing to wait for. */
+/** In a listing, `after` is the last key of the previous page, and not a version token to wait for. */
 function pickAnyReadOptions({ deadlineMs, signal, allowBehind }: AnyReadOptions): AnyReadOptions {
   return { deadlineMs, signal, ...(allowBehind !== undefined && { allowBehind }) }
 }

@@ -1,11 +1,15 @@
 /**
- * Takes each request of a call from its turn, through the queue, to its answer, and repeats it if that is safe.
+ * Queues and sends the requests of calls, and retries them if that is safe.
  *
- * 1. A write is sent only when it has the first turn of its keys, or behind those turns in one request.
- *    It keeps its turn while it is retried, and is not repeated once a later write may be applied.
- * 2. A request in a prompt lane never waits for other daemons: its timeouts are 0.
- * 3. A `timeoutMs` of the caller counts from when the request is sent. A request whose time for such waits
- *    ends in the queue, as before its deadline, moves to a prompt lane.
+ * A *turn* is a write's place in the FIFO queues of its keys. A *wait target* identifies the other daemons for which a
+ * request may have to wait. Each wait target has its own queue, called a *lane*; the other requests use the *no-wait
+ * lanes*.
+ *
+ * 1. A write is sent only when it is first in the queues of its keys, or in one request with the writes before it. It
+ * keeps its turn while it is retried, and is not retried once a later write may have been applied.
+ * 2. A request in a no-wait lane never waits for other daemons: its timeouts are 0.
+ * 3. The caller's `timeoutMs` counts from when the request is sent. If the time to wait for other daemons runs out in
+ * the queue, as it does shortly before the deadline, the request moves to a no-wait lane.
  */
 import assert from 'node:assert/strict'
 import { WAIT_MS_MAX, WAIT_TIMEOUT_MS } from '../api/limits.ts'
@@ -39,21 +43,21 @@ export interface Request<T> {
   /** `once`: a write that is retried by its own rules. */
   kind: Repeatable | 'once'
   options: ReadOptions & ConfirmOptions
-  /** Sends it alone. `timeoutMs` replaces that of the options. */
+  /** Sends the request without sharing it with other writes. `timeoutMs` replaces that of the options. */
   ask(control: ControlClient, timeoutMs: number | undefined): Promise<T>
   bytes?: number
-  /** Present if it may share a request with other writes. Its result is then a `Written`. */
+  /** The operation of a write that may share an HTTP request with other writes. The result is then a `Written`. */
   shared?: SentOperation | undefined
 }
 
 interface Job extends Load {
   call: Call
   request: Request<unknown>
-  /** `applied`: a write that only waits for peers any more. */
+  /** In the state `applied`, the daemon has committed the write, and the request only waits for peers to confirm it. */
   state: 'blocked' | 'queued' | 'sent' | 'applied' | 'paused' | 'done'
-  /** What the current attempt may wait for. Undefined in a prompt lane. */
+  /** Identifies the daemons that the current attempt may wait for. It is undefined in a no-wait lane. */
   waitTarget: string | undefined
-  /** The daemon has turned out not to be the one of the session. */
+  /** Whether the daemon has refused the request because the session was last served by a different daemon. */
   hasMoved: boolean
   isOutOfTime: boolean
   isAlone: boolean
@@ -75,9 +79,11 @@ export class Dispatcher {
   })
   /** The jobs that wait for their turn. */
   readonly #blocked = new Map<Call, Job>()
-  /** The causes whose latest wait was in vain, with its end. */
+  /** For each wait target whose latest wait has timed out, the time at which it did. */
   readonly #timedOutAt = new Map<string, number>()
-  /** The first failure of the current outage of the daemon, and the latest of any. */
+  /**
+   * When the current outage of the daemon began. `#lastOutageAt` is when a request last failed because of any outage.
+   */
   #outageSince: number | undefined
   #lastOutageAt = -Infinity
 
@@ -128,7 +134,7 @@ export class Dispatcher {
     job.timer = setTimeout(() => this.#onLongQueued(job), this.#longestQueuedMs(job)).unref()
   }
 
-  /** Takes a job out of wherever it waits. */
+  /** Removes a job from its lane or from the blocked jobs, cancels its timer, and sets its new state. */
   #leave(job: Job, state: Job['state']): void {
     if (job.state === 'blocked') this.#blocked.delete(job.call)
     if (job.ticket !== undefined) job.ticket.job = undefined
@@ -158,8 +164,9 @@ export class Dispatcher {
   // The time to wait for other daemons.
 
   /**
-   * How long the daemon may wait for others. The time in the queue counts only before an answer that
-   * may be behind, and for the default behind waits that were in vain. An outage of the daemon never counts.
+   * Returns how long the daemon may still wait for other daemons. Time in the queue is deducted in two cases: if the
+   * request accepts a stale answer, and if it has the default timeout and another wait for the same target has timed
+   * out meanwhile. Time before the end of an outage of the daemon is never deducted.
    */
   #restMs({ call, waitTarget }: Job, { timeoutMs, allowsBehind }: Wait): number {
     if (waitTarget === undefined) return 0
@@ -172,7 +179,10 @@ export class Dispatcher {
     return Math.max(0, Math.floor(restMs))
   }
 
-  /** How long the job stays in its lane before its time is checked again. 0 if it has none left. */
+  /**
+   * Returns how long the job may stay in its lane before its time is checked again, or 0 if it has no time left to
+   * wait.
+   */
   #longestQueuedMs(job: Job): number {
     const { session, options } = job.request
     const queuedMs = (wait: Wait): number =>
@@ -220,7 +230,7 @@ export class Dispatcher {
     if (kind !== 'read' && session === undefined && options.wait === undefined)
       return request.ask(control, timeoutMs)
     const attempt = control.forAttempt({
-      // The connection of a write stays, because its answer ends the turn.
+      // An aborted write keeps its connection, because the next write of its key must wait for the answer.
       signal: kind === 'read' ? call.signal : undefined,
       sessionTimeoutMs: session && this.#restMs(job, session),
       allowsBehind: session?.allowsBehind === true && (waitTarget !== undefined || job.isOutOfTime),
@@ -238,7 +248,8 @@ export class Dispatcher {
 
   #conclude(jobs: Job[], outcomes: Outcome[]): void {
     const delays = new Map<Job, number>()
-    // The next write that may be applied. Those of one key are consecutive in a request.
+    // `overtaker` is the nearest later write that may have been applied. The writes of one key are consecutive in a
+    // request.
     let overtaker: Job | undefined
     for (let at = jobs.length - 1; at >= 0; at--) {
       const job = jobs[at]!
@@ -277,7 +288,7 @@ export class Dispatcher {
     this.#timedOutAt.set(waitTarget, performance.now())
   }
 
-  /** Undefined if the error is final. Otherwise it prepares the next attempt. */
+  /** Prepares the next attempt and returns its delay, or returns undefined if the error is final. */
   #retryDelayMs(job: Job, error: unknown, isOvertaken: boolean): number | undefined {
     const { call, request, state, waitTarget } = job
     if (state !== 'sent') return undefined
@@ -291,7 +302,7 @@ export class Dispatcher {
     }
     if (request.kind === 'once' || isOvertaken || !mayRepeat(request.kind, error)) return undefined
     const now = performance.now()
-    // A write that has waited for its turn during the outage has used that time.
+    // The retry timeout counts from the start of the outage, also for a write that was waiting for its turn then.
     const since = Math.max(call.startedAt, this.#outageSince ?? now)
     job.retry ??= { untilAt: since + this.#retryTimeoutMs, delayMs: 0 }
     if (now >= job.retry.untilAt) return undefined
@@ -319,7 +330,10 @@ export class Dispatcher {
   }
 }
 
-/** Adds the outcomes as far as the response goes. They are passed on at its end, which has the token of a session. */
+/**
+ * Sends several writes in one request, and appends an outcome for each answer that arrives. The calls are settled only
+ * after the response has ended, because the session token comes last.
+ */
 async function askTogether(jobs: readonly Job[], outcomes: Outcome[]): Promise<void> {
   const { control, session } = jobs[0]!.request
   const attempt = session === undefined ? control : control.forAttempt({ sessionTimeoutMs: 0 })
@@ -339,11 +353,13 @@ function waitsItself({ wait, after, staleMs }: ReadOptions & ConfirmOptions): bo
   return (wait ?? after ?? staleMs) !== undefined
 }
 
-/** Requests with the same cause wait for the same daemons. Undefined if it waits for none. */
+/**
+ * Returns a key that is equal for requests that wait for the same daemons, or undefined if the request waits for none.
+ */
 function waitTargetOf({ request: { session, options }, hasMoved }: Job): string | undefined {
   const runs = session?.waitTarget() || (hasMoved ? 'moved' : '')
   if (runs === '' && !waitsItself(options)) return undefined
   const { wait, after, staleMs } = options
-  // These characters of a version token are of its first writer (`daemon/data/token.ts`).
+  // Characters 7 to 27 of a version token identify its first writer (`daemon/data/token.ts`).
   return [runs, wait, `${after}`.slice(7, 28), staleMs === undefined ? '' : 'fresh'].join(' ')
 }

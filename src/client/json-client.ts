@@ -34,7 +34,7 @@ interface Tolerance {
   onInvalid?: (error: HearsayError, key: string) => void
 }
 
-/** The calls of `Client` on which these are built. */
+/** The methods of `Client` that the typed client is built on. */
 interface TextClient {
   get(key: string, options: ReadOptions): Promise<string | undefined>
   getAll(key: string, options: ReadOptions): Promise<Siblings>

@@ -1,9 +1,10 @@
 /**
- * The text that a typed update proposes. `merge` sees the output of the schema, in which numbers are
- * rounded, fields stripped and values transformed. So what it returns unchanged keeps its stored text.
+ * Builds the JSON text of a typed update. `merge` sees the output of the schema, in which numbers are rounded, fields
+ * stripped and values transformed. So each part that it returns unchanged is written with its stored text.
  *
- * The origin of an object is the same object, or else the one at its path. An element of an array has
- * no path: its origin is the same object or primitive, and a copy is a new element.
+ * The *origin* of a part of the result is the stored part that it came from. An object is matched by identity, or else
+ * by its path. An element of an array is matched only by identity, or by value if it is a primitive, so a copy is a new
+ * element.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { findRoundedNumbers, formatStored, isRecord, parseStored, partAt } from './stored-json.ts'
@@ -16,15 +17,18 @@ interface Origin {
   seen: unknown
   fields?: Map<string, Origin>
   elements?: Origin[]
-  /** The state of any other object, such as a Date. */
+  /** The JSON of an object that is neither a record nor an array, such as a Date. It reveals a mutation by `merge`. */
   json?: string
 }
 
 export class JsonPatch {
-  /** The first number of the result that JavaScript has rounded, and the first whose stored digits are unknown. */
+  /**
+   * `roundedAt` is the path of the first number in the result that JavaScript has rounded. `untracedAt` is that of the
+   * first rounded number whose stored digits are unknown.
+   */
   roundedAt: Path | undefined
   untracedAt: Path | undefined
-  /** The fields that `merge` has got and not returned. */
+  /** The paths of the fields that `merge` received and left out of its result. */
   readonly removed: Path[] = []
   readonly #roots: Origin[]
   readonly #byIdentity = new Map<unknown, Origin>()
@@ -73,7 +77,7 @@ export class JsonPatch {
     return isDeepStrictEqual(seen, value) && (json === undefined || json === JSON.stringify(value))
   }
 
-  /** Undefined if the part is left out. */
+  /** Returns the JSON text of a part of the result, or undefined if the part is to be omitted. */
   #format(value: unknown, atPath: readonly Origin[], path: Path): string | undefined {
     const own = this.#byIdentity.get(value)
     const origins = own ? [atPath.find(({ seen }) => seen === value) ?? own] : atPath
@@ -134,7 +138,7 @@ export class JsonPatch {
   }
 }
 
-/** Whether the stored text of each of its parts is known. */
+/** Whether the stored text of each field or element of this origin is known. */
 function isTraced({ stored, fields, elements }: Origin): boolean {
   if (fields !== undefined) return isRecord(stored)
   return Array.isArray(stored) && elements?.[0]?.stored !== undefined

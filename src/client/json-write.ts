@@ -1,6 +1,6 @@
 /**
- * Chooses the text of a typed write, and checks it by reading it back. The text has the defaults of
- * the schema, because one such as an id or the time would differ from read to read.
+ * Chooses the JSON text of a typed write, and checks it by reading it back through the schema. The text includes the
+ * defaults of the schema, because a default such as a random id or the time would otherwise differ from read to read.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { HearsayError } from '../errors.ts'
@@ -19,7 +19,10 @@ export async function textOfPut(key: string, text: string, read: Read): Promise<
   return complete
 }
 
-/** The patched text, or else the whole result, if it reads back as `result`. Throws INVALID_VALUE. */
+/**
+ * Returns the patched text if it reads back as `result`, or else the plain JSON of `result` if that does. Throws
+ * INVALID_VALUE.
+ */
 export async function textOfUpdate(
   key: string,
   patch: JsonPatch,
@@ -31,12 +34,14 @@ export async function textOfUpdate(
     const differsAt = findDifference(result, output)
     if (differsAt !== undefined) throw refusal(key, differsAt, DIFFERS)
     if (unstableAt !== undefined) throw refusal(key, unstableAt, UNSTABLE)
-    // A hidden field must stay hidden, also in another branch of a union.
+    // A stored field that the schema stripped must not become visible, as it could if the result matches another branch
+    // of a union.
     const stored: unknown = JSON.parse(text)
     const added = findAddedFields(JSON.parse(formatJson(result)), output)
     const revealedAt = added.find((path) => partAt(stored, path) !== undefined)
     if (revealedAt !== undefined) throw refusal(key, revealedAt, DIFFERS)
-    // A removed field may come back as a default, but not from a hidden field.
+    // A field that `merge` removed may reappear as a default, but not with a value that is derived from a stripped
+    // field.
     const returned = removed.filter((path) => partAt(output, path) !== undefined)
     const json: unknown = returned.length > 0 && JSON.parse(complete)
     const computed = returned.filter((path) => partAt(json, path) === undefined)
@@ -103,7 +108,10 @@ async function addDefaults(
   return { complete: text, output: first, unstableAt: findChange(first, second) }
 }
 
-/** Tells defaults from computed fields: the schema ignores what the input has for a computed one. */
+/**
+ * Returns the names of the added fields that are defaults, and not computed. It sets each to an invalid value: the
+ * schema ignores that only for a computed field.
+ */
 async function findInputNames(
   text: string,
   added: readonly Path[],

@@ -1,6 +1,6 @@
 /**
- * A FIFO queue for each key. A turn of several keys joins all their queues at once, so two turns
- * have the same order in each queue that they share, and cannot deadlock.
+ * Keeps a FIFO queue of writes for each key. A *turn* is the place of one write in the queues of all its keys. It joins
+ * them at once, so two turns have the same order in each queue that they share, and cannot deadlock.
  */
 import assert from 'node:assert/strict'
 
@@ -30,7 +30,7 @@ export class Turn<Owner> {
   onFirst: (() => void) | undefined
   readonly #last: Map<string, Place<Owner>>
   #places: readonly Place<Owner>[]
-  /** How many of its places are behind another. */
+  /** Counts the queues in which another turn is ahead of this one. */
   #blocked = 0
 
   constructor(last: Map<string, Place<Owner>>, keys: readonly string[], owner: Owner) {
@@ -56,13 +56,13 @@ export class Turn<Owner> {
     return this.#places.some(({ next }) => next !== undefined)
   }
 
-  /** The later turns of its keys, those of one key in their order. */
+  /** Yields the turns that wait behind this one, key by key and in the order of each queue. */
   *followers(): Generator<Turn<Owner>> {
     for (const place of this.#places)
       for (let later = place.next; later !== undefined; later = later.next) yield later.turn
   }
 
-  /** Leaves its queues, from any position. A second call does nothing. */
+  /** Removes the turn from its queues, even if it is not first. A second call does nothing. */
   release(): void {
     const unblocked: Turn<Owner>[] = []
     for (const { key, previous, next } of this.#places) {

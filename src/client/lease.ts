@@ -76,7 +76,9 @@ export class LeaseKeeper implements Lease {
   readonly #onStatus: LeaseOptions['onStatus']
   readonly #released = new AbortController()
   #status: LeaseStatus | undefined
-  /** Names the latest write, so that a delete spares the value of a successor. */
+  /**
+   * The version token of the latest write. A delete passes it, so that it does not remove the value of a later holder.
+   */
   #token: string | undefined
   #running: Promise<void> | undefined
 
@@ -141,7 +143,7 @@ export class LeaseKeeper implements Lease {
     for (let began = acquiredAt; ;) {
       const interval = this.held ? this.#intervalMs : Math.min(this.#intervalMs, RETRY_MS)
       const pause = Math.max(0, began + interval - performance.now())
-      // A process that has nothing else to do is no service any more, so this timer does not keep it running.
+      // The timer is unreferenced, because a lease alone must not keep the process running.
       await setTimeout(pause, undefined, { signal, ref: false }).catch(() => undefined)
       if (signal.aborted) return this.#deleteOwnValue()
       began = performance.now()
@@ -154,7 +156,7 @@ export class LeaseKeeper implements Lease {
     const hasChanged =
       this.#status === undefined || failureSummary(this.#status) !== failureSummary(status)
     this.#status = status
-    // Outside of the loop, so that an exception of the listener is the program's own and does not end the renewals.
+    // The listener runs in its own microtask, so that its exceptions reach the program and do not end the renewals.
     if (hasChanged && !this.#released.signal.aborted) queueMicrotask(() => this.#onStatus?.(status))
     return status
   }

@@ -59,7 +59,7 @@ async function* synthesizeMissedDeletes(
     if (got === undefined) pause = undefined
     else {
       next = events.next()
-      // The next round awaits it, unless the reader leaves before.
+      // The next iteration awaits this promise. If the reader leaves before, its rejection must not be unhandled.
       next.catch(() => undefined)
       cursor = got.value.cursor ?? cursor
       const event = keys.recordAndAnnotateEvent(got.value)
@@ -80,7 +80,7 @@ async function* synthesizeMissedDeletes(
   }
 }
 
-/** Undefined if the daemon cannot tell yet. */
+/** Returns undefined while the daemon is unreachable or still copying the map. */
 async function keyExistsIfKnown(
   control: ControlClient,
   { map, key }: MapKey,
@@ -96,7 +96,7 @@ async function keyExistsIfKnown(
   }
 }
 
-/** The name of a map has no slash. */
+/** The encoding is unambiguous, because the name of a map has no slash. */
 function encodeMapKey({ map = '', key }: MapKey): string {
   return `${map}/${latin1Of(key)}`
 }
@@ -111,11 +111,11 @@ class WatchedKeyTracker {
   readonly #seen = new Set<string>()
   /** While the daemon sends every key: the seen keys that it has not sent yet. */
   #notResent: Set<string> | undefined
-  /** The seen keys that it had not sent at the end. */
+  /** The seen keys that the daemon's last full listing lacked. They may have been deleted. */
   missing = new Set<string>()
   /** Missing keys that exist again, until the watch reports them. */
   readonly #awaitingWatchEvent = new Set<string>()
-  /** By map, the checkpoint that no change has followed, until the reader gets it. */
+  /** The latest checkpoint of each map that the reader has not got yet. A later change discards it. */
   readonly #checkpoints = new Map<string | undefined, ReconnectingWatchEvent>()
 
   markMissingKeyAsFound(encodedKey: string): void {

@@ -20,7 +20,7 @@ interface ClientValues extends Omit<ArgumentValues, 'bytes' | 'integer' | 'decim
   decimal: number | string
 }
 
-/** A field is text, like a key. Only import and HTTP have `beside`. */
+/** The name of a field is text, like a key. The argument `beside` is omitted, because only import and HTTP offer it. */
 type ClientArguments<Given> = {
   [N in keyof Given as Exclude<N, 'beside'>]: N extends 'field' ? string : Given[N]
 }
@@ -143,7 +143,10 @@ function toBigIntOrThrow(by: number | bigint = 1, name = 'by'): bigint {
   throw new HearsayError('BAD_REQUEST', `${name} must be an integer, not ${quoteValue(by)}`)
 }
 
-/** A value for a message. A string gets quotes, because a number from the environment would look right without them. */
+/**
+ * Formats a value for an error message. A string gets quotes, because digits from the environment would otherwise look
+ * like a valid number.
+ */
 function quoteValue(value: unknown): string {
   return typeof value === 'string' ? `the string ${JSON.stringify(value)}` : String(value)
 }

@@ -1,25 +1,35 @@
 /**
- * Limits the requests in flight. Reads and writes have a lane each. So has each cause for which a
- * request may wait for other daemons, because the waits of one cause become hopeless together.
+ * Limits the requests in flight. A *lane* is a FIFO queue with its own limit. Reads and writes that wait for no other
+ * daemon have one lane each. Requests that may wait have a lane for each *wait target*, which identifies the daemons
+ * that they wait for. So an unreachable daemon delays only the requests that need it.
  *
- * A request is sent at once if its lane has room, without a timer, so also in a test with fake timers.
+ * A request is sent at once if its lane has room. That needs no timer, so it also works in a test with fake timers.
  */
 import assert from 'node:assert/strict'
 
-// Together with those of leases, these requests are fewer than the 512 that a socket of the daemon takes.
+// These limits and that of leases add up to fewer than the 512 requests that a socket of the daemon accepts at once.
 const NO_WAIT_REQUESTS_MAX = 32
-/** A waiting lane takes no more of these slots than it leaves free, so one alone takes half. */
+/** The lanes of wait targets share these slots. Each takes no more than it leaves free, so a single lane gets half. */
 const WAITS_SHARED = 256
-/** The further slots are for the first request of a lane. */
+/** The slots beyond `WAITS_SHARED` are reserved for the first request of each lane. */
 const WAITS_MAX = 320
 
-/** As many as the daemon has in progress for one request. */
+/** One request carries at most as many writes as the daemon processes concurrently for a request. */
 const SHARED_WRITES_MAX = 1_000
-/** Their keys and values. With JSON's escapes, that stays below the 1 MiB that nginx accepts by default. */
+/**
+ * Limits the keys and values of one shared request. With JSON's escapes, it stays below the 1 MiB that nginx accepts by
+ * default.
+ */
 const SHARED_BYTES_MAX = 256 * 1024
-/** While so many calls are in flight, no request begins. More would be no faster, and all are in doubt after a crash of the daemon. */
+/**
+ * A lane sends no further request while this many of its calls are in flight. More would be no faster, and a crash of
+ * the daemon leaves the outcome of each unknown.
+ */
 const CALLS_IN_FLIGHT_MAX = 2_000
-/** A large write waits until it fits into these bytes in flight, or is alone: the daemon refuses many at once. */
+/**
+ * A large write waits until it fits into this limit or its lane is idle, because the daemon refuses many large writes
+ * at once.
+ */
 const BYTES_IN_FLIGHT_MAX = 16 * 1024 * 1024
 
 export interface Load {
@@ -37,9 +47,9 @@ export interface Ticket<Job> {
 interface Sender<Job> {
   /** Resolves with the timeout error if the daemon stayed silent. It never rejects. */
   send(jobs: Job[]): Promise<Error | undefined>
-  /** The jobs that are in no lane yet, and may follow this one in its request. */
+  /** Returns the later writes of the job's keys. They are in no lane yet, and may be sent in the same request. */
   followers(job: Job): Iterable<Job>
-  /** Fails jobs that would only time out too. */
+  /** Fails the unsent jobs after a timeout, because they would time out too. */
   abandon(unsent: Job[], timedOut: Job[], timeout: Error): void
 }
 
@@ -78,7 +88,7 @@ class Lane<Job> {
 export class RequestQueue<Job extends Load> {
   readonly #sender: Sender<Job>
   readonly #noWait = { reads: new Lane<Job>(), writes: new Lane<Job>() }
-  /** By cause. A lane is dropped when it has no job and no request. */
+  /** The lanes by wait target. A lane is dropped when it has no queued job and no request in flight. */
   readonly #waiting = new Map<string, Lane<Job>>()
   #waits = 0
 
@@ -137,14 +147,15 @@ export class RequestQueue<Job extends Load> {
     const timeout = await this.#sender.send(jobs)
     if (timeout === undefined) lane.answered++
     else if (lane.answered === answeredBefore) {
-      // The daemon has answered nothing for a whole timeout. Each few of the other jobs would take that long again.
+      // The daemon has answered nothing for a whole timeout. The queued jobs fail now, or each group of them would wait
+      // that long again.
       const unsent: Job[] = []
       while (lane.peek() !== undefined) unsent.push(lane.shift())
       this.#sender.abandon(unsent, jobs, timeout)
     }
     this.#account(lane, jobs, -1)
     if (lane.waitTarget === undefined) return this.#dispatch(lane)
-    // The lane that has had its slot goes last, so that the lanes take turns.
+    // The lane whose request has ended moves to the back, so that free slots go round-robin.
     this.#waiting.delete(lane.waitTarget)
     this.#waiting.set(lane.waitTarget, lane)
     for (const one of this.#waiting.values()) {

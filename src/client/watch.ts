@@ -32,7 +32,7 @@ interface Options extends WatchMode {
   signal: AbortSignal | undefined
 }
 
-/** A checkpoint has only its order. */
+/** Yields the changes of keys. A checkpoint is yielded as an object that has only the field `order`. */
 export async function* watchKeyChanges(
   control: ControlClient,
   prefix: Uint8Array,
@@ -115,7 +115,10 @@ class KeyVersions {
   }
 }
 
-/** Equal for the same values on any run of a daemon. It does not cover the elements of a collection. */
+/**
+ * Returns a hash that is equal for the same values, also after a restart of the daemon. It does not cover the elements
+ * of a collection.
+ */
 function stateOf({ siblings }: EntryView): string {
   const parts = siblings.map(({ kind, dot, size, expiresAt, value }) => [
     kind,

@@ -153,7 +153,7 @@ describe('a typed update', () => {
     assert.equal(repeated, `[${LONG}]`)
   })
 
-  it('takes each part from the sibling that has it', async () => {
+  it('keeps the stored text of each part, whichever sibling it came from', async () => {
     const text = await update(Cart, [cart(line('a')), cart(line('b'))], (all) => ({
       items: all.flatMap(({ items }) => items),
     }))
@@ -202,7 +202,7 @@ describe('the defaults of a typed write', () => {
     assert.match(await put(schema, { lines: [{}] }), /^{"lines":\[{"id":\d+}],"day":7}$/)
   })
 
-  it('are those that merge has seen', async () => {
+  it('are stored with the values that merge has seen', async () => {
     let seen = 0
     const text = await update(
       z.object({ id, n: z.number() }),

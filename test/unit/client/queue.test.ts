@@ -42,7 +42,7 @@ describe('Node client: writes of one key', () => {
     return { results: Promise.all(puts.map(outcome)), response }
   }
 
-  it('keep the answers that came before a shared request broke off', async () => {
+  it('keep the results that arrived before their shared request was interrupted', async () => {
     const { results, response } = await share(await open())
     response.end(written(1))
     assert.deepEqual(await results, ['t', 'DAEMON_FAILED', 'DAEMON_FAILED'])
@@ -82,7 +82,7 @@ describe('Node client: writes of one key', () => {
     assert.deepEqual([again.values, await results], ['b', ['t', 'alone', 'DAEMON_FAILED']])
   })
 
-  it('wait for the answer to an aborted one, and skip one that was aborted in the queue', async () => {
+  it('wait for an aborted write that is in flight, and skip one that was aborted in the queue', async () => {
     const map = await open()
     const abort = new AbortController()
     const aborted = ['sent', 'queued'].map((value) => map.put('k', value, { signal: abort.signal }))
@@ -98,7 +98,7 @@ describe('Node client: writes of one key', () => {
     assert.deepEqual([first.values, second.values, (await last).token], ['sent', 'last', 'last'])
   })
 
-  it('pass one that is applied and waits for peers', async () => {
+  it('are sent while their predecessor is applied and awaits replication', async () => {
     const map = await open()
     const [confirmed, later] = [map.put('k', 'a', { wait: 1 }), map.put('k', 'b')]
     const first = await next()
@@ -172,7 +172,7 @@ describe('Node client: deadlines and signals', () => {
     )
   })
 
-  it('count the wait of a refused write for the later writes of its session', async () => {
+  it('deduct the wait of a refused write from the timeouts of later writes in its session', async () => {
     const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
     const session = map.session('A'.repeat(28), { timeoutMs: 5 })
     const writes = ['a', 'b'].map((key) => outcome(session.put(key, 'v')))
@@ -187,7 +187,7 @@ describe('Node client: deadlines and signals', () => {
     assert.deepEqual(timeouts, ['5', '0'])
   })
 
-  it('refuse a wrong number by its name, before a request exists', async () => {
+  it('reject an invalid number before sending a request, and name its option', async () => {
     const socket = daemon.socketPath
     const map = await daemon.answer(connect({ socket }), '{}')
     const calls: [string, (value: number) => Promise<unknown>, number[]][] = [
@@ -261,7 +261,7 @@ describe('Node client: the queue', () => {
     assert.deepEqual(steps, ['sent', 'answered', 'sent', 'answered'])
   })
 
-  it('lets other calls pass hopeless waits of many causes', async () => {
+  it('serves other calls while many requests wait for different unreachable daemons', async () => {
     const calls = open()
     for (let wait = 2; wait < 40; wait++)
       for (let at = 0; at < 300; at++) void calls.write(put(`${wait}/${at}`), { wait }, never)
@@ -303,8 +303,8 @@ describe('Node client: the queue', () => {
   })
 
   for (const [title, fails, withinMs] of [
-    ['gives each wait of a long burst the default time', false, 10_000],
-    ['ends the default waits of a hopeless burst together', true, 0],
+    ['gives each request of a long burst the whole default timeout', false, 10_000],
+    ['fails a burst with default timeouts together once one of its waits has timed out', true, 0],
   ] as const) {
     it(title, async () => {
       const calls = open()
@@ -325,7 +325,7 @@ describe('Node client: the queue', () => {
     assert.equal(await open().read({ after: 't', deadlineMs: 3_000 }, async (_, ms) => ms), 2_500)
   })
 
-  it('gives up the writes of one key together when the daemon stays away', async () => {
+  it('fails the queued writes of one key together when the daemon stays down', async () => {
     const calls = open(1_000)
     const away = (): Promise<never> => Promise.reject(new HearsayError('NO_DAEMON', 'away'))
     const all = times(50, () => outcome(calls.write(put('k'), {}, away)))
