@@ -205,7 +205,11 @@ export class DiskBudget {
   }
 
   #admit(tenant: Tenant, bytes: number): Promise<void> | undefined {
-    invariant(!tenant.isReopening, 'D2 stall', 'a commit has passed one that waits')
+    invariant(
+      !tenant.isReopening,
+      'D2 stall',
+      'a commit has begun while its store is being reopened',
+    )
     tenant.activeUntil = performance.now() + ACTIVE_MS
     const isRead = tenant.space()?.isBeingRead === true
     tenant.writtenBesideReader = isRead ? tenant.writtenBesideReader + bytes : 0
@@ -252,6 +256,11 @@ export class DiskBudget {
    * can begin then.
    */
   async #reopen(tenant: Tenant): Promise<void> {
+    invariant(
+      this.#compacting?.tenant !== tenant,
+      'D2 stall',
+      'a store is reopened during its manual compaction',
+    )
     const space = tenant.space()!
     tenant.isReopening = true
     try {
@@ -313,6 +322,7 @@ export class DiskBudget {
   }
 
   async #compact(tenant: Tenant): Promise<void> {
+    invariant(!tenant.isReopening, 'D2 stall', 'a store is compacted while it is being reopened')
     const { user, account } = tenant
     const store = user.store()!
     const space = store.space!
