@@ -6,10 +6,10 @@
  * lanes*.
  *
  * 1. A write is sent only when it is first in the queues of its keys, or in one request with the writes before it. It
- * keeps its turn while it is retried, and is not retried once a later write may have been applied.
+ *    keeps its turn while it is retried, and is not retried once a later write may have been applied.
  * 2. A request in a no-wait lane never waits for other daemons: its timeouts are 0.
  * 3. The caller's `timeoutMs` counts from when the request is sent. If the time to wait for other daemons runs out in
- * the queue, as it does shortly before the deadline, the request moves to a no-wait lane.
+ *    the queue, as it does shortly before the deadline, the request moves to a no-wait lane.
  */
 import assert from 'node:assert/strict'
 import { WAIT_MS_MAX, WAIT_TIMEOUT_MS } from '../api/limits.ts'

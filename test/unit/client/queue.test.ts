@@ -261,7 +261,7 @@ describe('Node client: the queue', () => {
     assert.deepEqual(steps, ['sent', 'answered', 'sent', 'answered'])
   })
 
-  it('serves other calls while many requests wait for different unreachable daemons', async () => {
+  it('serves other calls while requests of many wait targets get no answer', async () => {
     const calls = open()
     for (let wait = 2; wait < 40; wait++)
       for (let at = 0; at < 300; at++) void calls.write(put(`${wait}/${at}`), { wait }, never)
