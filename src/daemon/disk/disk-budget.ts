@@ -1,7 +1,7 @@
 /**
- * The shell of `disk-policy.ts`. It measures the disk and the stores of all maps, and carries out
- * what the policy decides: limits, stalls, flushes, sweeps and reopenings. It also maintains the
- * reserve and the value file.
+ * Does the I/O for `disk-policy.ts`. It measures the disk and the stores of all maps, and carries out what the policy
+ * decides: it limits maps, stalls commits, and flushes, compacts and reopens stores. It also maintains the reserve file
+ * and the value file.
  *
  * Rules: docs/internals/store.md#the-disk
  */
@@ -38,11 +38,14 @@ export interface DiskUser {
 }
 
 export interface DiskShare {
-  /** Returns a promise if the batch must wait for room. That rejects with STORE_FAILED if none can be made. */
+  /**
+   * Returns a promise if the batch must wait for disk space. The promise rejects with STORE_FAILED if the batch cannot
+   * fit.
+   */
   admit(batch: RawBatch): Promise<void> | undefined
-  /** Call it when the map has this batch. */
+  /** Call this after the batch has been committed and applied to the map. */
   onCommitted(batch: RawBatch): void
-  /** By how much all stores together may grow, until the first map refuses to. */
+  /** Returns by how many bytes all stores together may grow before any map refuses writes. */
   roomBytes(): number
   stop(): void
 }
@@ -51,13 +54,19 @@ interface Tenant extends StoreState {
   user: DiskUser
   space(): StoreSpace | undefined
   flushing: Promise<void> | undefined
-  /** What commits have written since a `load` began that has not ended. */
+  /**
+   * The bytes that commits have written while the store is being read. A reader's snapshot keeps the tables that they
+   * replace.
+   */
   writtenBesideReader: number
   unmeasuredBytes: number
-  /** The size of the map at which the disk is measured again. A small item has several times the size that it takes there. */
+  /**
+   * The disk is measured again when the map exceeds this size. The written bytes alone would not do: a small item
+   * counts several times as much in the map as on the disk.
+   */
   measureAtBytes: number
   isReopening: boolean
-  /** Monotonic times. */
+  /** The store is measured until a measurement has begun after `activeUntil`. Both times are monotonic. */
   activeUntil: number
   measuredAt: number
 }
@@ -69,11 +78,11 @@ export class DiskBudget {
   readonly #valueFile: ValueFile | undefined
   readonly #valueFileUpkeep: ValueFileUpkeep | undefined
   readonly #policy = new DiskPolicy<Tenant>()
-  /** What commits may write before the disk is measured again. */
+  /** Commits may write this many more bytes before the disk must be measured again. */
   #creditBytes = Infinity
   #largestBatchBytes = 0
   #measuring: Promise<void> | undefined
-  #sweeping: { tenant: Tenant; done: Promise<void> } | undefined
+  #compacting: { tenant: Tenant; done: Promise<void> } | undefined
   #stopPolling: (() => void) | undefined
 
   constructor(directory: string, log: Log, collectGarbage: () => void, valueFile?: ValueFile) {
@@ -90,7 +99,10 @@ export class DiskBudget {
     this.reserve = new DiskReserve(directory)
   }
 
-  /** Begins the upkeep. Call it when the maps of the start are open, which may need the space of the reserve. */
+  /**
+   * Starts the periodic measurements and compactions. Call it only after the initial maps are open, because opening
+   * them may need the space of the reserve file.
+   */
   start(): void {
     const upkeep = (): void => void this.measure().then(() => this.#giveSpaceBack())
     this.#stopPolling = runEverySecond(upkeep)
@@ -129,7 +141,7 @@ export class DiskBudget {
     }
   }
 
-  /** Updates the plan and the limits of all maps. If the disk does not tell, they stay. */
+  /** Updates the plan and the limits of all maps. If the measurement fails, the previous ones stay. */
   measure(): Promise<void> {
     return (this.#measuring ??= this.#takeMeasurement()
       .then(
@@ -143,7 +155,8 @@ export class DiskBudget {
     const policy = this.#policy
     const reserveBytes = await this.reserve.allocatedBytes()
     const before = await measureVolume(this.#directory)
-    // Listing thousands of tables is worth it only if a compaction's files can decide anything.
+    // Listing thousands of tables is slow, so it is skipped while there is so much space that the temporary files of a
+    // compaction do not matter.
     const isAmple = policy.isAmple(before)
     const now = performance.now()
     const active = [...policy.stores].filter(
@@ -192,7 +205,11 @@ export class DiskBudget {
   }
 
   #admit(tenant: Tenant, bytes: number): Promise<void> | undefined {
-    invariant(!tenant.isReopening, 'D2 stall', 'a commit has passed one that waits')
+    invariant(
+      !tenant.isReopening,
+      'D2 stall',
+      'a commit has begun while its store is being reopened',
+    )
     tenant.activeUntil = performance.now() + ACTIVE_MS
     const isRead = tenant.space()?.isBeingRead === true
     tenant.writtenBesideReader = isRead ? tenant.writtenBesideReader + bytes : 0
@@ -220,8 +237,8 @@ export class DiskBudget {
       await tenant.space()?.settle()
       await this.measure()
     }
-    while (policy.lacksRoom(tenant, bytes) && this.#sweepIfDue(true)) {
-      await Promise.race([this.#sweeping?.done, sleep(STALL_POLL_MS)])
+    while (policy.lacksRoom(tenant, bytes) && this.#compactIfDue(true)) {
+      await Promise.race([this.#compacting?.done, sleep(STALL_POLL_MS)])
       await this.measure()
     }
     this.#creditBytes -= bytes
@@ -231,11 +248,19 @@ export class DiskBudget {
   }
 
   #mayReopen(tenant: Tenant): boolean {
-    return this.#sweeping?.tenant !== tenant && this.#policy.isReopenDue(tenant)
+    return this.#compacting?.tenant !== tenant && this.#policy.isReopenDue(tenant)
   }
 
-  /** Call it only while a commit of this store waits, because then no other one can begin. */
+  /**
+   * Reopens a store to shrink its metadata. Call it only while a commit of this store waits, because no other commit
+   * can begin then.
+   */
   async #reopen(tenant: Tenant): Promise<void> {
+    invariant(
+      this.#compacting?.tenant !== tenant,
+      'D2 stall',
+      'a store is reopened during its manual compaction',
+    )
     const space = tenant.space()!
     tenant.isReopening = true
     try {
@@ -252,7 +277,7 @@ export class DiskBudget {
       if (!this.#policy.mustInterruptReaders(tenant, tenant.writtenBesideReader)) continue
       const space = tenant.space()!
       await space.interruptReaders()
-      // LevelDB deletes the tables that they have kept after its next flush.
+      // LevelDB deletes the tables that the readers have kept only after its next flush.
       await space.flush().catch(() => undefined)
       await this.measure()
     }
@@ -273,53 +298,58 @@ export class DiskBudget {
 
   #giveSpaceBack(): void {
     if (this.#stopPolling === undefined) return
-    const isSweeping = this.#sweepIfDue(false)
+    const isCompacting = this.#compactIfDue(false)
     const { liveBytes, spareBytes } = this.#policy
-    this.#valueFileUpkeep?.poll(performance.now(), liveBytes, isSweeping, spareBytes < 0)
+    this.#valueFileUpkeep?.poll(performance.now(), liveBytes, isCompacting, spareBytes < 0)
   }
 
-  /** Returns whether a sweep is running. There is one at a time, because LevelDB has one background thread. */
-  #sweepIfDue(isStalled: boolean): boolean {
-    if (this.#sweeping !== undefined) return true
-    const tenant = this.#policy.chooseSweep(isStalled, this.#valueFileBytes, performance.now())
+  /** Returns whether a manual compaction is running. There is one at a time, because LevelDB has one background thread. */
+  #compactIfDue(isStalled: boolean): boolean {
+    if (this.#compacting !== undefined) return true
+    const tenant = this.#policy.chooseStoreToCompact(
+      isStalled,
+      this.#valueFileBytes,
+      performance.now(),
+    )
     if (tenant === undefined) return false
-    const done = this.#sweep(tenant).finally(() => {
-      this.#sweeping = undefined
-      // Sweeps without a pause would keep the next commit from reopening the store.
-      if (this.#stopPolling !== undefined && !this.#mayReopen(tenant)) this.#sweepIfDue(false)
+    const done = this.#compact(tenant).finally(() => {
+      this.#compacting = undefined
+      // A store is not reopened during a manual compaction, so the next one waits if a reopening is due.
+      if (this.#stopPolling !== undefined && !this.#mayReopen(tenant)) this.#compactIfDue(false)
     })
-    this.#sweeping = { tenant, done }
+    this.#compacting = { tenant, done }
     return true
   }
 
-  async #sweep(tenant: Tenant): Promise<void> {
+  async #compact(tenant: Tenant): Promise<void> {
+    invariant(!tenant.isReopening, 'D2 stall', 'a store is compacted while it is being reopened')
     const { user, account } = tenant
     const store = user.store()!
     const space = store.space!
     const bytesBefore = account.settledBytes
-    const undo = account.onSweepBegun()
+    const undo = account.onCompactionBegun()
     const run = async (thorough: boolean): Promise<boolean> => {
       tenant.activeUntil = Infinity
-      const isDone = await space.sweep({ thorough })
+      const isDone = await space.compact({ thorough })
       await measureStore(tenant, true)
       return isDone
     }
     try {
       if ((await run(false)) && (!account.hasHiddenGarbage || (await run(true)))) {
-        this.#policy.onSwept(tenant)
+        this.#policy.onCompacted(tenant)
         this.#log.debug({ bytesBefore, bytes: account.settledBytes }, 'a store was compacted')
       } else undo()
     } catch (err) {
       undo()
-      this.#policy.onSweepFailed(tenant, performance.now())
-      // Otherwise the store was closed meanwhile.
+      this.#policy.onCompactionFailed(tenant, performance.now())
+      // The error is expected if the store was closed or replaced during the compaction.
       if (this.#policy.stores.has(tenant) && user.store() === store) {
         this.#log.warn({ err }, 'a store could not be compacted, which is tried again')
         user.onCompactionFailed()
       }
     }
     tenant.activeUntil = performance.now() + ACTIVE_MS
-    // A measurement in progress may have seen the old tables.
+    // A measurement in progress may have seen the old tables, so a new one follows it.
     await this.#measuring
     tenant.measuredAt = -Infinity
     await this.measure()
@@ -333,7 +363,7 @@ function measureIntervalMs(storeBytes: number, isDiskAmple: boolean): number {
   return isSmall || isDiskAmple ? RELAXED_MEASURE_MS : 0
 }
 
-/** A store that is closed or has failed keeps its figures. */
+/** Updates the account of a store. If the store is closed or has failed, the account keeps its previous sizes. */
 async function measureStore(tenant: Tenant, listsFiles: boolean): Promise<void> {
   const { user, account } = tenant
   tenant.measuredAt = performance.now()
