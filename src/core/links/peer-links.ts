@@ -19,6 +19,7 @@ import type { RecentDots } from '../gossip/recent-dots.ts'
 import type { Change } from '../map/change.ts'
 import type { Delta } from '../map/delta.ts'
 import { isSameActorAndEarlier } from '../map/item.ts'
+import type { Dot } from '../map/item.ts'
 import { CatchUpTracker } from '../peers/catch-up.ts'
 import { countLostDots } from '../peers/gaps.ts'
 import { isNeighbourPullingSameDots } from '../peers/parallel-pulls.ts'
@@ -228,10 +229,12 @@ export class PeerLinks implements Component {
    */
   recordGossipedDots(author: string, deltas: readonly Delta[]): void {
     const writer = this.#deps.writes.writerState
-    for (const [index, { dot, announcedBytes }] of deltas.entries()) {
+    const isOfAnotherProcess = ({ actor, counter }: Dot): boolean =>
+      actor === writer?.actor && counter > writer.head
+    for (const [index, { dot, supersedes, announcedBytes }] of deltas.entries()) {
       if (!isSameActorAndEarlier(dot, deltas[index + 1]?.dot))
         this.#deps.trust.raiseKnownMaxCounter(dot)
-      if (dot.actor === writer?.actor && dot.counter > writer.head) {
+      if (isOfAnotherProcess(dot) || supersedes.some(isOfAnotherProcess)) {
         this.#deps.writes.retireActor('another process wrote under it')
       }
       if (announcedBytes > 0 && !this.#engine.replica.context.covers(dot.actor, dot.counter)) {

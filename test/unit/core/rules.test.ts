@@ -125,7 +125,7 @@ describe('protocol rule', () => {
       fleet.write(a!, put(1))
       assert.ok(agree(fleet))
       const actor = a!.live.actor!
-      gossipTo(fleet, b!, [forged({ actor, counter: 2 })])
+      gossipTo(fleet, b!, [forged({ actor, counter: 2 }, 'other')])
       fleet.pass(100)
       assert.ok(agree(fleet))
       const next = fleet.write(a!, put(2))
