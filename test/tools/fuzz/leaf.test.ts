@@ -51,7 +51,9 @@ function fuzz(seed: number, types: Set<string>): void {
         if (effect.type === 'publish') for (let i = 0; i < 6; i++) mutateGossip(effect.bytes)
         if (effect.type !== 'send') continue
         earlier.push(effect.bytes)
-        if (random.chance(0.2)) mutateMessage(effect.bytes)
+        const sent = decodeLinkMessage(effect.bytes)
+        const isNewType = typeof sent !== 'string' && !types.has(sent.type)
+        if (random.chance(0.2) || isNewType) mutateMessage(effect.bytes)
         if (random.chance(0.02)) mutateMessage(random.pick(earlier))
       }
     },

@@ -46,7 +46,15 @@ export function everyMessageScene(observer: Observer = {}): SimCluster {
   const deltas = Array.from({ length: MANY_ACTORS }, (_, n) => {
     const actor = toBinaryString(hash(Uint8Array.of(n, n >> 8)))
     const item = makeRegister(
-      { actor, counter: 1, key: binary('k'), value: new Uint8Array(1), ms: 1, tick: 0, expiry: 0 },
+      {
+        actor,
+        counter: 1,
+        key: binary(`k${n}`),
+        value: new Uint8Array(1),
+        ms: 1,
+        tick: 0,
+        expiry: 0,
+      },
       hash,
     )
     return { dot: item, item, supersedes: [], announcedBytes: 0 }
