@@ -6,7 +6,7 @@ import { parseToMultiaddr } from '../net/address/address-text.ts'
 import { addressWithoutPeerId, isLoopback } from '../net/address/addresses.ts'
 import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX } from './limits.ts'
 
-/** Loopback addresses count only if there are no others. */
+/** Returns loopback addresses only if the daemon has no others, because no other machine can dial them. */
 export function dialableAddresses(advertised: readonly string[]): string[] {
   const all = advertised.map(addressWithoutPeerId)
   const useful = all.every(isLoopback) ? all : all.filter((address) => !isLoopback(address))
@@ -36,8 +36,8 @@ export function chooseTicketAddresses(given: readonly string[], own: string[]): 
 }
 
 /**
- * The command line with an open `--listen`. It drops an earlier address, which may have the same
- * port, and a ticket, which is a secret.
+ * The command line with a `--listen` on all interfaces. An earlier `--listen` is dropped because it may name the same
+ * port, and `--join` because a ticket is a secret.
  */
 export function withPublicListenFlag(commandLine: readonly string[]): string[] {
   const isDropped = (at: number): boolean =>

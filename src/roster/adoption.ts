@@ -26,29 +26,32 @@ import {
 } from './signed.ts'
 import { keptOutPeers } from './standing.ts'
 
-/** `proof`: the record that lists the sender in its own roster. 0.7.0 sends none. */
+/** `proof` is the record that lists the sender in its own roster. Release 0.7.0 sends no proof. */
 const Offer = z.object({ endorsements: Endorsements, proof: Signed.optional() })
 
 export interface AdoptionHost {
   self: PeerId
-  /** Undefined while no roster is in force. */
+  /** The roster in force, or undefined while the daemon has none. */
   roster(): Roster | undefined
   /** The saved lost changes. */
   lostChanges(): LostChange[] | undefined
   /** Whether a member has said that this daemon was removed. */
   wasRemoved(): boolean
-  /** Puts the successor in force at once, and then saves it. */
+  /** Puts the successor in force at once, and saves it afterwards. */
   adopt(successor: Roster): void
   /** A peer has reported lost changes to this member. */
   onReport(changes: LostChange[], reporter: PeerId): void
-  /** This member has refused a peer of an earlier admin key, which has not shown who it is. */
+  /** This member has refused a peer that obeys an earlier admin key and has shown no record that lists it. */
   onStranger(peer: PeerId): void
 }
 
 /** A later admin key that a peer obeys, and that this daemon cannot adopt. */
 export interface LaterKey {
   shownBy: PeerId
-  /** Present if a daemon that is removed here has signed it (A16 removed-cannot-administer). Otherwise its roster does not list this daemon. */
+  /**
+   * The removed daemon that has signed the key (A16 removed-cannot-administer). If undefined, the key was not adopted
+   * because its roster does not list this daemon.
+   */
   removedSigner: PeerId | undefined
 }
 
@@ -56,7 +59,10 @@ export class RosterExchanger {
   readonly #host: AdoptionHost
   /** A successor whose records have not all arrived. */
   #unfinished: { lineage: Lineage; roster: Roster } | undefined
-  /** The latest key that could not be adopted. It counts only while the key with the label `own` is in force. */
+  /**
+   * The latest key that could not be adopted. `own` is the label of the key that was in force then, and the entry
+   * expires when that key is replaced.
+   */
   #laterKey: (LaterKey & { own: string }) | undefined
   readonly #certified = new Map<string, Certified>()
 
@@ -68,12 +74,18 @@ export class RosterExchanger {
     return this.#laterKey?.own === this.#host.roster()?.label ? this.#laterKey : undefined
   }
 
-  /** For each recovery key the highest lineage that a peer has shown since the start (A14 recovery-file-suffices). */
+  /**
+   * For each recovery key, the highest-ranking lineage that a peer has shown since this daemon started
+   * (A14 recovery-file-suffices).
+   */
   get shownRecoveryKeys(): ReadonlyMap<string, Certified> {
     return this.#certified
   }
 
-  /** As `exchangeRoster`. `roster` of the result is the one to which its revision belongs. */
+  /**
+   * Runs `exchangeRoster`, and adopts the peer's successor if the rules allow that. The `revision` of the result refers
+   * to the `roster` of the result.
+   */
   async exchange(
     own: Roster,
     peer: PeerId,
@@ -116,20 +128,23 @@ export class RosterExchanger {
         this.#adoptIfWhole(successor.roster, successor.lineage, peer)
         if (standing === 'removed' || standing === 'unlisted' || removedSigner !== undefined)
           this.#laterKey = { own: own.label, shownBy: peer, removedSigner }
-        // A signer that has never heard of this daemon has not removed it.
+        // Only `removed` is a removal. `unlisted` may mean that the successor's signer has never heard of this daemon.
         result.wasRemoved ||= standing === 'removed' && own.membershipOf(peer) === 'member'
         result.wasRemoved &&= removedSigner === undefined
-        // Without an adoption, the peer has had all of `own` that it takes.
+        // If the successor was not adopted, `own` counts as fully sent, because the peer takes no record of that key.
         const revision = since === 'no receipts' ? 0 : own.revision
         return result.roster === this.#host.roster() ? result : { ...result, roster: own, revision }
       }
     }
-    // The peer may repeat a removal that a replaced key has signed (A7 old-key-void).
+    // A peer with another admin key may repeat a removal that a replaced key has signed (A7 old-key-void).
     if (result.admin !== own.label && own.lineage.length > 0) result.wasRemoved = false
     return result
   }
 
-  /** The changes to report under `roster`. For a successor these are the ones that its adoption will lose, so they need no second exchange. */
+  /**
+   * The lost changes to report in an exchange of `roster`. For a successor that is not adopted yet, these are the
+   * changes that the adoption will lose, so reporting them needs no second exchange.
+   */
   #openChangesIn(roster: Roster): LostChange[] {
     const host = this.#host
     const state = { roster: host.roster()!, lostChanges: host.lostChanges() }
@@ -140,7 +155,10 @@ export class RosterExchanger {
     return openChanges({ roster, lostChanges: changesLostTo(known, roster, this.#host.self) })
   }
 
-  /** Returns the successor to fetch, if this daemon may adopt the peer's. Throws PROTOCOL_VIOLATION. */
+  /**
+   * Exchanges lineages with the peer. Returns the successor to fetch, if this daemon may adopt the peer's lineage.
+   * Throws PROTOCOL_VIOLATION.
+   */
   async #swapLineages(own: Roster, peer: PeerId, channel: Channel, certificate?: Signed) {
     const ownProof = own.membershipRecordOf(this.#host.self)
     channel.send({ endorsements: own.lineage.endorsements, proof: ownProof })
@@ -159,7 +177,7 @@ export class RosterExchanger {
     return this.#unfinished
   }
 
-  /** Remembers a recovery key that this roster lacks, or a later recovery by the one that it has. */
+  /** Remembers a recovery key if the roster has none, or a higher-ranking lineage with the roster's recovery key. */
   async #noteCertificate(lineage: Lineage, shown: Signed | undefined): Promise<void> {
     const own = this.#host.roster()!
     const certificate = lineage.certificate ?? shown
@@ -170,14 +188,17 @@ export class RosterExchanger {
       (key !== own.recoveryKey || !lineage.outranks(own.lineage))
     )
       return
-    // The peer may only repeat what a thief has signed, so a bad certificate does not end the link.
+    // An honest peer may pass on what a thief has signed, so a bad certificate does not end the link.
     if (!(await isCertified({ lineage, certificate }))) return
     const before = this.#certified.get(key)?.lineage
     if (before === undefined ? this.#certified.size < REFUSALS_MAX : lineage.outranks(before))
       this.#certified.set(key, { lineage, certificate })
   }
 
-  /** Names a peer that another admin key of this fleet has listed (A13 no-silent-lockout). Throws PROTOCOL_VIOLATION. */
+  /**
+   * Reports a refused peer as a lost machine if it proves that another admin key of this fleet has listed it
+   * (A13 no-silent-lockout). Throws PROTOCOL_VIOLATION.
+   */
   async #noteRefusal(peer: PeerId, lineage: Lineage, proof: Signed | undefined): Promise<void> {
     if (proof === undefined) return this.#host.onStranger(peer)
     await lineage.verify()
@@ -197,13 +218,16 @@ export class RosterExchanger {
     )
   }
 
-  /** Adopts a successor that has arrived whole (A6 atomic-adoption). Another exchange may have replaced the roster in force meanwhile. Throws PROTOCOL_VIOLATION. */
+  /**
+   * Adopts a successor once all its initial records have arrived (A6 atomic-adoption). `mayAdopt` is checked again,
+   * because another exchange may have replaced the roster in force meanwhile. Throws PROTOCOL_VIOLATION.
+   */
   #adoptIfWhole(successor: Roster, lineage: Lineage, peer: PeerId): void {
     const { self } = this.#host
     const own = this.#host.roster()!
     if (successor.size < lineage.records || !mayAdopt(own, lineage, peer)) return
     const isOfLineage = isSame(successor.lineage, lineage)
-    // A refused successor stays, so that a leaf does not fetch it again at each connection.
+    // A refused successor stays in memory, so that a leaf does not fetch it again at each connection.
     if (isOfLineage && removedSignerOf(own, lineage, successor) !== undefined) return
     this.#unfinished = undefined
     if (!isOfLineage) throw protocolViolationError('a roster of another lineage')
@@ -222,7 +246,10 @@ function withOwnRemoval(
 
 const isSame = (a: Lineage, b: Lineage): boolean => a.length === b.length && a.continues(b)
 
-/** Whether a lineage has the recovery key of `own` (A2 first-certificate), ranks above it (A4 only-upward), and comes from a peer that may bring it (A5 rivals-from-members). It checks no signature. */
+/**
+ * Whether `offered` has the recovery key of `own` (A2 first-certificate), outranks the lineage of `own`
+ * (A4 only-upward), and comes from a peer that may bring it (A5 rivals-from-members). No signature is checked here.
+ */
 function mayAdopt(own: Roster, offered: Lineage, peer: PeerId): boolean {
   const { lineage, recoveryKey } = own
   if (recoveryKey !== undefined && offered.recoveryKey !== recoveryKey) return false
@@ -232,8 +259,9 @@ function mayAdopt(own: Roster, offered: Lineage, peer: PeerId): boolean {
 }
 
 /**
- * A daemon that `own` has removed, that has signed a planned change since, and that the successor keeps (A16 removed-cannot-administer). A daemon that the
- * successor leaves out gets none of its records, and assumes that it keeps its signers.
+ * Finds a daemon that is removed in `own`, has signed one of the new planned changes, and is still a member in the
+ * successor (A16 removed-cannot-administer). A daemon that the successor leaves out gets none of its records, so every
+ * signer counts as a member of an incomplete successor.
  */
 function removedSignerOf(own: Roster, lineage: Lineage, successor: Roster): PeerId | undefined {
   if (!lineage.hasSameRecovery(own.lineage)) return undefined

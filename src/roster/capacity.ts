@@ -1,11 +1,14 @@
-/** Whether the roster has room for one more record. Each admin machine checks alone, so a merge may exceed a limit. */
+/**
+ * Checks that the roster has room for new records. Each admin machine checks only its own copy, so a merge may exceed a
+ * limit.
+ */
 import { HearsayError } from '../errors.ts'
 import { GRANTS_MAX, LEAVES_MAX, MAP_LINKS_MAX, MEMBERS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
 import type { Statement } from './records.ts'
 import type { Roster } from './roster.ts'
 import { toAsciiJson } from './signed.ts'
 
-/** What a record has besides its statement, at most: the hash of its predecessor, and its signature. */
+/** An upper bound on the bytes of a record besides its statement: the hash of one predecessor, and the signature. */
 const RECORD_OVERHEAD_BYTES = 150
 
 type RosterAdditions = Partial<Record<'member' | 'leaf' | 'map' | 'grant', boolean>>
@@ -13,7 +16,7 @@ type RosterAdditions = Partial<Record<'member' | 'leaf' | 'map' | 'grant', boole
 const rosterFullError = (why: string): HearsayError =>
   new HearsayError('ROSTER_FULL', `the roster is full: ${why}`)
 
-/** For a record that gives something. Throws ROSTER_FULL. */
+/** Checks the room for a record that adds something, such as a ticket, a peer, a map or a grant. Throws ROSTER_FULL. */
 export function assertRosterCanGrow(roster: Roster, adds: RosterAdditions = {}): void {
   const { maps: table } = roster
   const members = roster.members().length + Number(adds.member === true)
@@ -32,7 +35,7 @@ export function assertRosterCanGrow(roster: Roster, adds: RosterAdditions = {}):
   assertRosterBytesBelow(roster, ROSTER_BYTES_MAX.invite)
 }
 
-/** For many records at once, which must leave the room for removals free. Throws ROSTER_FULL. */
+/** Checks the room for many records at once. They must not use the reserve for removals. Throws ROSTER_FULL. */
 export function assertRecordsFitRoster(roster: Roster, statements: readonly Statement[]): void {
   const bytes = statements.reduce(
     (sum, one) => sum + toAsciiJson(one).length + RECORD_OVERHEAD_BYTES,
@@ -41,7 +44,7 @@ export function assertRecordsFitRoster(roster: Roster, statements: readonly Stat
   assertRosterBytesBelow({ bytes }, ROSTER_BYTES_MAX.invite)
 }
 
-/** For a record that takes something away. Throws ROSTER_FULL. */
+/** Checks the room for a record that may use the reserve for removals, such as a withdrawal. Throws ROSTER_FULL. */
 export function assertRemovalFitsRoster(roster: Roster): void {
   assertRosterBytesBelow(roster, ROSTER_BYTES_MAX.remove)
 }

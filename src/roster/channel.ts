@@ -7,12 +7,15 @@ import { timeoutSignal } from '../net/deadlines.ts'
 import { MESSAGE_BYTES_MAX, MESSAGE_MS } from './limits.ts'
 
 export interface Channel {
-  /** Does not wait: the two sides take turns, so at most one message is buffered. */
+  /** Sending needs no backpressure: the two sides take turns, so at most one message is buffered. */
   send(message: object): void
   receive(): Promise<Uint8Array>
 }
 
-/** A peer may be one message ahead, and its next protocol may begin before this side has read the last one. */
+/**
+ * The buffer holds several messages, because a peer may be one message ahead, and may begin its next protocol before
+ * this side has read the last message.
+ */
 const BUFFER_BYTES_MAX = 4 * MESSAGE_BYTES_MAX
 /** How long a peer may take to read the last message and hang up. */
 const LINGER_MS = 2_000
@@ -20,7 +23,7 @@ const LINGER_MS = 2_000
 export class StreamChannel implements Channel {
   readonly #stream: MessageStream
   readonly #messages: ReturnType<typeof lpStream>
-  /** A deadline for all messages together, besides that of each. */
+  /** A deadline for all messages together. Each message also has a timeout of its own. */
   deadline: AbortSignal | undefined
   /** Whether each further message is a raw deflate stream. Both ends must switch at the same message. */
   isCompressed = false
@@ -48,7 +51,7 @@ export class StreamChannel implements Channel {
     await this.#messages.read({ signal: AbortSignal.timeout(LINGER_MS) }).catch(() => undefined)
   }
 
-  /** Leaves the stream, with what was not read, to the next protocol. */
+  /** Hands the stream, including its unread bytes, to the next protocol. */
   detachFromStream(): void {
     this.#messages.unwrap()
   }

@@ -1,6 +1,6 @@
 /**
- * The comparison of a roster with its successor, which finds every lost change (A8 report-losses). It has an entry for each type of
- * record. An entry may name more than is lost: `lost-changes.ts` drops what the successor has.
+ * Compares a roster with its successor to find every lost change (A8 report-losses). Each type of record has one
+ * comparison. A comparison may yield more than is lost, because `lost-changes.ts` filters out what the successor has.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import type { Grant } from '../api/roster.ts'
@@ -15,7 +15,10 @@ export const isSameGrant = (a: Grant, b: Grant): boolean =>
 export const hasGrant = ({ maps }: Roster, grant: Grant): boolean =>
   [...maps.grantRecords.values()].some((one) => isSameGrant(one, grant))
 
-/** A daemon that knows of a revocation knows every use before it, so a user that it does not list has come later. */
+/**
+ * The peers that have used a revoked ticket and that only the successor lists. A roster with the revocation has every
+ * earlier use of the ticket, so these peers have joined despite the revocation.
+ */
 export function lateJoinsOf(ticket: string, roster: Roster, successor: Roster): Loss[] {
   return [...(successor.tickets.get(ticket)?.usedBy ?? [])]
     .filter((peer) => roster.membershipOf(peer) === 'unlisted' && successor.lists(peer))
@@ -69,7 +72,7 @@ const COMPARISONS: Record<Statement['type'], Comparison> = {
   },
 
   *map({ maps }, successor) {
-    // The own map of a lost leaf returns with that leaf.
+    // The own map of a leaf is not reported separately, because accepting the lost leaf restores that map.
     const own = new Set(
       maps
         .leafNodes()
@@ -84,21 +87,24 @@ const COMPARISONS: Record<Statement['type'], Comparison> = {
   },
 
   *grant(roster, successor) {
-    // A successor of 0.7.0 does not say which grants were undone, so a missing one means nothing.
+    // A successor signed by 0.7.0 does not say which grants were undone, so a missing grant need not be a lost one.
     if (!successor.lineage.namesSignersSince(roster.lineage)) return
     for (const [id, grant] of roster.maps.grantsById()) yield { kind: 'grant', id, ...grant }
   },
 
-  // A successor also lacks the tickets that have expired or are used up. So a lost one is named when a device asks (A13 no-silent-lockout).
+  // A successor also omits expired and used-up tickets, so a missing ticket need not be a lost one. A lost ticket is
+  // reported only when a device tries to redeem it (A13 no-silent-lockout).
   invite: nothing,
   inviteLeaf: nothing,
   handover: nothing,
-  // A reader that has missed a resync reports that it has diverged (L8 reader-divergence).
+  // A lost resync needs no report here: a reader that has missed one reports its divergence (L8 reader-divergence).
   resync: nothing,
-  // The changes that these have settled are kept, and are open again under a successor that lacks them.
+  // A daemon keeps the changes that these records have settled. Under a successor without the records, the changes are
+  // open again.
   dismiss: nothing,
   retired: nothing,
-  // A daemon adopts only a higher lineage with its recovery key (A2 first-certificate, A4 only-upward).
+  // These records need no comparison: a daemon adopts only a higher-ranking lineage with the same recovery key
+  // (A2 first-certificate, A4 only-upward).
   endorsement: nothing,
   recovery: nothing,
 }

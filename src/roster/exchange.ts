@@ -1,12 +1,13 @@
 /**
- * Two daemons bring their rosters up to date (F4). Both run the same code: in each round both send one message, and then
- * read one. It ends when their digests are equal, or when neither had anything to send.
+ * Two daemons bring their rosters up to date (F4). Both run the same code: in each round both send one message, and
+ * then read one. The exchange ends when the digests are equal, or when neither side had anything to send.
  *
- * Records go only to members and leaves, but are taken from anybody. So a new member proves itself to a member that was away, and
- * gets its answer in the next round. If neither lists the other, each first shows the record that lists itself (F9).
- * A member also shows that to a removed daemon that does not know it, which would not believe a stranger.
+ * Records are sent only to members and leaves, but are accepted from anybody. So a new member can send its own listing
+ * to a member that was offline, and gets that member's records in the next round. If neither daemon lists the other,
+ * each first shows the record that lists itself (F9). A member also shows that record to a removed daemon that does not
+ * list the member, because a daemon believes only a member's word that it was removed.
  *
- * Receipts go to leaves too, which find the members by them. They are taken only from members.
+ * Receipts are sent to leaves too, because they hold the members' addresses. They are accepted only from members.
  */
 import * as z from 'zod'
 import type { PeerId } from '../net/transport.ts'
@@ -20,10 +21,10 @@ import { Hash, parseJson, Signed, sizeOf, protocolViolationError } from './signe
 const Message = z.object({
   /** Label of the admin key. */
   admin: z.string().max(64),
-  /** Label of the first key of its lineage. Releases up to 0.6.0, which cannot adopt, send none. */
+  /** Label of the first key in the sender's lineage. Releases up to 0.6.0, which cannot adopt, omit it. */
   origin: z.string().max(64).optional(),
   digests: z.tuple([Hash, Hash]),
-  /** What the roster of the sender says of the receiver. It only explains a refusal. */
+  /** The receiver's membership according to the sender's roster. The field explains a refusal, and admits nobody. */
   you: z.enum(['member', 'leaf', 'removed', 'unlisted']),
   have: z.array(Hash).max(PARENTS_MAX).default([]),
   buckets: z.array(z.string().max(16)).max(64).default([]),
@@ -31,9 +32,15 @@ const Message = z.object({
   receipts: z.array(Signed).default([]),
   /** The record that lists the sender. Version 0.3.0 ignores it. */
   proof: Signed.optional(),
-  /** The certificate of the recovery key, for a peer that gets no records: it may be a restored hub (A14 recovery-file-suffices). */
+  /**
+   * The certificate of the recovery key. It is sent to an unlisted peer, which gets no records but may be a restored
+   * hub (A14 recovery-file-suffices).
+   */
   certificate: Certificate.optional(),
-  /** The open lost changes of the sender, for a member (A8 report-losses). A kind of a later release is skipped. */
+  /**
+   * The sender's open lost changes, sent only to members (A8 report-losses). The receiver skips a kind of change that a
+   * later release has added.
+   */
   lost: z.array(LostChange.optional().catch(undefined)).max(LOST_CHANGES_MAX.reported).optional(),
 })
 type Message = z.infer<typeof Message>
@@ -43,9 +50,12 @@ export interface Exchanged {
   /** The label of the peer's admin key. */
   admin: string
   origin: string | undefined
-  /** What the peer says of this daemon. */
+  /** This daemon's membership according to the peer's roster. */
   standing: MembershipState
-  /** Whether a member says that this daemon was removed. A removed daemon gets no records, so it has only that word. */
+  /**
+   * Whether a member says that this daemon was removed. A removed daemon gets no records, so it never sees the record
+   * of its removal.
+   */
   wasRemoved: boolean
   /** The peer was offered everything up to this revision, if it is a member or a leaf. */
   revision: number
@@ -61,10 +71,10 @@ export function decodeMessage(bytes: Uint8Array): Message {
 }
 
 /**
- * @param since the peer has the receipts up to this revision. `no receipts` is for a handshake: they do not decide who is
- *   admitted, and on a slow link they could outlast it.
+ * @param since the revision up to which the peer has the receipts. A handshake passes `no receipts`, because receipts
+ *   do not decide who is admitted, and on a slow link they could outlast its deadline.
  * @param proof the record that lists this daemon
- * @param report the open lost changes of this daemon, by the records that `roster` has at the call
+ * @param report returns this daemon's open lost changes, given the records that `roster` has at that moment
  */
 export async function exchangeRoster(
   roster: Roster,
@@ -74,7 +84,7 @@ export async function exchangeRoster(
   proof?: Signed,
   report: () => LostChange[] = () => [],
 ): Promise<Exchanged> {
-  /** Signatures of what the peer has got or sent. */
+  /** The signatures of the records and receipts that the peer has received or sent in this exchange. */
   const signaturesPeerHas = new Set<string>()
   const withReceipts = since !== 'no receipts'
   let last: Message | undefined
@@ -129,7 +139,7 @@ export async function exchangeRoster(
     // While a fleet moves to a new admin key, each side admits by its own roster.
     if (theirs.admin !== admin) return result
     if (sameRecords && (sameReceipts || !withReceipts)) return result
-    // A single proof does not prolong the exchange: its receiver may be of 0.3.0, and end here.
+    // A proof from one side alone does not prolong the exchange, because a receiver of release 0.3.0 would stop here.
     const hasProofs = delta.proof !== undefined && theirs.proof !== undefined
     if (round > 0 && isEmpty(delta) && isEmpty(theirs) && !hasProofs) return result
     if (hasProofs) {
@@ -137,7 +147,8 @@ export async function exchangeRoster(
       isProven = true
     }
     await mergeRosterDelta(roster, peer, theirs, signaturesPeerHas)
-    // A leaf has no more to offer than the roster that results, and fills each message but the last.
+    // The number of a leaf's deltas is bounded: an honest leaf has no more to send than the merged roster holds, and
+    // fills every message but the last.
     if (you === 'leaf' && !isEmpty(theirs) && ++deltasFromLeaf > roster.bytes / OFFER_BYTES_MAX + 2)
       break
     last = theirs
@@ -154,7 +165,7 @@ async function isMember(roster: Roster, peer: PeerId, { admin, proof }: Message)
 const isEmpty = ({ records, receipts }: RosterDelta): boolean =>
   records.length + receipts.length === 0
 
-/** Records first: a receipt is taken only from a known member. */
+/** Records get the room first, because the receiver accepts a receipt only from a member that it already lists. */
 function buildRosterDelta(
   roster: Roster,
   { have, buckets }: Message,

@@ -42,20 +42,26 @@ const KEY_FILE_MODE = 0o600
 const Content = z.object({
   version: z.literal(1),
   admin: z.hex().length(64),
-  /** The daemon had no network key at `fleet init`, and its store has not been adopted since. */
+  /**
+   * The network key was created with this roster, so the next start must take the existing store into the new cluster,
+   * as the setting `adopt` does. This is unrelated to the adoption of a successor.
+   */
   adopts: z.boolean(),
-  /** The tickets with which this daemon has joined, or which it has ignored as a member. A setting may still name one. */
+  /**
+   * The ids of the tickets with which this daemon has joined, or which it has ignored because it was a member already.
+   * The settings may still name such a ticket, which must not cause another join.
+   */
   joinedWith: z.array(TicketId),
   /** Version 0.3.0 drops `ticketAddresses` and `pendingTicket`. */
   ticketAddresses: z.array(z.string()).max(TICKET_ADDRESSES_MAX).optional(),
   pendingTicket: TicketId.optional(),
-  /** Releases up to 0.5.0 drop it. */
+  /** Releases up to 0.5.0 drop this field. */
   wasRemoved: z.literal(true).optional(),
-  /** Releases up to 0.6.0 drop these three. */
+  /** Releases up to 0.6.0 drop the next three fields. */
   firstSeen: z.record(z.string(), z.number()).optional(),
   losses: Losses.optional(),
   keptOut: z.array(z.string()).optional(),
-  /** Releases up to 0.7.0 drop these two. */
+  /** Releases up to 0.7.0 drop the next two fields. */
   lostChanges: z.array(LostChange).optional(),
   lacksLineage: z.literal(true).optional(),
   secrets: z.record(TicketId, z.hex()),
@@ -71,17 +77,23 @@ export interface RosterState {
   ticketAddresses?: string[] | undefined
   /** A ticket of `joinedWith` whose inviter did not answer. It is tried again at the next start. */
   pendingTicket?: string | undefined
-  /** A member has said that this daemon was removed. Only a join ends that. */
+  /** A member has said that this daemon was removed. A join or a new roster clears the flag. */
   wasRemoved?: true | undefined
-  /** When each fact was first saved. A leaf has none. */
+  /** When this member first saved each member, leaf and grant. A leaf keeps no such times. */
   firstSeen?: FirstSeen | undefined
-  /** What this daemon or a reporting peer knew, and the roster lacks (A8 report-losses). Some may be settled by now. */
+  /**
+   * The changes that this daemon or a reporting peer knew, and that the roster lacks (A8 report-losses). The roster may
+   * have gained or dismissed some of them since.
+   */
   lostChanges?: LostChange[] | undefined
   /** The roster was begun with a key file that did not say whether the key has a lineage (A15 tolerant-key-files). */
   lacksLineage?: true | undefined
-  /** What the receipt says of the latest adoption. */
+  /** The losses of the latest adoption, as this member's receipt reports them. */
   losses?: Losses | undefined
-  /** The listed peers that this daemon has known as removed. Read them with `keptOutPeers`. */
+  /**
+   * The peers that the roster lists although this daemon knew them as removed. `keptOutPeers` filters out those that
+   * the operator has decided on.
+   */
   keptOut?: PeerId[] | undefined
   /** The secrets of the tickets that this daemon has made or taken over, by ticket id, the oldest first. */
   secrets: Map<string, string>
@@ -107,10 +119,10 @@ export class RosterFiles {
   /** Undefined if there is no file. Throws BAD_ROSTER. */
   async read(): Promise<RosterState | undefined> {
     const state = await this.#roster.read((cause) => {
-      // The messages of the parsers quote the file, which has secrets.
+      // The cause is omitted, because a parser's message may quote the file, which has secrets.
       throw this.unusableRosterError(`cannot be read (${errorCodeOf(cause) ?? 'it is damaged'})`)
     })
-    // A file of an older release has no times. All that it says was known when it was written.
+    // A file of an older release has no `firstSeen`. Everything in it was known by its modification time.
     if (state !== undefined && state.firstSeen === undefined)
       this.#noteNewFacts(state, Math.floor((await stat(this.#roster.path)).mtimeMs))
     return state
@@ -129,10 +141,10 @@ export class RosterFiles {
     )
   }
 
-  /** Saves at least what the state has at the call. Throws STORE_FAILED. */
+  /** Saves the state as of this call, or a later one. Throws STORE_FAILED. */
   async write(state: RosterState): Promise<void> {
     try {
-      // The format comes first, so that 0.3.0 never runs on a roster with leaves or maps
+      // The data format is raised first, so that 0.3.0 never runs on a roster with leaves or maps
       // (L3 leaf-prerequisites).
       if (state.roster.maps.isUsed) await upgradeFormatForRoster(this.#directory, true)
       this.#noteNewFacts(state, Date.now())
@@ -155,7 +167,7 @@ export class RosterFiles {
     return writeSecretKeyFile(this.networkKey, text)
   }
 
-  /** Keeps a key file that exists. Throws BAD_KEY_FILE if that one cannot be used. */
+  /** Writes the key file unless one exists. Throws BAD_KEY_FILE if the existing file cannot be used. */
   async createNetworkKey(key: NetworkKey): Promise<void> {
     if (existsSync(this.networkKey)) readKeyFile(this.networkKey)
     else await this.writeNetworkKey(formatNetworkKey(key))
@@ -171,7 +183,7 @@ export class RosterFiles {
     return roster.lineage.length > 0 && existsSync(this.adminKey) && !this.hasAdminKey(roster)
   }
 
-  /** The file has the lineage too, so that the key alone can begin its roster again (A1 lineage-first). */
+  /** The file includes the lineage, so that a roster can be created again from this file alone (A1 lineage-first). */
   writeAdminKey(
     key: PrivateKey,
     lineage: Lineage | undefined,
@@ -188,13 +200,19 @@ export class RosterFiles {
     throw new HearsayError('NO_ADMIN_KEY', message)
   }
 
-  /** Saves a successor. After a crash the directory has one roster with its key, once `settleAdminKey` has run. Throws STORE_FAILED. */
+  /**
+   * Saves the new key as `admin.next.key`, and then the successor. After a crash at any point, `settleAdminKey` leaves
+   * the directory with one roster and the matching key. Throws STORE_FAILED.
+   */
   async writeSuccessor(state: RosterState, key: PrivateKey): Promise<void> {
     await this.writeAdminKey(key, state.roster.lineage, this.#nextAdminKey)
     await this.write(state)
   }
 
-  /** Makes the key of a saved successor `admin.key`, and deletes that of one that was not saved. Throws STORE_FAILED. */
+  /**
+   * Renames `admin.next.key` to `admin.key` if the key belongs to `roster`. Otherwise its successor was never saved,
+   * and the file is deleted. Throws STORE_FAILED.
+   */
   async settleAdminKey(roster: Roster): Promise<void> {
     const next = this.#nextAdminKey
     if (!existsSync(next)) return
@@ -254,7 +272,10 @@ function holdsKeyOf(file: string, { admin }: Roster): boolean {
   }
 }
 
-/** The text of a roster file for a backup: without secrets, and without what its successor does not need. */
+/**
+ * The text of a roster file for a backup. It omits the ticket secrets, and the state that a daemon which takes over
+ * does not need.
+ */
 export function formatRosterCopy({
   roster,
   firstSeen,

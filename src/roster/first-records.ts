@@ -17,7 +17,7 @@ import type { RosterNetwork } from './network.ts'
 import { Roster } from './roster.ts'
 import { redeemableTickets, takeOverJoinTickets, withPeerIdSuffix } from './tickets.ts'
 
-/** Throws ROSTER_EXISTS: no removal would pass between two rosters. */
+/** Throws ROSTER_EXISTS if a connected peer has a roster, because removals would not pass between two rosters. */
 export async function assertNoPeerHasRoster(
   network: RosterNetwork,
   members: { all(): readonly Member[] },
@@ -45,9 +45,9 @@ export function withMemberName(peer: PeerId, members: { all(): readonly Member[]
 
 interface NewRoster {
   self: NamedPeer
-  /** If absent, a new one is made. */
+  /** If undefined, a new admin key is generated. */
   adminKey: PrivateKey | undefined
-  /** Present if the daemon has no network key yet. A file that exists is kept. */
+  /** The key to save if the daemon has no network key yet. An existing key file is not overwritten. */
   networkKey: NetworkKey | undefined
   before?: RosterState | undefined
   knownMembers?: readonly Member[]
@@ -55,8 +55,8 @@ interface NewRoster {
 }
 
 /**
- * Signs and saves a roster that lists `self`. It inherits the members and maps of the one `before`. Without that,
- * it lists the known members. The roster is written after the keys, so an interrupted run can be repeated.
+ * Signs and saves a roster that lists `self`. The roster inherits the members and maps of `before`, or else lists
+ * `knownMembers`. The roster is written after the keys, so an interrupted run can be repeated.
  */
 export async function createRoster(
   files: RosterFiles,
@@ -93,8 +93,9 @@ export async function createRoster(
 }
 
 /**
- * For a roster that was begun from a bare key (A15 tolerant-key-files): the same records with the lineage first, once a peer has brought it. Undefined
- * while the roster has no valid one.
+ * Repairs a roster that was begun from a key file without a lineage (A15 tolerant-key-files). Once a peer has sent the
+ * endorsements, returns a roster of the same records with the endorsements first. Returns undefined while the records
+ * hold no valid lineage.
  */
 export async function withLineageFirst(roster: Roster): Promise<Roster | undefined> {
   const all = roster.recordsMissingFrom([])
@@ -113,12 +114,15 @@ export async function withLineageFirst(roster: Roster): Promise<Roster | undefin
   } catch {
     return undefined
   }
-  // Records may have arrived during the check, so they are read again. A repeated one is skipped.
+  // Records may have arrived during the verification, so they are read again. The constructor skips duplicates.
   const records = [...first, ...roster.recordsMissingFrom([])].map(({ signed }) => signed)
   return new Roster(roster.admin, { records, receipts: roster.removalReceiptsSince(0) })
 }
 
-/** Lists `self` in a roster that was copied from another machine, as the redeemer of that one's tickets. Returns their number. */
+/**
+ * Lists `self` in a roster that was copied from another machine, and makes `self` the redeemer of that machine's
+ * tickets. Returns the number of those tickets.
+ */
 export async function addSelf(
   state: RosterState,
   self: NamedPeer,
@@ -135,8 +139,8 @@ export async function addSelf(
 }
 
 /**
- * Lists maps that were restored from a backup. Their fleet met L3 leaf-prerequisites and
- * N1 map-creation when it created them. If it has dropped one since, the drop wins.
+ * Lists maps that were restored from a backup. The fleet met L3 leaf-prerequisites and N1 map-creation when it created
+ * them, so neither is checked again. If the fleet has dropped a map since, the drop wins.
  */
 export async function addRestoredMaps(
   roster: Roster,

@@ -1,4 +1,7 @@
-/** The roster as part of a running daemon: what `hearsay fleet` does. Until `fleet init` or `--join` it does nothing. */
+/**
+ * The roster as part of a running daemon, with the operations behind `hearsay fleet`. The class is idle until
+ * `fleet init` or `--join` gives the daemon a roster.
+ */
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { PrivateKey } from '@libp2p/interface'
@@ -165,7 +168,10 @@ export class FleetRoster implements RosterAdmin {
       .catch((err: unknown) => log.warn({ err }, 'the removal was not noted on the disk'))
   }
 
-  /** Whether the roster lists a peer that this daemon has known as removed (A8 report-losses). */
+  /**
+   * Whether the peer is refused although the roster lists it, because this daemon knew it as removed before a change of
+   * the admin key (A8 report-losses).
+   */
   keepsOut(peer: PeerId): boolean {
     const { state } = this.#maintainer
     return state?.keptOut?.includes(peer) === true && keptOutPeers(state).includes(peer)
@@ -215,7 +221,10 @@ export class FleetRoster implements RosterAdmin {
     return this.#activeRoster()?.maps.isUsed === true
   }
 
-  /** The maps to hold, as the same array until a record arrives. A leaf has `default` only by a grant. */
+  /**
+   * The maps that this daemon must hold. The same array is returned until the roster changes. A leaf holds `default`
+   * only if it has a grant for that map.
+   */
   maps(): readonly WantedMap[] {
     const roster = this.#activeRoster()
     if (
@@ -287,7 +296,7 @@ export class FleetRoster implements RosterAdmin {
 
   peerWithRoster(): NamedPeer | undefined {
     const peer = this.network.peerAdvertisingRoster()
-    // The transport listens a moment before `start`.
+    // `#fleet` may be unset, because the transport begins to listen a moment before `start`.
     if (peer === undefined || this.#maintainer.state || !this.#fleet) return undefined
     return withMemberName(peer, this.#fleet.members)
   }
@@ -500,7 +509,7 @@ export class FleetRoster implements RosterAdmin {
     this.#host.log.info({ admin: roster.label, members: roster.members().length }, 'roster made')
   }
 
-  /** The roster is a copy from another machine, and this daemon takes the place of that one, also as the redeemer of its tickets. */
+  /** Lists this daemon in a roster that was copied from another machine, and takes over that machine's tickets. */
   async #addSelfToRoster(state: RosterState): Promise<void> {
     const { roster } = state
     const maps = await this.#fleet.restoredMaps?.()
@@ -533,7 +542,7 @@ export class FleetRoster implements RosterAdmin {
     })
   }
 
-  /** Whether the daemon runs without a network key. It gets one only by a restart. */
+  /** Whether the daemon runs without a network key. A key that `fleet init` creates takes effect only at a restart. */
   get #lacksNetworkKey(): boolean {
     return this.#config.networkKey === undefined && !this.isLeaf
   }

@@ -8,18 +8,18 @@ import type { DataDirectory } from '../store/data-dir.ts'
 
 export interface RosterHost {
   data: DataDirectory
-  /** The arguments of `hearsayd`, if that runs the daemon. */
+  /** The command-line arguments, if the daemon was started by `hearsayd`. */
   commandLine?: readonly string[]
   log: Log
 }
 
-/** The parts of the daemon that exist only after the roster. */
+/** The parts of the daemon that are created after the roster, and so are passed to `FleetRoster.start`. */
 export interface RosterFleet {
   transport: Pick<FleetTransport, 'addresses' | 'disconnectDisallowedPeers'>
   members: { all(): Member[]; refresh?(): void }
   /**
-   * Commits a complete store for a map, before its record is signed (N1 map-creation). It does
-   * nothing for a map that has data.
+   * Commits a complete store for a map before the map's record is signed (N1 map-creation). Does nothing for a map that
+   * has data.
    */
   createMap?(name: string): Promise<void>
   /** The maps that were restored from a backup, and that the roster does not know. */

@@ -10,12 +10,12 @@ import { redeemTicket, secretToRedeem } from './tickets.ts'
 import type { JoinRequest } from './tickets.ts'
 
 interface InviterParts {
-  /** A daemon answers tickets only while it has this file, and a roster. */
+  /** The path of the network key file. A daemon answers tickets only while it has this file and a roster. */
   networkKeyFile: string | undefined
   runExclusiveChange<T>(task: () => Promise<T>): Promise<T>
-  /** Undefined at first: the transport listens a moment before the roster starts. */
+  /** Returns undefined until the roster has started. The transport begins to listen a moment earlier. */
   fleet(): RosterFleet | undefined
-  /** A device has asked with this ticket in vain. It may have proved nothing. */
+  /** Called when a device's ticket was refused. The device may not have proved that it knows the secret. */
   onRefused(ticket: string, reason?: string): void
   log: Log
 }
@@ -42,7 +42,9 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
   }
 
   return {
-    /** A removed daemon gets no records, so its own roster still names it as the redeemer. */
+    /**
+     * A removed daemon must refuse explicitly: it gets no records, so its own roster still names it as the redeemer.
+     */
     async secretOf(ticket) {
       const { state, self } = maintainer
       if (state === undefined || state.wasRemoved === true) return undefined
@@ -58,7 +60,7 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
       const { peer } = request
       try {
         const welcome = await parts.runExclusiveChange(() => enroll(request))
-        // A turn of its own, so that one write saves all peers that join at the same time.
+        // The save is a separate task in the queue, so that one write covers all peers that join at the same time.
         await parts.runExclusiveChange(() => maintainer.applyAndSave())
         const { roster } = welcome
         log.info({ peer, [roster.membershipOf(peer)]: roster.nameOf(peer) }, 'ticket redeemed')

@@ -1,13 +1,15 @@
 /**
- * How a ticket is redeemed (F6). To libp2p this is a way to encrypt a connection, which never yields one: no muxer and no
- * stream exist on it.
+ * The protocol that redeems a ticket (F6). It is registered with libp2p as a connection encrypter, but never yields a
+ * connection, so no muxer and no stream exist on it.
  *
- * 1. The new daemon names its ticket by the public id. The inviter says whether it knows it.
- * 2. Noise, with the secret of the ticket as prologue (`net/admission/admission.ts` explains why that is a proof).
+ * 1. The new daemon names its ticket by the public id. The inviter says whether it knows the ticket.
+ * 2. Both run Noise with the ticket's secret as prologue (`net/admission/admission.ts` explains why that is a proof).
  * 3. The inviter sends a refusal, or the key file and the admin public key. A leaf gets a key file without secrets.
- *    Then both run `exchange.ts`, compressed if both offer that. It goes on where an earlier attempt broke off (`partial-roster.ts`).
- * 4. Every device of a batch knows the secret. So the new daemon accepts the answer only if the
- *    roster of the ticket's admin key, or a successor, names the other side as a redeemer, and lists the daemon.
+ *    Then both exchange rosters (`exchange.ts`), compressed if both offer that. The exchange resumes where an earlier
+ *    attempt broke off (`partial-roster.ts`).
+ * 4. Every device that shares a ticket knows its secret, and could pose as the inviter. So the new daemon accepts the
+ *    answer only if the roster belongs to the ticket's admin key or to a successor, names the other side as a
+ *    redeemer, and lists the new daemon.
  */
 import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
@@ -35,7 +37,7 @@ import type { JoinRequest } from './tickets.ts'
 
 export const JOIN_PROTOCOL = '/hearsay/join/1'
 
-/** Size of the two unencrypted messages before the handshake. */
+/** The size limit of each of the two unencrypted messages before the handshake. */
 const PLAIN_BYTES_MAX = 256
 const CONNECT_MS = 10_000
 /** The errors of `Inviter.redeem` that another attempt would meet again. */
@@ -43,7 +45,7 @@ const FINAL_CODES: readonly ErrorCode[] = ['TICKET_REFUSED', 'BAD_ARGUMENT']
 
 const Request = z.object({
   ticket: TicketId,
-  /** The daemon follows endorsements. Absent up to 0.6.0. */
+  /** The joining daemon accepts the roster of a successor of the ticket's admin key. Absent up to 0.6.0. */
   adopts: z.boolean().optional(),
   /** The daemon offers a compressed exchange. Absent up to 0.8.0, like the same field of the answer. */
   compresses: z.boolean().optional(),
@@ -70,7 +72,7 @@ export interface Welcome {
 }
 
 export interface Joined extends Welcome {
-  /** The member that has answered: the inviter, or its successor. */
+  /** The member that has answered: the inviter, or a member that has taken the ticket over. */
   redeemer: PeerId
 }
 
@@ -92,7 +94,8 @@ const createNoiseEncrypter = (secret: string, components: NoiseComponents): Conn
 function createEncrypter(sides: { inbound?: Side; outbound?: Side }): ConnectionEncrypter {
   const withoutConnection = (side: Side | undefined) => {
     return async (connection: MessageStream, options: SecureOptions): Promise<never> => {
-      // A dialler offers this last, to a peer that has none of its secrets.
+      // A dialler falls back to this protocol if the peer shares none of its network secrets, so the error is that of a
+      // failed Noise negotiation.
       if (side === undefined) throw new Error('could not negotiate /noise')
       await side(connection, { ...options, skipStreamMuxerNegotiation: true })
       throw new Error('the ticket was answered')
@@ -130,7 +133,8 @@ export function createJoinEncrypter(
       })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
-      // The peer is listed now, and a large roster may take long on its link.
+      // The handshake's deadline is lifted, because the peer is listed now and a large roster may take long on its
+      // link.
       channel.deadline = undefined
       channel.send({ keyFile, admin: keyToText(roster.admin), compresses })
       channel.isCompressed = compresses
@@ -144,7 +148,7 @@ export function createJoinEncrypter(
 const FOREIGN =
   'the daemon at the address of the ticket does not know it: the ticket belongs to another fleet, to an earlier roster, or to another member'
 
-/** The handshake of a join proves the secret of the ticket, not the network key. */
+/** A failed handshake needs a message of its own, because a join proves the ticket's secret, not the network key. */
 const OTHER_SECRET =
   'the handshake failed. The daemon there knows the ticket, but may have another secret for it, as after a change of the admin key. If this repeats, run "hearsay fleet invite NAME --refused TICKET" there with the whole ticket, or ask for a new ticket.'
 
@@ -166,7 +170,7 @@ async function sendJoinRequest(
 ): Promise<Joined | Refused> {
   const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
   plain.send({ ticket: ticket.id, adopts: true, compresses: true })
-  // Nobody has vouched for this answer, so the other addresses are still tried.
+  // This answer is unauthenticated, so it fails only this dial, and the other addresses are still tried.
   if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(FOREIGN)
   plain.detachFromStream()
   const signal = AbortSignal.timeout(MESSAGE_MS)
@@ -215,7 +219,7 @@ export async function requestJoin(
         const result = await sendJoinRequest(ticket, components, connection, options, partial)
         if (!('error' in result)) return answered.resolve(result)
         refusal = result.error
-        // A refusal has no proof of membership, so only that of the inviter ends the other dials.
+        // A refusal carries no proof of membership, so only a refusal by the ticket's inviter ends the other dials.
         if (result.by === ticket.peer) answered.reject(refusal)
       },
     })
@@ -243,7 +247,10 @@ export async function requestJoin(
   }
 }
 
-/** No redeemer has answered. One may later: a hub that is being replaced knows no ticket yet. */
+/**
+ * The error for a join that no redeemer has answered. It is transient, because a hub that is being replaced may learn
+ * of the ticket later.
+ */
 function joinFailedError({ addresses }: Ticket, error: unknown): TransientJoinError {
   const all = errorMessagesOf(error).join()
   if (all.includes(NO_REDEEMER)) return new TransientJoinError('TICKET_REFUSED', NO_REDEEMER)

@@ -1,4 +1,4 @@
-/** What `fleet recovery-key` and `fleet rotate-key` do in the daemon. Call each inside `runExclusively`. */
+/** What `fleet recovery-key` and `fleet rotate-key` do in the daemon. Call each function inside `runExclusively`. */
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { KeyChangeRequest } from '../api/requests.ts'
 import type { KeyChanged, NamedPeer } from '../api/roster.ts'
@@ -13,10 +13,13 @@ import type { RosterMaintainer } from './roster-maintainer.ts'
 import { KeyText, keyToText, labelOf } from './signed.ts'
 import { planSuccessor, signSuccessor, stateAfterSigning } from './successor.ts'
 
-/** Receipts arrive at any time, and change nothing that the operator was shown. */
+/**
+ * A change of the key starts over if the roster changes while the successor is signed and saved. This bounds the
+ * attempts. A receipt causes no new attempt, because it alters nothing that the operator was shown.
+ */
 const ATTEMPTS_MAX = 5
 
-/** Repeating it with the same key changes nothing. Throws NO_ADMIN_KEY, BAD_ARGUMENT, ROSTER_FULL. */
+/** A second call with the same key changes nothing. Throws NO_ADMIN_KEY, BAD_ARGUMENT, ROSTER_FULL. */
 export async function setRecoveryKey(
   maintainer: RosterMaintainer,
   publicKey: string,
@@ -80,14 +83,15 @@ async function tryToChangeAdminKey(
   const key = await generateKeyPair('Ed25519')
   const roster = await signSuccessor(before, plan, endorser, key, now)
   await files.writeSuccessor(stateAfterSigning(state, roster), key)
-  // Peers go on sending records and successors. A thief must not delay a recovery with them.
+  // Records and successors may have arrived meanwhile. A planned change then starts over. A recovery does so only if it
+  // is outranked, because otherwise a thief could delay it by sending records.
   const hasChanged = maintainer.state !== state || before.size !== size
   const isOutranked = !roster.lineage.outranks(maintainer.state!.roster.lineage)
   if (request.recoveryKey === undefined ? hasChanged : isOutranked) {
     await files.write(maintainer.state!)
     return undefined
   }
-  // A recovery may have overtaken records and reports. What they say is not dropped in silence.
+  // The state is derived again, so that records and reports which arrived during a recovery become lost changes.
   const latest = stateAfterSigning(maintainer.state!, roster)
   await Promise.all([maintainer.replaceRoster(latest), files.settleAdminKey(roster)])
   return { admin: roster.label, ...described }

@@ -1,4 +1,4 @@
-/** Views of the admin key: what a change keeps, and what has gone wrong with one. */
+/** Views of the admin key: what a change of the key keeps, and the conflicts and losses that a change has caused. */
 import type { Member } from '../api/membership.ts'
 import type {
   KeyChanged,
@@ -41,7 +41,7 @@ export function keysViewOf(roster: Roster): KeysView {
   }
 }
 
-/** What this daemon has heard beside its roster. */
+/** What this daemon knows that its roster does not say: lost changes, a key that it cannot adopt, a missing lineage. */
 export function lossesViewOf(
   state: RosterState,
   laterKey: LaterKey | undefined,
@@ -50,7 +50,8 @@ export function lossesViewOf(
   const lostChanges = lostChangeViews(state)
   const nameOf = (peer: PeerId): string => roster.nameOf(peer) ?? peer
   const signer = laterKey?.removedSigner
-  // A second first record is from the roster that the key has had, and that began without a lineage.
+  // A second record without predecessors comes from the key's original roster. That roster began without endorsements,
+  // so the key is the fleet's first and has no lineage to lack.
   const isFirstKey = (): boolean =>
     roster.recordsMissingFrom([]).filter(({ parents }) => parents.length === 0).length > 1
   return {
@@ -61,7 +62,10 @@ export function lossesViewOf(
   }
 }
 
-/** After a recovery: the machines whose silence does not mean that nothing is lost. The next planned change ends that doubt. */
+/**
+ * After a recovery, the machines that may know of unreported lost changes: those too old to report, and the leaves last
+ * seen with an old key. The next planned change empties both lists.
+ */
 export function silentMachinesOf(
   roster: Roster,
   fleet: Pick<RosterFleet, 'releases' | 'leavesSeen'> | undefined,
@@ -78,7 +82,10 @@ export function silentMachinesOf(
   }
 }
 
-/** A removal or a drop that was signed again, or dismissed, is settled. */
+/**
+ * The conflict that a member's receipt reports. A lost removal or drop is left out once it is signed again or
+ * dismissed.
+ */
 function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
   const losses = roster.removalReceiptOf(member.peer)?.losses
   if (losses === undefined) return []
@@ -95,7 +102,10 @@ function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
   return [{ member: member.name, ...(rival !== undefined && { rival }), removed, dropped }]
 }
 
-/** A member signs a receipt as soon as it has saved a successor. */
+/**
+ * Marks the members that still obey an old admin key. A member signs a receipt as soon as it has saved a successor, so
+ * a member without a receipt counts as not having adopted.
+ */
 export function withKeyStanding(
   { lineage }: Roster,
   members: RosterMember[],
@@ -135,7 +145,8 @@ export function describePlan(
     },
     tooOld: [...members, ...leaves].filter(({ peer }) => cannotAdopt(known.releases.get(peer))),
     unheard: members.filter(({ peer }) => !reached.has(peer)),
-    // No map is ever left out, so a thief could stall a recovery by creating some.
+    // The digest ignores maps. A successor keeps all of them anyway, and a thief could stall a recovery by creating
+    // some.
     digest: hashOf(JSON.stringify({ ...kept, maps: [] })),
   }
 }

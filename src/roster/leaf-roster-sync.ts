@@ -1,6 +1,6 @@
 /**
- * The roster on the link between a leaf and its member. Both exchange it in the handshake (F4). Later, only the member begins an
- * exchange, so a leaf cannot keep it busy with that.
+ * Synchronises the roster on the link between a leaf and its member. Both exchange rosters in the handshake (F4).
+ * Afterwards only the member begins an exchange, so a leaf cannot keep the member busy with exchanges.
  */
 import type { MessageStream } from '@libp2p/interface'
 import { setPauseAwareTimeout } from '../net/deadlines.ts'
@@ -13,7 +13,7 @@ import { MESSAGE_BYTES_MAX, MESSAGE_MS } from './limits.ts'
 import type { Roster } from './roster.ts'
 import { protocolViolationError } from './signed.ts'
 
-/** A member updates 100 leaves a second, so a change of the roster does not keep it from its clients. */
+/** A member updates at most 100 leaves a second, so that a change of the roster does not starve its clients. */
 const STEP_MS = 50
 const LEAVES_PER_STEP = 5
 /** The two sides take turns, so a peer is at most one message ahead. */
@@ -26,16 +26,16 @@ export interface LeafRosterSyncHost extends Pick<
   exchanger: RosterExchanger
   roster(): Roster | undefined
   wasRemovedFromFleet(): boolean
-  /** A member says that this daemon was removed. */
+  /** Called when a member says that this daemon was removed. */
   removed(member: PeerId): void
 }
 
-/** What a peer has of a roster. Revisions of a roster that was replaced mean nothing. */
+/** What was last sent to a peer. The revisions refer to `roster`, and are void once that roster is replaced. */
 interface Sent {
-  /** The label of its admin key. */
+  /** The label of the peer's admin key. */
   admin: string
   roster: Roster
-  /** 0 if it lacks receipts. */
+  /** The revision that the peer was offered, or 0 if the peer may lack receipts. */
   revision: number
   /** `Roster.revisionForLeaves` when the exchange began. */
   revisionForLeaves: number
@@ -43,9 +43,9 @@ interface Sent {
 
 export class LeafRosterSync implements LeafRosterPort {
   readonly #host: LeafRosterSyncHost
-  /** The leaves of this member. The one that was updated last comes last. */
+  /** The links to this member's leaves, the least recently updated first. */
   readonly #leaves = new Set<LinkExchanges>()
-  /** The exchanges of every open link, on a leaf too. */
+  /** The exchanges of every open link: to its leaves on a member, and to its member on a leaf. */
   readonly #links = new Map<PeerId, LinkExchanges>()
   readonly #sentInHandshake = new WeakMap<MessageStream, Sent>()
   #isScheduled = false
@@ -75,7 +75,7 @@ export class LeafRosterSync implements LeafRosterPort {
     return this.#links.get(leaf)?.admin
   }
 
-  /** On a leaf: its member, and the label of that one's admin key. */
+  /** On a leaf, the connected member and the label of that member's admin key. Empty on a member. */
   adminOfUpstream(): [PeerId, string][] {
     if (this.#leaves.size > 0) return []
     return [...this.#links].flatMap(([peer, { admin }]) => (admin ? [[peer, admin]] : []))
@@ -174,7 +174,7 @@ export class LeafRosterSync implements LeafRosterPort {
   }
 }
 
-/** The exchanges on one link, one at a time. One that fails ends the link. */
+/** Runs the exchanges on one link, one at a time. A failed exchange ends the link. */
 class LinkExchanges implements Channel {
   isExchanging = false
   readonly #exchanger: RosterExchanger

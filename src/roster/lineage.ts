@@ -1,5 +1,5 @@
 /**
- * The endorsements that lead from the first admin key of a fleet to a later one, and which of two lineages counts.
+ * The endorsements that lead from the first admin key of a fleet to a later one, and the ranking of two lineages.
  * Rules: docs/internals/admin-key.md#the-lineage
  */
 import type { PrivateKey } from '@libp2p/interface'
@@ -17,7 +17,7 @@ import {
   verify,
 } from './signed.ts'
 
-/** The body of a certificate has no room for padding, so a recovery, which repeats it, always fits. */
+/** The pattern allows no padding, so a certificate always fits the length limit of the recovery that repeats it. */
 const CERTIFICATE = /^\{"key":"([0-9a-f]{64})"\}$/
 export const Certificate = Signed.refine(({ body }) => CERTIFICATE.test(body))
 export const Endorsement = Signed.refine(({ body }) => body.length <= ENDORSEMENT_LENGTH_MAX)
@@ -33,12 +33,15 @@ const Body = z.object({
   by: z.string().optional(),
   /** The certificate of the recovery key, signed by `from`. */
   certificate: Certificate.optional(),
-  /** Present if the recovery key has signed. `serial` counts the recoveries that its signer knew, and only tells a rival. */
+  /**
+   * Present if the recovery key has signed. `serial` counts this recovery and the earlier ones that its signer knew. It
+   * distinguishes a later recovery from a rival, and does not affect the rank.
+   */
   recovery: z.object({ at: Count, serial: Count }).optional(),
 })
 type Step = z.infer<typeof Body> & { signed: Signed }
 
-/** The certificate of a recovery key, with the lineage that has it, or whose last key has signed it. */
+/** The certificate of a recovery key, with a lineage that contains the certificate or whose last key has signed it. */
 export interface Certified {
   lineage: Lineage
   certificate: Signed
@@ -70,7 +73,7 @@ export class Lineage {
   readonly endorsements: readonly Signed[]
   readonly #steps: Step[]
 
-  /** Does not check the signatures. `admin` counts only without endorsements. Throws PROTOCOL_VIOLATION. */
+  /** Does not check the signatures. `admin` is used only if there are no endorsements. Throws PROTOCOL_VIOLATION. */
   constructor(admin: string, endorsements: readonly Signed[]) {
     this.endorsements = endorsements
     this.#steps = endorsements.map((signed) => ({
@@ -103,14 +106,20 @@ export class Lineage {
     return this.#certified?.recovery?.serial ?? 0
   }
 
-  /** The daemons that signed the endorsements which `other` lacks. One of 0.7.0 is undefined. */
+  /**
+   * The daemons that signed the endorsements which `other` lacks. An endorsement of 0.7.0 names no signer, and yields
+   * undefined.
+   */
   signersSince(other: Lineage): (string | undefined)[] {
     const isNew = ({ signed }: Step, at: number): boolean =>
       signed.body !== other.endorsements[at]?.body
     return this.#steps.filter(isNew).map(({ by }) => by)
   }
 
-  /** If so, no successor since `other` has dropped the ids of grants (A9 successor-content). */
+  /**
+   * Whether every endorsement since `other` names its signer. Then no successor since `other` was signed by 0.7.0,
+   * which drops the ids of grants (A9 successor-content).
+   */
   namesSignersSince(other: Lineage): boolean {
     return !this.signersSince(other).includes(undefined)
   }
@@ -119,7 +128,7 @@ export class Lineage {
     return this.#steps.find(({ certificate }) => certificate !== undefined)
   }
 
-  /** The body of the recovery. Empty without one. */
+  /** The body of the endorsement that the recovery key has signed, or the empty string if there is none. */
   get #recoveryText(): string {
     return this.#certified?.recovery === undefined ? '' : this.#certified.signed.body
   }
@@ -142,7 +151,10 @@ export class Lineage {
     return this.#steps.at(-1)?.recovery !== undefined
   }
 
-  /** Whether the key with this label is the last one, or has led to it. A recovery forgets some keys (A3 recovery-truncates). */
+  /**
+   * Whether the key with this label is the last key or an earlier one. A recovery drops some earlier keys from the
+   * lineage (A3 recovery-truncates).
+   */
   hasKey(label: string): boolean {
     return [this.admin, ...this.#steps.map(({ from }) => from)].some(
       (key) => labelOf(key) === label,
@@ -155,7 +167,7 @@ export class Lineage {
     return [this.admin, ...planned.map(({ from }) => from)].some((key) => labelOf(key) === label)
   }
 
-  /** Whether it is `other`, or begins with it. */
+  /** Whether this lineage equals `other`, or begins with it. */
   continues(other: Lineage): boolean {
     const isSame = ({ body }: Signed, at: number): boolean => body === this.endorsements[at]?.body
     return this.origin === other.origin && other.endorsements.every(isSame)
@@ -183,9 +195,9 @@ export class Lineage {
   }
 
   /**
-   * The lineage of a successor that begins with it, and with `statements` more records.
+   * Returns the lineage of a successor whose initial records are that lineage and `next.statements` further records.
    * @param signer the last admin key, or the recovery key if `recoveredAt` is given
-   * @param certificate that of the roster, which this lineage may not have yet
+   * @param certificate the roster's certificate of the recovery key, which this lineage may not contain yet
    */
   async endorse(
     signer: PrivateKey,

@@ -1,7 +1,8 @@
 /**
- * Lost changes: what some daemon knew, and the roster in force lacks (A8 report-losses). A change is *settled* when the roster has it,
- * or has dismissed it. An unsettled one is *open* if it makes a difference now. Only open ones are reported and shown. The others are
- * kept, because a later roster may bring back what they withdraw. Dismissed ones are kept too, because they can still be accepted.
+ * Lost changes: what some daemon knew, and the roster in force lacks (A8 report-losses). A change is *settled* when the
+ * roster has it, or has dismissed it. An unsettled change is *open* if it makes a difference now. Only open changes are
+ * reported and shown. The other unsettled changes are kept, because a later roster may bring back what they withdraw.
+ * Dismissed changes are kept too, because they can still be accepted.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import { hash } from 'node:crypto'
@@ -18,12 +19,12 @@ interface Known {
   lostChanges?: LostChange[] | undefined
 }
 
-/** In place of a label, for a change whose dismissal must outlast a change of the key. */
+/** Stands in for the roster label in `from`, for a change whose dismissal must outlast a change of the admin key. */
 const ANY_ROSTER = '0'.repeat(16)
 
 export const isWithdrawal = ({ kind }: Loss): boolean => !['machine', 'map', 'grant'].includes(kind)
 
-/** Equal for the reports of one change, whichever roster each reporter has left. */
+/** Identifies a change. The text is the same in all reports of the change, whichever roster each reporter had. */
 export function subjectOf(loss: Loss): string {
   switch (loss.kind) {
     case 'removal':
@@ -47,7 +48,10 @@ export function subjectOf(loss: Loss): string {
 
 export const shortIdOf = (text: string): string => hash('sha256', text).slice(0, 16)
 
-/** What a `dismiss` record names. A machine can be removed again and a map dropped again, so those ids depend on the roster that knew. */
+/**
+ * The id by which a `dismiss` record names a change. A withdrawal can be signed again under a later key, so its id
+ * includes the label of the roster that had it, and an old dismissal does not silence the new loss.
+ */
 export function idOf(change: Loss & Pick<LostChange, 'from'>): string {
   const isRepeatable = ['removal', 'revocation', 'ungrant', 'drop'].includes(change.kind)
   return shortIdOf(`${subjectOf(change)} ${isRepeatable ? change.from : ''}`)
@@ -86,7 +90,7 @@ function lacksOwnMap({ maps }: Roster, loss: Extract<Loss, { kind: 'machine' }>)
   return isDue && leaf?.name === loss.name && !leaf.ownMap
 }
 
-/** What a `retired` record names for a removed machine or an undone grant. */
+/** The id by which a `retired` record names a removed machine or an undone grant. */
 export const retiredIdOf = (kind: 'machine' | 'grant', peerOrId: string): string =>
   shortIdOf(`retired ${kind} ${peerOrId}`)
 
@@ -109,18 +113,18 @@ export const isSettled = (roster: Roster, change: LostChange): boolean =>
   !isLacking(roster, change) || isDismissed(roster, change)
 
 function makesDifference(roster: Roster, loss: Loss): boolean {
-  // A full list of removals has forgotten the oldest on purpose.
+  // A successor lists only the latest removals. If that list is full, a missing removal matters only for a listed peer.
   if (loss.kind === 'removal')
     return roster.lists(loss.peer) || roster.removals.size < TOMBSTONES_MAX
   if (loss.kind === 'map' && loss.isResize === true) return roster.maps.has(loss.map)
-  // A ticket without its invitation admits nobody.
+  // A lost revocation matters only if the roster has the invitation, because a ticket without one admits nobody.
   if (loss.kind === 'revocation') return roster.tickets.get(loss.ticket)?.invite !== undefined
   return loss.kind !== 'ungrant' || roster.maps.grantsById().has(loss.id)
 }
 
 /**
- * What the roster lacks of the saved changes, and of those that it shows itself. The open withdrawals come first, and are the last to be
- * cut off. The dismissed changes come last.
+ * The changes that the roster lacks, of those saved and those derived from the roster itself. Open withdrawals come
+ * first and dismissed changes last, because the list is truncated at its end.
  */
 export function keptChanges({ roster, lostChanges = [] }: Known): LostChange[] {
   const byId = new Map<string, { change: LostChange; rank: number }>()
@@ -157,10 +161,10 @@ function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generato
   for (const peer of late) if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer) }
   for (const peer of roster.surplusJoins())
     if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer), isSurplus: true }
-  // A grant that was accepted again has two records, and its undoing may have named only one.
+  // A grant that was accepted after a loss has two records, and its undoing may have named only one of them.
   for (const id of roster.maps.undoneGrants.keys())
     if (roster.maps.grantsById().has(id)) yield { kind: 'ungrant', id, from: ANY_ROSTER }
-  // A member of 0.7.0 reports only in its receipt.
+  // A member that runs 0.7.0 reports lost changes only in its receipt.
   for (const receipt of roster.receiptsWithLosses()) {
     const { removed, dropped } = receipt.losses!
     const knownBy = roster.nameOf(receipt.peer)
@@ -183,14 +187,20 @@ export function changesLostTo(known: Known, successor: Roster, self: PeerId): Lo
   return keptChanges({ roster: successor, lostChanges: all })
 }
 
-/** The removal of the daemon `self`, of which it has only a member's word: a removed daemon gets no records (A12 withdrawals-survive). */
+/**
+ * The removal of the daemon `self` as a lost change (A12 withdrawals-survive). A removed daemon gets no records, so it
+ * knows of its removal only from a member's message.
+ */
 export function ownRemoval(roster: Roster, self: PeerId): LostChange[] {
   const name = roster.nameOf(self)
   if (name === undefined) return []
   return [{ kind: 'removal', peer: self, name, from: roster.label, knownBy: name }]
 }
 
-/** The changes of a member after a report. Undefined if it has nothing new. A leaf has a share, so that it displaces no other report. */
+/**
+ * A member's kept changes with those of a report added, or undefined if the report has nothing new. Each leaf has a
+ * quota, so that its reports cannot displace those of others.
+ */
 export function withReport(
   known: Known,
   report: readonly LostChange[],

@@ -1,6 +1,6 @@
 /**
- * What the roster says of leaves, grants and maps (L1 new-record-types, N1 map-creation). Like the
- * roster, it depends only on the set of records.
+ * What the roster says of leaves, grants and maps (L1 new-record-types, N1 map-creation). Like the roster, the table
+ * depends only on the set of records, not on their order.
  * Rules: docs/internals/maps.md#the-roster
  */
 import { DEFAULT_MAP, matchesMapPattern } from '../api/maps.ts'
@@ -12,12 +12,14 @@ import type { MapStatement, StatementOf } from './records.ts'
 interface Leaf {
   name: string
   hasOwnMap: boolean
-  /** False: `fleet init --new-key` has copied it, and it has used no ticket of this roster. */
+  /**
+   * Whether the leaf has used a ticket of this roster. False for a leaf that `fleet init --new-key` has only copied.
+   */
   joined: boolean
 }
 
 export class MapAccessTable {
-  /** Whether there is any record of these types, in force or not. */
+  /** Whether the roster has any record about leaves, grants or maps, in force or not. */
   isUsed = false
   /** The leaves that are not removed. */
   readonly #leaves = new Map<PeerId, Leaf>()
@@ -33,7 +35,7 @@ export class MapAccessTable {
   /** The id of each grant record, which outlasts a change of the admin key. */
   readonly #grantIds = new Map<string, string>()
   readonly #undoneById = new Map<string, Grant | undefined>()
-  /** Caches. Each record empties them. */
+  /** The next three fields are caches, which each applied record clears. */
   readonly #access = new Map<PeerId, Map<string, MapAccess>>()
   #grantsById: Map<string, Grant> | undefined
   #writers: Map<string, NamedPeer[]> | undefined
@@ -47,7 +49,7 @@ export class MapAccessTable {
     return this.#dropped
   }
 
-  /** By the hash of their records. Two admin machines may have signed the same grant. */
+  /** The grants in force, by the hash of their records. A grant appears twice if two admin machines have signed it. */
   get grantRecords(): ReadonlyMap<string, Grant> {
     return this.#grants
   }
@@ -132,14 +134,14 @@ export class MapAccessTable {
     return this.#writers.get(map) ?? []
   }
 
-  /** Whether a leaf of this name may write a map that other leaves may write too. */
+  /** Whether a write grant matches a leaf of this name. Other leaves may write the granted map too. */
   hasWriteGrant(name: string): boolean {
     return [...this.#grants.values()].some(
       ({ pattern, access }) => access === 'write' && matchesMapPattern(pattern, name),
     )
   }
 
-  /** Records that say the same without the history, for a new admin key. */
+  /** Statements that reproduce the current state without its history, for the roster of a new admin key. */
   *statements(): Generator<MapStatement> {
     const unowned = new Map(this.#sizes)
     for (const { peer, name, ownMap } of this.leafNodes()) {
@@ -150,7 +152,7 @@ export class MapAccessTable {
       yield { type: 'map', map, bytesMax, ...(this.#ownMaps.has(map) && { wasOwn: true }) }
     for (const map of this.#dropped) yield { type: 'drop', map }
     for (const grant of this.grants()) yield { type: 'grant', ...grant }
-    // A reader remembers how many it has obeyed.
+    // Every resync is repeated, because a reader compares their count with the number that it has obeyed.
     for (const [map, times] of this.#resyncs)
       for (let time = 0; time < times; time++) yield { type: 'resync', map }
   }
@@ -187,7 +189,7 @@ export class MapAccessTable {
     }
   }
 
-  /** The own map of the leaf stays, for the device that replaces it. */
+  /** The leaf's own map is kept, for the device that replaces the leaf. */
   removeLeafNode(peer: PeerId): void {
     if (this.#leaves.delete(peer)) this.#clearCaches()
   }
@@ -195,7 +197,8 @@ export class MapAccessTable {
   #addLeaf({ peer, name, ticket, ownMapBytes }: StatementOf<'leaf'>): void {
     if (ownMapBytes !== undefined) this.#addMap(name, ownMapBytes, true)
     const leaf = this.#leaves.get(peer) ?? { name, hasOwnMap: false, joined: false }
-    // Two admin machines may have named the peer at the same time. It has only the map of the name that counts.
+    // Two admin machines may have named the peer concurrently. The smaller name wins, and the leaf owns only the map of
+    // that name.
     if (name < leaf.name) Object.assign(leaf, { name, hasOwnMap: false })
     leaf.hasOwnMap ||= name === leaf.name && ownMapBytes !== undefined
     leaf.joined ||= ticket !== undefined

@@ -40,7 +40,7 @@ export class MapAdmin {
   async createMap(request: MapRequest): Promise<MapChanged> {
     const { name } = request
     if (name.endsWith('*')) return this.#resizeMaps(request)
-    // Also for a map that exists: its creator may have died before anybody had its copy
+    // The store is created even if the map exists, because the map's creator may have died before any peer had a copy
     // (N1 map-creation).
     const create = (): Promise<void> => this.#host.createStore(name)
     const changed = await this.#host.signAndCommit(
@@ -50,7 +50,7 @@ export class MapAdmin {
     return this.#buildMapChangeResult(name, changed)
   }
 
-  /** One commit for all maps, so that each leaf gets one update of the roster. */
+  /** All maps are resized in one commit, so that each leaf gets one update of the roster. */
   async #resizeMaps(request: MapRequest): Promise<MapChanged> {
     let resized = 0
     const changed = await this.#host.signAndCommit((roster) => {

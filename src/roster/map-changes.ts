@@ -1,4 +1,6 @@
-/** The records that `fleet grant` and `hearsay map` stand for. None if the roster says so already. */
+/**
+ * Plans the records for `fleet grant` and `hearsay map`. A plan is empty if the roster already has the requested state.
+ */
 import { MAP_BYTES } from '../api/limits.ts'
 import { DEFAULT_MAP, isMapName, isMapPattern, matchesMapPattern, OWN_MAP } from '../api/maps.ts'
 import type { GrantRequest, MapRequest } from '../api/requests.ts'
@@ -13,7 +15,7 @@ import type { Roster } from './roster.ts'
 const badArgumentError = (message: string): HearsayError =>
   new HearsayError('BAD_ARGUMENT', message)
 
-/** Throws BAD_ARGUMENT unless a map may have this name, now or already. */
+/** Throws BAD_ARGUMENT if the name is invalid for a map, or belongs to a dropped map. */
 export function assertMapName({ maps }: Roster, name: string): void {
   if (!isMapName(name)) {
     throw badArgumentError(
@@ -57,8 +59,8 @@ export function mapsMatching({ maps }: Roster, pattern: string): string[] {
 }
 
 /**
- * Raises the size of each named map that the pattern matches. Each has a record of its own, which
- * 0.4.0 understands. Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL.
+ * Raises the size of each named map that the pattern matches. Each map gets a record of its own, so that release 0.4.0
+ * understands the change. Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL.
  */
 export function statementsToResizeMaps(
   roster: Roster,

@@ -19,14 +19,17 @@ import type { Roster } from './roster.ts'
 
 export const ROSTER_PROTOCOL = '/hearsay/roster/1'
 
-/** Changes are collected for this long, and then passed on together: at most 100 exchanges a second, however many links there are. */
+/**
+ * Changes are batched for this long before they are sent. The delay grows with the number of links, which bounds the
+ * rate to 100 exchanges a second.
+ */
 const SPREAD_DELAY_MS = { least: 50, perLink: 10 }
 /** How long a frozen peer may delay `fleet init`. */
 const PROBE_MS = 5000
 
 export interface NetworkHost extends AdoptionHost {
   addressesFromJoinTickets(): readonly string[]
-  /** A member says that this daemon was removed. */
+  /** Called when a member says that this daemon was removed. */
   onRemoved(member: PeerId): void
   inviter: Inviter
   log: Log
@@ -112,12 +115,18 @@ export class RosterNetwork implements RosterPort {
     return new Set(all.filter(([, admin]) => admin !== own).map(([peer]) => peer))
   }
 
-  /** A connected peer that has a roster, as far as identify has told. It sends nothing, so a status may ask. */
+  /**
+   * A connected peer that has a roster, according to libp2p's identify. The call sends nothing, so it is cheap enough
+   * for a status request.
+   */
   peerAdvertisingRoster(): PeerId | undefined {
     return this.#advertising.values().next().value
   }
 
-  /** For a daemon without a roster: a connected peer that accepts the protocol. Up to 0.5.0, identify is not pushed after `fleet init`. */
+  /**
+   * Finds a connected peer with a roster by opening a stream to each peer. Identify is not enough, because releases up
+   * to 0.5.0 push none after `fleet init`. Only a daemon without a roster calls this.
+   */
   async findPeerWithRoster(): Promise<PeerId | undefined> {
     const probes = (this.#node?.getConnections() ?? []).map(async (connection) => {
       const signal = AbortSignal.timeout(PROBE_MS)
@@ -130,7 +139,8 @@ export class RosterNetwork implements RosterPort {
 
   async attach(node: RosterNode): Promise<void> {
     this.#node = node
-    // The handshake carries no receipts, and the roster may have changed since.
+    // A new connection needs another exchange: the handshake carries no receipts, and the roster may have changed
+    // since.
     node.addEventListener('connection:open', () => this.broadcastUpdates())
     node.addEventListener('peer:identify', ({ detail: { peerId, protocols, connection } }) => {
       if (protocols.includes(ROSTER_PROTOCOL) && connection.status === 'open')
@@ -154,11 +164,14 @@ export class RosterNetwork implements RosterPort {
       (stream, { remotePeer }) => this.#exchangeRosterOn(stream, remotePeer.toString()),
       { maxInboundStreams: 2 },
     )
-    // Peers ask for the protocols only when they connect.
+    // Peers ask for the list of protocols only when they connect, so the new list is pushed to them.
     if (node.status === 'started') await node.services.identifyPush.push()
   }
 
-  /** Compares rosters on every link that has not had the latest change (F10). One that has failed is tried at the next call. */
+  /**
+   * Compares rosters on every link that has not had the latest change (F10). A failed comparison is repeated at the
+   * next call.
+   */
   broadcastUpdates(): void {
     this.leaves.broadcastUpdates()
     if (this.#node === undefined || !this.hasRoster || this.#timer !== undefined) return
@@ -187,7 +200,7 @@ export class RosterNetwork implements RosterPort {
       await this.#exchangeRosterOn(await connection.newStream(ROSTER_PROTOCOL), peer)
       this.broadcastUpdates()
     } catch (err) {
-      // The peer has no roster yet. When it joins, it connects again.
+      // The peer has no roster yet, and will reconnect when it joins, so the exchange is not retried.
       if ((err as Error).name === 'UnsupportedProtocolError')
         this.#recordSentRevision(roster, peer, revision)
       else this.#host.log.debug({ peer, err }, 'roster not exchanged')

@@ -1,4 +1,7 @@
-/** What a daemon does about its roster before it loads the map: it reads the roster, gets one with a ticket (F7), or makes the first. */
+/**
+ * Opens the roster before the daemon loads the map: reads the saved roster, obtains one with a ticket (F7), or creates
+ * the fleet's first.
+ */
 import { existsSync } from 'node:fs'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
@@ -47,7 +50,7 @@ export interface OpeningHost {
   /** Whether another process has the peer id of this data directory, too. */
   isDuplicate?: boolean
   tls?: WebSocketTls
-  /** Ends the wait of `joinWait`. */
+  /** Aborts the retries that the setting `joinWait` enables. */
   signal?: AbortSignal | undefined
   log: Log
 }
@@ -58,7 +61,7 @@ interface JoinOptions extends Omit<OpeningHost, 'assertStoreFits'> {
   /** The setting `networkKey`: the path of a key file. */
   networkKey: string | undefined
   assertStoreFits: OpeningHost['assertStoreFits'] | undefined
-  /** Present if a transient failure of the join is retried. */
+  /** The longest delay between retries of a join that fails transiently. If absent, the join is not retried. */
   backoffMaxMs?: number
 }
 
@@ -68,7 +71,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   let self = peerIdOf(data)
   const files = new RosterFiles(data.path)
   const hasTicket = (given.join ?? given.joinFile) !== undefined
-  // A ticket replaces a roster that is damaged or missing.
+  // With a ticket, an unreadable roster is no error, because the join replaces it.
   const stored = await files.read().catch((error: unknown) => {
     if (!hasTicket) throw error
   })
@@ -82,7 +85,8 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     !needsNewPeerId &&
     ticket !== undefined &&
     stored.roster.lineage.isPlannedFrom(ticket.admin)
-  // After a change of the admin key, an earlier ticket must not lead back to the old one.
+  // A listed daemon does not join with a ticket that it has used before, because after a change of the admin key that
+  // ticket could lead back to the old key.
   const joins =
     joining !== undefined && !isOwn && !(isListed && hasJoinedWithTicket(stored, joining.ticket))
   if (joins ? ticket?.role === 'leaf' : stored?.roster.isOrWasLeaf(self) === true)
@@ -100,7 +104,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     if (given.init !== true) return { files, state: undefined, config: given }
     state = await beginFleet(given, host, files)
   }
-  // The join may have replaced it.
+  // The join may have replaced the peer id.
   self = peerIdOf(data)
   const { roster } = state
   const isLeaf = roster.isOrWasLeaf(self)
@@ -117,7 +121,9 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
 
 const peerIdOf = ({ identity }: DataDirectory): PeerId => peerIdFromPrivateKey(identity).toString()
 
-/** The setting `init`. Keys that exist are kept, so an interrupted start can be repeated. */
+/**
+ * Creates the first roster, for the setting `init`. Existing keys are kept, so an interrupted start can be repeated.
+ */
 async function beginFleet(
   { networkKey, name }: DaemonConfig,
   { data, assertStoreFits, log }: OpeningHost,
@@ -150,7 +156,7 @@ function resolveMemberConfig(given: DaemonConfig, files: RosterFiles, { adopts }
   return { config }
 }
 
-/** A leaf only dials. It ignores the settings for being found, so that it can share its settings with members. */
+/** A leaf only dials. It ignores `listen`, `announce` and mDNS, so that leaves and members can share their settings. */
 async function resolveLeafNodeConfig(given: DaemonConfig, files: RosterFiles) {
   const leafKey = await files.readLeafKey()
   if (leafKey === undefined) {
@@ -181,7 +187,7 @@ function assertConfigValidForLeaf({
   if (adopt) refuse('adopt', 'brings no data into its fleet; remove the setting')
 }
 
-/** The ticket that the settings give. A member needs none, so its `joinFile` may have been deleted. */
+/** The ticket that the settings give. A listed daemon needs no ticket, so its `joinFile` may have been deleted. */
 function readConfiguredJoinTicket(
   config: DaemonConfig,
   isAlreadyInRoster: boolean,
@@ -212,8 +218,9 @@ function extendJoinHistory(
 }
 
 /**
- * A member or a leaf redeems a new ticket for the key file, which it may have lost, or which was rotated without it. It may learn only
- * now that it was removed. A failure does not end the start: the member may lack nothing, and be offline.
+ * A listed daemon redeems a new ticket to get the key file, which it may have lost, or which was rotated while it was
+ * offline. The daemon may learn only now that it was removed. A failure does not end the start, because the daemon may
+ * be offline and lack nothing.
  */
 async function rejoinWithNewTicket(
   options: JoinOptions,
@@ -228,7 +235,7 @@ async function rejoinWithNewTicket(
     before.pendingTicket === ticket.id ||
     own === undefined
   ) {
-    // The store belongs to the key, and reading it takes long.
+    // If the daemon has the key of this cluster, its store belongs to the cluster too, so the slow check is skipped.
     const fits = own !== undefined && toHex(own.clusterId) === ticket.cluster
     try {
       const repaired = await joinFleetWithTicket(
@@ -242,7 +249,7 @@ async function rejoinWithNewTicket(
       return repaired.state
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error
-      // With a new peer id that the stored roster lacks, only this ticket leads on.
+      // If the attempt has replaced the peer id, the stored roster does not list the daemon, so the start must fail.
       if (before.roster.membershipOf(peerIdOf(options.data)) === 'unlisted') throw error
       const isPending = PASSING_FAILURES.includes(error.code)
       state.pendingTicket = isPending ? ticket.id : undefined
@@ -252,7 +259,7 @@ async function rejoinWithNewTicket(
   } else if (ticket.addresses.every((one) => before.ticketAddresses?.includes(one) === true)) {
     return before
   }
-  // A member starts also on a full disk.
+  // A failed write is only logged, because a member must start even on a full disk.
   await files.write(state).catch((err: unknown) => log.warn({ err }, 'the ticket was not noted'))
   return state
 }
@@ -291,7 +298,7 @@ async function joinFleetWithTicket(
     for (const signed of before.roster.removalReceiptsSince(0))
       await roster.mergeRemovalReceipt(signed)
     state.secrets = before.secrets
-    // A removed redeemer leaves its own removal out.
+    // The redeemer is checked again after the merge, because a removed redeemer would withhold its own removal.
     if (!roster.isOrWasRedeemer(redeemer, ticket.id))
       throw new HearsayError('TICKET_REFUSED', `${redeemer} may no longer redeem the ticket`)
   } else if (before?.roster.lineage.origin === roster.lineage.origin)
@@ -307,8 +314,9 @@ async function joinFleetWithTicket(
 }
 
 /**
- * A removal is permanent, and a clone shares its peer id. So these join under a new one. Their
- * stores stay, and peers take the writes of the old one, as those of any actor (F8).
+ * Requests the join, under a new peer id if the daemon was removed or is a clone: a removal is permanent, and a clone
+ * shares its peer id with the original. The stores are kept, and peers accept the writes made under the old peer id
+ * like those of any actor (F8).
  */
 async function requestJoinWithUsablePeerId(
   { ticket, data, tls, isDuplicate = false }: JoinOptions,
@@ -322,14 +330,15 @@ async function requestJoinWithUsablePeerId(
   } catch (error) {
     if (!(error instanceof HearsayError && error.message.startsWith(REMOVED_PEER_ID))) throw error
   }
-  // The inviter does not know the new peer id, so it cannot check this (L9 fixed-role).
+  // The inviter does not know the new peer id, so it cannot check that the role stays the same
+  // (L2 no-secret-for-leaves).
   const role = before?.roster.isOrWasLeaf(peerIdOf(data)) === true ? 'leaf' : 'member'
   if (before !== undefined && role !== (ticket.role ?? 'member'))
     throw otherRoleError(ticket.role ?? 'member', role)
   return data.replaceIdentity(ask)
 }
 
-/** The file that the setting names is the operator's, so it is replaced only if it lacks the secret that is in use. */
+/** The file that `networkKey` names belongs to the operator, so it is replaced only if it lacks the secret in use. */
 async function updateConfiguredKeyFile(
   { files, log }: JoinOptions,
   file: string,

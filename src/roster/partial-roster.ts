@@ -13,7 +13,7 @@ import { keyFromText, parseJson, Signed } from './signed.ts'
 
 const FILE = 'joining.jsonl'
 const FILE_MODE = 0o600
-/** Fewer new bytes are not worth an fsync, so the join of a small fleet writes no file. */
+/** The least batch that is worth an fsync. The join of a small fleet stays below it, and writes no file. */
 const SAVED_BYTES_MIN = 16 * 1024
 
 const Batch = z.array(Signed)
@@ -40,7 +40,7 @@ export class PartialRoster {
       for (const line of text.split('\n').filter(Boolean))
         for (const signed of parseJson(Batch, line, 'records')) await roster.mergeRecord(signed)
     } catch {
-      // The next batch must not follow a torn line, or the records of another key.
+      // The file is rewritten, because the next batch must not follow a torn line or the records of another key.
       await writeFileAtomic(this.#file, encodeBatch(roster, 0), FILE_MODE).catch(() => undefined)
     }
     this.#saved = { roster, records: roster.size, bytes: roster.bytes }

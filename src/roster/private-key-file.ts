@@ -16,9 +16,9 @@ const RECOVERY_COMMENT =
 
 const PRIVATE_KEY = /(?<![0-9a-f])[0-9a-f]{128}(?![0-9a-f])/i
 const WRAPPED_PRIVATE_KEY = /(?<![0-9a-f])(?:[0-9a-f]\s*){127}[0-9a-f](?![0-9a-f])/i
-/** The digits may have been wrapped. */
+/** The pattern allows white space, because the digits may have been wrapped. */
 const LINEAGE = /lineage:([0-9a-f\s]*)/i
-/** Where 0.7.0 writes and reads the endorsements, in base64url. */
+/** The comment in which 0.7.0 writes and reads the endorsements, in base64url. */
 const LINEAGE_COMMENT = /#\s*lineage\s+(\S+)/i
 
 const Content = z.object({
@@ -30,7 +30,10 @@ const Content = z.object({
 /** A file in UTF-16 that was read as UTF-8 has a NUL beside each digit. */
 const withoutNuls = (text: string): string => text.replaceAll('\0', '')
 
-/** The private key in lower-case hexadecimal. A key on one line counts first, because two other numbers can look like a wrapped one. */
+/**
+ * The private key in lower-case hexadecimal. A key on one line is preferred, because two other numbers can look like a
+ * wrapped key.
+ */
 function privateKeyDigits(file: string): string {
   const text = withoutNuls(file)
   const [digits = ''] = PRIVATE_KEY.exec(text) ?? WRAPPED_PRIVATE_KEY.exec(text) ?? []
@@ -49,7 +52,7 @@ export function formatLineage({
   return `lineage: ${Buffer.from(JSON.stringify(content)).toString('hex')}\n`
 }
 
-/** Without `lineage`, the file does not say whether the key has one. */
+/** If `lineage` is undefined, the file does not say whether the key has a lineage. */
 export function formatAdminKey(key: PrivateKey, lineage: Lineage | undefined): string {
   if (lineage === undefined)
     return formatKey(key, 'An admin key of a hearsay fleet, whose history is unknown.')
@@ -76,7 +79,10 @@ export async function parsePrivateKey(
   }
 }
 
-/** Whether the text has the private key of `admin`, which ends with the public one. It does not check the private half. */
+/**
+ * Whether the text has the private key of `admin`. An encoded private key ends with its public key, and only that half
+ * is checked.
+ */
 export const hasKeyOf = (text: string, admin: PublicKey): boolean =>
   privateKeyDigits(text).endsWith(keyToText(admin))
 
@@ -95,7 +101,8 @@ export async function parseAdminLineage(
     const endorsements =
       content?.endorsements ??
       (comment && parseJson(Endorsements, Buffer.from(comment, 'base64url'), 'lineage'))
-    // An unchanged file of 0.7.0 or earlier has no lineage only if it is the first key.
+    // Releases up to 0.7.0 omit the lineage only for a fleet's first key. So if the file still has its comment, the
+    // lineage is empty and not missing.
     if (!endorsements) return text.includes(ADMIN_COMMENT) ? new Lineage(admin, []) : 'missing'
     const lineage = new Lineage(admin, endorsements)
     await lineage.verify()

@@ -18,7 +18,7 @@ const Label = z.hex().length(16)
 const NamedMap = z.string().refine(isMapName)
 const AnyMap = z.union([NamedMap, z.literal(DEFAULT_MAP)])
 
-/** Announces a ticket to the fleet. It has no secret. */
+/** Announces a ticket to the fleet. The record does not contain the ticket's secret. */
 const Invite = z.object({
   ticket: TicketId,
   name: Name,
@@ -28,7 +28,10 @@ const Invite = z.object({
   forListed: z.boolean(),
   /** The first redeemer. Absent up to 0.4.0, whose secrets are not derived from the admin key. */
   inviter: Peer.optional(),
-  /** For a ticket of an earlier admin key: its secret, XOR the one that this key derives (A11 masked-tickets). */
+  /**
+   * For a ticket of an earlier admin key: the ticket's secret XOR the secret that this key derives
+   * (A11 masked-tickets).
+   */
   mask: z.hex().length(64).optional(),
 })
 /** A peer without a ticket was listed by `fleet init`. */
@@ -43,20 +46,26 @@ const isGrantable = ({ map, access }: z.infer<typeof Grant>): boolean =>
   access === 'read' || map !== DEFAULT_MAP
 
 /**
- * These are types of their own, and no fields of the older ones: 0.3.0 would ignore a field, and
- * take a leaf for a member (L1 new-record-types).
+ * Leaves and maps have record types of their own, instead of new fields in older types: 0.3.0 would ignore such a
+ * field, and take a leaf for a member (L1 new-record-types).
  */
 const MapStatement = z.discriminatedUnion('type', [
   Invite.extend({ type: z.literal('inviteLeaf'), ownMapBytes: Count.optional() }),
-  /** With `ownMapBytes` it also makes a map of the leaf's name, which the leaf may write. */
+  /** With `ownMapBytes`, the record also creates a map of the leaf's name, which the leaf may write. */
   Listing.extend({ type: z.literal('leaf'), ownMapBytes: Count.optional() }).refine(
     ({ name, ownMapBytes }) => ownMapBytes === undefined || isMapName(name),
   ),
-  /** `id`: the hash of its first record, if that belongs to an earlier roster (A9 successor-content). */
+  /** `id` is the hash of the grant's first record, if that record is in an earlier roster (A9 successor-content). */
   Grant.extend({ type: z.literal('grant'), id: Hash.optional() }).refine(isGrantable),
-  /** Undoes one record, so a grant that its signer has not seen stays. A successor has one with the id of each undone grant. */
+  /**
+   * Undoes one grant record, so a concurrent grant that the signer has not seen stays in force. In a successor, `grant`
+   * is the id of a grant that was undone earlier.
+   */
   z.object({ type: z.literal('ungrant'), grant: Hash }),
-  /** `wasOwn`: an earlier roster made it for a leaf that is removed. Releases up to 0.8.0 ignore that. */
+  /**
+   * `wasOwn` marks a map that an earlier roster created for a leaf that is now removed. Releases up to 0.8.0 ignore the
+   * field.
+   */
   z.object({
     type: z.literal('map'),
     map: NamedMap,
@@ -69,7 +78,9 @@ const MapStatement = z.discriminatedUnion('type', [
 export type MapStatement = z.infer<typeof MapStatement>
 
 export const Statement = z.discriminatedUnion('type', [
-  /** `addresses`: those of its receipt in the roster before, until it signs one in this. */
+  /**
+   * `addresses` come from the member's receipt in the previous roster, and apply until it signs a receipt in this one.
+   */
   Listing.extend({ type: z.literal('member'), addresses: Addresses.optional() }),
   z.object({
     type: z.literal('remove'),
@@ -81,11 +92,14 @@ export const Statement = z.discriminatedUnion('type', [
   }),
   Invite.extend({ type: z.literal('invite') }),
   z.object({ type: z.literal('revoke'), ticket: TicketId }),
-  /** Makes `peer` the redeemer of a ticket. The highest epoch counts; the inviter has 0 (F6). */
+  /** Makes `peer` the redeemer of a ticket. The highest epoch wins, and the inviter has epoch 0 (F6). */
   z.object({ type: z.literal('handover'), ticket: TicketId, peer: Peer, epoch: Count }),
   /** The operator has decided against a lost change (A8 report-losses). */
   z.object({ type: z.literal('dismiss'), change: Label }),
-  /** The ids of what was withdrawn or dismissed before the tombstones that a successor lists, without separators (A9 successor-content). */
+  /**
+   * The concatenated ids of the withdrawals and dismissals that are too old for a successor to list as records
+   * (A9 successor-content).
+   */
   z.object({ type: z.literal('retired'), ids: z.string().regex(/^(?:[0-9a-f]{16})+$/) }),
   /** An endorsement counts only among the first records (A1 lineage-first). */
   z.object({ type: z.literal('endorsement'), endorsement: Endorsement }),
@@ -118,9 +132,9 @@ const Loss = z.discriminatedUnion('kind', [
     kind: z.enum(['removal', 'lateJoin']),
     peer: Peer,
     name: Name,
-    /** For a late join: the ticket was used up elsewhere instead. */
+    /** Marks a late join whose ticket was not revoked, but used up at another member. */
     isSurplus: z.boolean().optional(),
-    /** For the removal of a member: the tickets that it redeems admit nobody afterwards (F6). */
+    /** Marks the removal of a member after which the tickets that the member redeems admit nobody (F6). */
     endsTickets: z.boolean().optional(),
   }),
   z.object({ kind: z.literal('revocation'), ticket: TicketId }),
@@ -131,7 +145,10 @@ const Loss = z.discriminatedUnion('kind', [
     isLeaf: z.boolean(),
     ownMapBytes: Count.optional(),
   }),
-  /** `isResize`: only the size is meant. It is no kind of its own, because 0.8.0 would not open a file that has one. */
+  /**
+   * With `isResize`, only the map's size was lost. This is a flag and not a kind of its own, because 0.8.0 would not
+   * open a roster file with an unknown kind.
+   */
   z.object({
     kind: z.literal('map'),
     map: NamedMap,
@@ -142,13 +159,19 @@ const Loss = z.discriminatedUnion('kind', [
 ])
 export type Loss = z.infer<typeof Loss>
 
-/** A change that the roster with the label `from` had (A8 report-losses). It is a claim of the daemon `knownBy`, and has no signature. */
+/**
+ * A change that the roster with the label `from` had (A8 report-losses). It is an unsigned claim of the daemon
+ * `knownBy`.
+ */
 export const LostChange = z.intersection(Loss, z.object({ from: Label, knownBy: Name.optional() }))
 export type LostChange = z.infer<typeof LostChange>
 
-/** The part of a member's lost changes that its receipt has, where 0.7.0 reads it (A8 report-losses). */
+/**
+ * The part of a member's lost changes that is copied into its receipt, because 0.7.0 reads them only there
+ * (A8 report-losses).
+ */
 export const Losses = z.object({
-  /** The label of its admin key, if that was a rival. */
+  /** The label of the member's previous admin key, if that key was a rival of the adopted one. */
   rival: Label.optional(),
   removed: z.array(Peer).max(LOSSES_MAX),
   dropped: z.array(NamedMap).max(LOSSES_MAX),
@@ -157,7 +180,10 @@ export type Losses = z.infer<typeof Losses>
 
 const ReceiptBody = z.object({
   peer: Peer,
-  /** How many removals the member has saved, and the latest of them. The others are their predecessors (F5). */
+  /**
+   * How many removals the member has saved, and the hashes of the latest. All other saved removals are predecessors of
+   * those (F5).
+   */
   removals: Count,
   latest: z.array(Hash).max(PARENTS_MAX),
   /** Where the member can be dialled. */
@@ -174,7 +200,7 @@ export function parseReceipt(signed: Signed): RemovalReceipt {
   return { ...parseJson(ReceiptBody, signed.body, 'receipt'), signed }
 }
 
-/** A total order, so that all members keep the same receipt. */
+/** Orders a member's receipts totally, so that all members keep the same one. */
 export function isNewer(one: RemovalReceipt, than: RemovalReceipt): boolean {
   const lead = one.removals - than.removals || one.version - than.version
   return lead === 0 ? one.signed.body > than.signed.body : lead > 0

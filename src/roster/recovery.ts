@@ -1,5 +1,5 @@
 /**
- * The recovery key as a signer: which lineage a recovery continues (A14 recovery-file-suffices).
+ * Prepares the recovery key to sign, and chooses the lineage that the recovery continues (A14 recovery-file-suffices).
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import { HearsayError } from '../errors.ts'
@@ -13,8 +13,8 @@ const refusal = (message: string): HearsayError => new HearsayError('BAD_ARGUMEN
 
 /**
  * Throws BAD_ARGUMENT.
- * @param text that of the file of the recovery key
- * @param shown what peers have shown of each recovery key
+ * @param text the content of the recovery key's file
+ * @param shown for each recovery key, the highest-ranking lineage that a peer has shown
  */
 export async function prepareRecovery(
   roster: Roster,
@@ -44,7 +44,8 @@ export async function prepareRecovery(
         'If the fleet has no recovery key, and its admin key is lost: "hearsay fleet init --new-key"',
     )
   }
-  // An earlier recovery may have been signed by a clock that was ahead of this one.
+  // A later recovery that a peer has shown becomes the base, because its signer's clock may have been ahead of this
+  // daemon's, and the new recovery must outrank it.
   const isLater = ofPeer?.lineage.recoveries && ofPeer.lineage.outranks(base.lineage)
   return { key, base: isLater ? ofPeer : base }
 }

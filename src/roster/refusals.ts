@@ -1,6 +1,7 @@
 /**
- * The devices that this member has refused, and that have proved nothing: a peer of an earlier admin key that showed no record, and a
- * ticket that this member cannot redeem (A13 no-silent-lockout). Anybody can cause an entry, so there are few, and only in memory.
+ * The refusals of devices that have proved nothing: a peer of an earlier admin key that showed no record, or a ticket
+ * that this member cannot redeem (A13 no-silent-lockout). Anybody can cause an entry, so the list is short and is kept
+ * only in memory.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import type { InviteRequest } from '../api/requests.ts'
@@ -18,12 +19,12 @@ import { admitPeerWithTicket, issueTicket, redeemableTickets, renewTicket } from
 interface Entry extends Pick<Refusal, 'kind' | 'id'> {
   /** Why this member has not redeemed a ticket that it knows. */
   reason?: string | undefined
-  /** How often the ticket was used until then. */
+  /** How many peers had used the ticket at the time of the refusal. */
   used?: number | undefined
 }
 
 export class Refusals {
-  /** By id, the oldest first. */
+  /** The entries by peer id or ticket id, the oldest first. */
   readonly #entries = new Map<string, Entry>()
   readonly #log: Log
   #logged = 0
@@ -39,7 +40,7 @@ export class Refusals {
     this.#entries.set(entry.id, entry)
     if (isKnown) return
     if (this.#entries.size > REFUSALS_MAX) this.#entries.delete(this.#entries.keys().next().value!)
-    // A stranger must not fill the log.
+    // Later refusals are logged at debug level, so that a stranger cannot fill the log.
     const level = ++this.#logged > REFUSALS_MAX ? 'debug' : 'warn'
     this.#log[level](refusal, 'a device was refused: see "hearsay doctor"')
   }
@@ -67,7 +68,7 @@ export class Refusals {
     return { ...issued, usesLeft: 0 }
   }
 
-  /** The refusals that would be repeated now. */
+  /** The refusals that still apply: each of these devices would be refused again. */
   list(roster: Roster): Refusal[] {
     return [...this.#entries.values()].flatMap((entry) => {
       const { kind, id, reason } = entry
@@ -79,7 +80,10 @@ export class Refusals {
   }
 }
 
-/** A whole ticket has its secret, which an earlier admin key may have derived. Its device makes the same two checks when it joins. */
+/**
+ * Parses the full text of a ticket to renew. The text includes the secret, which an earlier admin key may have derived.
+ * The key and the role are checked here because the device checks both when it joins.
+ */
 function parseRenewable(text: string, roster: Roster, request: InviteRequest): Ticket {
   const ticket = parseTicket(text)
   if (!roster.lineage.hasKey(ticket.admin)) {
@@ -97,11 +101,17 @@ function parseRenewable(text: string, roster: Roster, request: InviteRequest): T
 const isOpen = (roster: Roster, id: string): boolean =>
   redeemableTickets(roster, Date.now()).some(({ ticket }) => ticket === id)
 
-/** After a later use, the device may have joined at another member. If it has not, it asks again. */
+/**
+ * Whether an open ticket was refused, and nobody has used it since. A later use clears the entry, because the device
+ * may have joined at another member. A device that has not joined asks again.
+ */
 const isWaiting = (roster: Roster, { id, reason, used }: Entry): boolean =>
   reason !== undefined && roster.tickets.get(id)?.usedBy.size === used && isOpen(roster, id)
 
-/** A revoked ticket and a removed peer are refused on purpose. */
+/**
+ * Whether the roster lacks the peer, the invitation, or a redeemer for the ticket. A revoked ticket and a removed peer
+ * do not count, because they are refused on purpose.
+ */
 function isStranded(roster: Roster, { kind, id }: Entry): boolean {
   if (kind === 'peer') return roster.membershipOf(id) === 'unlisted'
   const ticket = roster.tickets.get(id)

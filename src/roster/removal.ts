@@ -1,4 +1,4 @@
-/** `hearsay remove --revoke`: what its name stands for, and the records that it signs. */
+/** `hearsay remove --revoke`: resolves the given name to a peer or to tickets, and signs the records. */
 import type { RemoveRequest } from '../api/requests.ts'
 import type { NamedPeer, Removal, Removed } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
@@ -79,7 +79,8 @@ export async function signRemoval(
   const { peer, name } = removed
   const terms = { peer, name, at: now, ...(keepTickets && { keepsTicket: true }) }
   if (member !== undefined) await roster.append(admin.key, { type: 'remove', ...terms })
-  // A machine that may be stolen has the secrets of these, so they end like those that it still redeems.
+  // The removed machine may be stolen, and knows the secrets of the tickets that it once redeemed. Handing those
+  // tickets back to it disables them, like the tickets that it still redeems.
   if (member !== undefined && !keepTickets)
     for (const { ticket } of ticketsTakenFrom(roster, peer, now))
       await roster.append(admin.key, handoverTo(roster, peer, ticket))
@@ -94,7 +95,7 @@ export async function signRemoval(
   }
 }
 
-/** The tickets that the machine may have, and with which it could return. */
+/** The open tickets that the machine may possess, and with which it could join again. */
 function ticketsHeldBy(
   member: NamedPeer,
   roster: Roster,

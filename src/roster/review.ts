@@ -38,7 +38,7 @@ const viewIdOf = (loss: Loss): string => shortIdOf(subjectOf(loss))
 export const lostChangeViews = (state: RosterState): LostChangeView[] =>
   viewsOf(state.roster, openChanges(state))
 
-/** A change that another machine has reported anew is open, and not among these. */
+/** The dismissed changes, except those that are open again because another machine has reported them anew. */
 export function dismissedChangeViews(state: RosterState): LostChangeView[] {
   const open = new Set(openChanges(state).map(viewIdOf))
   return viewsOf(state.roster, dismissedChanges(state)).filter(({ id }) => !open.has(id))
@@ -62,7 +62,7 @@ function viewsOf(roster: Roster, changes: readonly LostChange[]): LostChangeView
   return [...views.values()]
 }
 
-/** A name that the roster has counts before the one in a report, which may be a lie. */
+/** The roster's name for a peer takes precedence over the name in a report, because a report may lie. */
 function describe(roster: Roster, loss: Loss): Pick<LostChangeView, 'name' | 'text'> {
   switch (loss.kind) {
     case 'removal':
@@ -83,7 +83,7 @@ function describe(roster: Roster, loss: Loss): Pick<LostChangeView, 'name' | 'te
     case 'drop':
       return { name: loss.map, text: `the drop of the map ${loss.map}` }
     case 'machine': {
-      // A hub that was lost has the name of its successor.
+      // A lost hub has the same name as the hub that replaced it, so the text includes the peer id.
       if (
         !loss.isLeaf &&
         roster.members().some(({ name, peer }) => name === loss.name && peer !== loss.peer)
@@ -109,8 +109,9 @@ export interface Reviewer extends Admin {
 }
 
 /**
- * Signs the accepted changes again, also dismissed ones, and dismisses the others that are named. Withdrawals come first, so they win. The caller saves
- * the state, also after an error: the decisions before it count. Throws BAD_ARGUMENT, ROSTER_FULL.
+ * Signs the accepted changes again, even if they were dismissed before, and dismisses those in `dismiss`. Withdrawals
+ * are signed first, so that they win over accepted additions. The caller saves the state even after an error, because
+ * the decisions before the error are in force. Throws BAD_ARGUMENT, ROSTER_FULL.
  */
 export async function decideLostChanges(
   state: RosterState,
@@ -119,7 +120,7 @@ export async function decideLostChanges(
   now: number,
 ): Promise<void> {
   const { roster } = state
-  // Some changes follow from others, and must outlast the decision about those.
+  // Derived changes are saved first, because they must outlast the decision on the change that they derive from.
   const kept = (state.lostChanges = keptChanges(state))
   const listed = new Set([...openChanges(state), ...dismissedChanges(state)].map(viewIdOf))
   const unknown = [...accept, ...dismiss].find((id) => !listed.has(id))
@@ -154,8 +155,9 @@ export async function decideLostChanges(
 }
 
 /**
- * A removed daemon must not void its own removal (A16 removed-cannot-administer). After a recovery that may be a thief's. The only
- * member has nobody to ask, and must be able to end the alarm of a leaf that lies.
+ * A removed daemon must not dismiss its own removal (A16 removed-cannot-administer). There are two exceptions. After a
+ * recovery, the removal may be a thief's. And a sole member has no other member to decide, but must be able to dismiss
+ * the report of a leaf that lies.
  */
 function assertMayDismiss(roster: Roster, self: PeerId, changes: readonly Loss[]): void {
   if (roster.lineage.endsWithRecovery || roster.members().length === 1) return
@@ -166,7 +168,9 @@ function assertMayDismiss(roster: Roster, self: PeerId, changes: readonly Loss[]
   )
 }
 
-/** One machine may report what another knows as withdrawn. */
+/**
+ * One machine may report a peer or map as lost while another reports its withdrawal. The withdrawal is decided first.
+ */
 function assertNotWithdrawn(roster: Roster, loss: Loss, all: readonly LostChange[]): void {
   const withdraws = (one: Loss): boolean =>
     (loss.kind === 'machine' && one.kind === 'removal' && one.peer === loss.peer) ||
@@ -188,7 +192,7 @@ async function statementsToAccept(
       const { peer } = loss
       if (peer === reviewer.peer)
         throw badArgumentError('this daemon cannot remove itself: accept that on another member')
-      // If the removal of a leaf had revoked its ticket, that is a change of its own.
+      // The ticket is kept by default: if the original removal revoked it, that revocation is a separate lost change.
       const keepsTicket = loss.endsTickets !== true
       return [{ type: 'remove', peer, name: describe(roster, loss).name, at, keepsTicket }]
     }
@@ -210,7 +214,7 @@ async function statementsToAccept(
   }
   const { id, pattern, map, access } = loss
   assertRosterCanGrow(roster, { grant: true })
-  // It keeps its id, so a machine that knows it as undone reports that.
+  // The grant keeps its id, so that a machine which knows the grant as undone reports the undoing.
   return [{ type: 'grant', pattern, map, access, id }]
 }
 
@@ -219,7 +223,8 @@ async function statementsToList(
   reviewer: Reviewer,
   { peer, name, isLeaf, ownMapBytes, ticket }: Extract<Loss, { kind: 'machine' }>,
 ): Promise<Statement[]> {
-  // The name of a leaf gives access. A restored member has the name of the one that it replaces.
+  // A leaf's name must be unique, because grants match by name. Two members may share a name, because a restored member
+  // has the name of the one that it replaces.
   const namesake = roster
     .memberAndLeafNodes()
     .find(
@@ -241,7 +246,8 @@ async function statementsToList(
   const listing: Statement = isLeaf
     ? { type: 'leaf', peer, name, ticket, ownMapBytes }
     : { type: 'member', peer, name, ticket }
-  // Its ticket may be revoked by now. The operator has decided for the machine, so that raises no alarm.
+  // The machine's ticket may have been revoked since. The operator has accepted the machine, so its late join is
+  // dismissed in advance.
   const change = idOf({ kind: 'lateJoin', peer, name, from: roster.label })
   return ticket === undefined ? [listing] : [{ type: 'dismiss', change }, listing]
 }

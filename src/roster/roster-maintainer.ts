@@ -1,4 +1,7 @@
-/** Keeps the roster of a running daemon: each change is enforced at once, saved, confirmed by a receipt, and passed on. */
+/**
+ * Maintains the roster of a running daemon: each change is enforced at once, saved, confirmed by a receipt, and passed
+ * on.
+ */
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { Log } from '../log.ts'
@@ -13,15 +16,15 @@ import type { Roster } from './roster.ts'
 import { sign } from './signed.ts'
 import { assertNotRemoved } from './standing.ts'
 
-/** Receipts alone are saved only periodically: members send them again. */
+/** New receipts without new records are saved only at this interval, because members resend any that a crash loses. */
 const SAVE_INTERVAL_MS = 5_000
 
 export interface RosterMaintainerHost {
-  /** There are new records: close what they forbid. */
+  /** Called after new records, to close the connections that they forbid. */
   disconnectUnlistedPeers(): void
-  /** There is something that peers may lack. */
+  /** Called when peers may lack records, receipts or reports. */
   broadcastUpdates(): void
-  /** New records are on disk. */
+  /** Called when new records are on disk. */
   onRecordsSaved(): void
   /** Where this daemon can be dialled. */
   addresses(): string[]
@@ -39,7 +42,7 @@ export class RosterMaintainer {
   #isScheduled = false
   #recheckedAtSize = -1
   #saved = { size: -1, revision: -1 }
-  /** The addresses of the latest receipt of this run. */
+  /** The addresses in the latest receipt that this process has signed for the roster in force. */
   #announcedAddresses: string | undefined
 
   constructor(files: RosterFiles, identity: PrivateKey, state: RosterState | undefined, log: Log) {
@@ -65,7 +68,10 @@ export class RosterMaintainer {
     await this.#tryApplyAndSave()
   }
 
-  /** Runs a task after all earlier ones, and before any later one. Every change of the roster goes through here. */
+  /**
+   * Runs a task after all earlier ones, and before any later one. Local changes and all saves go through this queue.
+   * Records and successors from peers take effect outside it, even while a task runs.
+   */
   runExclusively<T>(task: () => Promise<T>): Promise<T> {
     const done = this.#queue.then(task)
     this.#queue = done.catch(() => undefined)
@@ -131,7 +137,7 @@ export class RosterMaintainer {
     // A receipt promises that a removal survives a crash, so it names only what this write has.
     const saved = { removals: roster.removals.size, latest: roster.headsOfRemovalRecords() }
     if (revision !== this.#saved.revision) await this.files.write(state)
-    // A successor was adopted meanwhile, and has a save of its own.
+    // If a successor was adopted during the write, the adoption has scheduled its own save.
     if (roster !== this.#state?.roster) return
     const hasNewRecords = size !== this.#saved.size
     this.#saved = { size, revision }
@@ -160,7 +166,7 @@ export class RosterMaintainer {
     state.roster.onChange = () => this.#scheduleApplyAndBroadcast()
   }
 
-  /** Reacts in the next turn of the event loop, so once for all records of a message. */
+  /** Defers the work to the next turn of the event loop, so that it runs once for all records of a message. */
   #scheduleApplyAndBroadcast(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -206,7 +212,8 @@ export class RosterMaintainer {
     const addresses = this.#host?.addresses()
     if (addresses === undefined) return
     const before = roster.removalReceiptOf(this.self)
-    // Only a change here counts: two copies of one daemon must not outbid each other forever.
+    // The addresses are compared with those that this process last announced. Otherwise two clones of one daemon would
+    // replace each other's receipt for ever.
     const isMoved = addresses.join() !== (this.#announcedAddresses ?? before?.addresses.join())
     if (before !== undefined && before.removals >= saved.removals && !isMoved) return
     this.#announcedAddresses = addresses.join()

@@ -1,6 +1,7 @@
 /**
- * The roster in memory: a grow-only set (a CRDT) of records that the admin key has signed, and the latest receipt of each member.
- * What it says depends only on the set, never on the order of arrival. Rules: docs/internals/protocol.md#the-roster
+ * The roster in memory: a grow-only set (a CRDT) of records that the admin key has signed, and the latest receipt of
+ * each member. Membership depends only on the set, never on the order of arrival.
+ * Rules: docs/internals/protocol.md#the-roster
  */
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
@@ -27,25 +28,25 @@ export interface TicketState {
   invite: StatementOf<'invite' | 'inviteLeaf'> | undefined
   isRevoked: boolean
   usedBy: Set<PeerId>
-  /** Those of `usedBy` that have joined since this admin key was made. */
+  /** The peers in `usedBy` that have joined since the current admin key was made. */
   usedSinceChangeBy: Set<PeerId>
-  /** The most uses that any of its invitations gives. A renewal may have named fewer. */
+  /** The most uses that any invitation record of the ticket allows. A renewal may allow fewer than the original. */
   usesMax: number
-  /** The member that redeems it now. Undefined for a ticket of 0.4.0 without a handover. */
+  /** The member that redeems the ticket now. Undefined for a ticket of 0.4.0 without a handover. */
   redeemer: { peer: PeerId; epoch: number } | undefined
-  /** The inviter, and every member that has taken it over. Each has its secret. */
+  /** The inviter, and every member that has taken the ticket over. Each of them knows the ticket's secret. */
   redeemers: Set<PeerId>
 }
 
 interface Digests {
   /** The digest of the records, and that of the receipts. */
   both: [string, string]
-  /** For each bucket of receipts its name and a digest, so that one new receipt does not send all others again. */
+  /** The name and digest of each bucket of receipts, so that one new receipt causes only its bucket to be sent. */
   buckets: string[]
 }
 
 const BUCKET_DIGEST_LENGTH = 11
-/** The last character of a peer id: one of 58 buckets. */
+/** A receipt's bucket is the last character of its peer id, which gives 58 buckets. */
 const bucketOf = (peer: PeerId): string => peer.slice(-1)
 const digestOf = (texts: string[]): string => hashOf(texts.sort().join())
 
@@ -65,12 +66,12 @@ export class Roster {
   bytes = 0
   /** Called after each new record or receipt. */
   onChange: () => void = () => undefined
-  /** Each record comes after its predecessors. */
+  /** The records by hash. Each record is inserted after its predecessors. */
   readonly #records = new Map<string, RosterRecord>()
   readonly #heads = new Set<string>()
   /** The length of the longest chain of predecessors of each record: its Lamport clock. */
   readonly #depths = new Map<string, number>()
-  /** The peers that a record lists as a member, and none as a leaf. */
+  /** The names of the peers that some record lists as a member, and no record as a leaf. */
   readonly #names = new Map<PeerId, string>()
   /** The peers that a record lists as a leaf, also the removed ones. */
   readonly #leaves = new Set<PeerId>()
@@ -81,13 +82,16 @@ export class Roster {
   readonly #distrusted = new Set<PeerId>()
   readonly #removals = new Map<string, StatementOf<'remove'>>()
   readonly #tickets = new Map<string, TicketState>()
-  /** The tickets with which each peer is listed, each with the hashes of those records. A restored hub may repeat one. */
+  /**
+   * For each peer and each ticket that it has used, the hashes of the records that list the peer with that ticket.
+   * There can be several, because a restored hub may list the peer again.
+   */
   readonly #uses = new Map<PeerId, Map<string, string[]>>()
   readonly #lateJoins = new Set<PeerId>()
   readonly #dismissed = new Set<string>()
   readonly #retired = new Set<string>()
   readonly #receipts = new Map<PeerId, RemovalReceipt & { revision: number }>()
-  /** The addresses that members had in the roster before. */
+  /** The addresses that members had in the previous roster. */
   readonly #formerAddresses = new Map<PeerId, string[]>()
   readonly #endorsements: Signed[] = []
   /** The certificates of `recovery` records, in the order of their arrival. */
@@ -95,7 +99,7 @@ export class Roster {
   #lineage: Lineage | undefined
   #digests: (Digests & { revision: number }) | undefined
 
-  /** `stored` is trusted: it was checked when it arrived. */
+  /** The signatures in `stored` are not verified again, because they were verified on arrival. */
   constructor(admin: PublicKey, stored?: { records: Signed[]; receipts: Signed[] }) {
     this.admin = admin
     this.label = keyFingerprint(admin)
@@ -107,7 +111,10 @@ export class Roster {
     return (this.#lineage ??= new Lineage(keyToText(this.admin), [...this.#endorsements]))
   }
 
-  /** The first certificate that this daemon has learnt (A2 first-certificate). Only this depends on the order of arrival. */
+  /**
+   * The first certificate that this daemon has learnt (A2 first-certificate). Unlike membership, the result can depend
+   * on the order of arrival.
+   */
   get certificate(): Signed | undefined {
     return this.lineage.certificate ?? this.#certificates[0]
   }
@@ -116,7 +123,7 @@ export class Roster {
     return this.certificate && certifiedKeyOf(this.certificate)
   }
 
-  /** Whether the admin key has named another recovery key than the one that counts here. */
+  /** Whether the admin key has certified another recovery key than the one that this daemon trusts. */
   get hasRivalRecoveryKey(): boolean {
     return this.#certificates.some(({ body }) => body !== this.certificate!.body)
   }
@@ -171,7 +178,10 @@ export class Roster {
     return this.#lateJoins
   }
 
-  /** The peers that have used a ticket beyond its count, at members that did not hear of each other. The latest uses count as surplus (F6). */
+  /**
+   * The peers that have used a ticket beyond its count, at members that were partitioned from each other. The uses with
+   * the highest Lamport clocks are the surplus (F6).
+   */
   surplusJoins(): PeerId[] {
     return [...this.#tickets].flatMap(([ticket, { invite, usedBy, usesMax }]) => {
       if (invite === undefined || usedBy.size <= usesMax) return []
@@ -183,7 +193,7 @@ export class Roster {
     })
   }
 
-  /** Whether the peer was removed without `--keep-tickets`, so that it may be in other hands. */
+  /** Whether the peer was removed without `--keep-tickets`, which means that it may be stolen. */
   distrusts(peer: PeerId): boolean {
     return this.#distrusted.has(peer)
   }
@@ -193,28 +203,40 @@ export class Roster {
     return this.#dismissed
   }
 
-  /** The ids of the lost changes that earlier rosters have settled, and whose tombstones this one no longer lists. */
+  /** The ids of the withdrawals and dismissals of earlier rosters that this roster no longer lists as records. */
   get retired(): ReadonlySet<string> {
     return this.#retired
   }
 
-  /** The member that the first listing names. In a successor that is its signer, which an endorsement of 0.7.0 does not name. */
+  /**
+   * The first peer that a record has listed. In a successor this is the daemon that signed it, which an endorsement of
+   * 0.7.0 does not name.
+   */
   get firstMember(): PeerId | undefined {
     return this.#proofs.keys().next().value
   }
 
-  /** A removed machine may still have the ticket with which it joined, so by default its removal revokes that. */
+  /**
+   * A ticket also counts as revoked if one of its users was removed without `--keep-tickets`, because that machine may
+   * still have the ticket.
+   */
   isRevoked({ isRevoked, usedBy }: Readonly<TicketState>): boolean {
     return isRevoked || [...usedBy].some((peer) => this.#distrusted.has(peer))
   }
 
-  /** Without a named redeemer, it is the member with the secret (F6). */
+  /**
+   * Whether the peer is a member and the ticket's redeemer. If no record names a redeemer, any member passes, and only
+   * the one that has the secret can redeem (F6).
+   */
   mayRedeem(peer: PeerId, ticket: string): boolean {
     const redeemer = this.#tickets.get(ticket)?.redeemer?.peer ?? peer
     return peer === redeemer && this.membershipOf(peer) === 'member'
   }
 
-  /** What a joining daemon checks (F6). Another member may have taken the ticket over while this one answered. */
+  /**
+   * The check that a joining daemon applies to the member that answered (F6). A former redeemer passes too, because
+   * another member may have taken the ticket over during the join.
+   */
   isOrWasRedeemer(peer: PeerId, ticket: string): boolean {
     const wasRedeemer = this.#tickets.get(ticket)?.redeemers.has(peer) === true
     return this.mayRedeem(peer, ticket) || (wasRedeemer && this.membershipOf(peer) === 'member')
@@ -260,7 +282,10 @@ export class Roster {
     return this.#proofs.get(peer)
   }
 
-  /** Checks that the admin key has listed the peer, and says as what, without taking the record (F9). Throws PROTOCOL_VIOLATION. */
+  /**
+   * Checks that the record lists the peer and has the admin key's signature, and returns the peer's role. The record is
+   * not merged (F9). Throws PROTOCOL_VIOLATION.
+   */
   async verifyMembershipRecord(peer: PeerId, signed: Signed): Promise<'member' | 'leaf'> {
     await verify(this.admin, 'record', signed)
     const { statement } = parseRecord(signed)
@@ -298,7 +323,10 @@ export class Roster {
     return this.#digests
   }
 
-  /** The latest records, and ever fewer of the older ones, as in a fetch of git. A peer sends what these do not cover. */
+  /**
+   * The hashes of the heads, and of older records at exponentially growing distances, as in the negotiation of
+   * `git fetch`. The peer sends the records that these hashes do not cover.
+   */
   headsAndSampledAncestors(): string[] {
     const all = [...this.#records.keys()]
     const older: string[] = []
@@ -306,7 +334,7 @@ export class Roster {
     return [...new Set([...this.#heads, ...older])].slice(-PARENTS_MAX)
   }
 
-  /** The records that are neither among `hashes` nor their predecessors, each after its own. */
+  /** The records that are neither in `hashes` nor ancestors of those. Each record comes after its predecessors. */
   recordsMissingFrom(hashes: readonly string[]): RosterRecord[] {
     const covered = this.hashesWithAncestors(hashes)
     return [...this.#records.values()].filter(({ hash }) => !covered.has(hash))
@@ -324,7 +352,7 @@ export class Roster {
       .map(({ signed }) => signed)
   }
 
-  /** The known ones of `hashes`, with all their predecessors. */
+  /** The hashes in `hashes` that this roster knows, and those of all their ancestors. */
   hashesWithAncestors(hashes: readonly string[]): Set<string> {
     const history = new Set<string>()
     for (const todo = [...hashes]; todo.length > 0;) {
@@ -347,7 +375,7 @@ export class Roster {
 
   #add(record: RosterRecord): void {
     const { hash, parents, statement, signed } = record
-    // Two exchanges may have checked this record at the same time.
+    // Two exchanges may have verified this record concurrently.
     if (this.#records.has(hash)) return
     this.#records.set(hash, record)
     this.#depths.set(hash, 1 + Math.max(0, ...parents.map((one) => this.#depths.get(one) ?? 0)))
@@ -371,14 +399,14 @@ export class Roster {
         if (addresses !== undefined) this.#formerAddresses.set(peer, addresses)
         if (ticket !== undefined) this.#noteUse(hash, peer, ticket)
         if (this.#leaves.has(peer)) return
-        // Two admin machines may have named the peer at the same time.
+        // Two admin machines may have named the peer concurrently. The smaller name wins.
         if (name <= (this.#names.get(peer) ?? name)) this.#names.set(peer, name)
         return
       }
       case 'leaf': {
         const { peer, ticket } = statement
         if (ticket !== undefined) this.#noteUse(hash, peer, ticket)
-        // If another admin machine has listed it as a member, the lesser right counts.
+        // If another admin machine has listed the peer as a member, the role with fewer rights wins.
         this.#leaves.add(peer)
         this.#names.delete(peer)
         this.#receipts.delete(peer)
@@ -397,7 +425,8 @@ export class Roster {
       case 'inviteLeaf': {
         const { ticket, inviter } = statement
         const state = this.#getOrCreateTicket(ticket)
-        // A restored hub may have renewed a ticket whose first record arrives later.
+        // The later expiry wins, because a ticket's original record may arrive after a restored hub has renewed the
+        // ticket.
         if (statement.expiresAt >= (state.invite?.expiresAt ?? 0)) state.invite = statement
         state.usesMax = Math.max(state.usesMax, statement.uses)
         if (inviter !== undefined)
@@ -438,15 +467,16 @@ export class Roster {
     const uses = this.#uses.get(peer) ?? new Map<string, string[]>()
     this.#uses.set(peer, uses.set(ticket, [...(uses.get(ticket) ?? []), hash]))
     if (state.usedBy.has(peer)) return
-    // A record arrives after its predecessors, so no known revocation follows this one.
+    // A record arrives after its predecessors, so a revocation that is already here was signed without knowing this
+    // use.
     if (this.isRevoked(state)) this.#lateJoins.add(peer)
     state.usedBy.add(peer)
     if (this.size > this.lineage.records) state.usedSinceChangeBy.add(peer)
   }
 
-  /** Notes the uses of the tickets that the record `hash`, which revokes them, does not follow. */
+  /** Notes as late joins the uses of `tickets` that are not ancestors of the revoking record `hash`. */
   #noteLateJoins(hash: string, tickets: readonly string[]): void {
-    // The only head follows every record, and that is the usual case.
+    // Usually the new record is the only head. Then every use is its ancestor, and the history need not be walked.
     if (this.#heads.size === 1 || tickets.length === 0) return
     const known = this.hashesWithAncestors([hash])
     for (const ticket of tickets)
@@ -474,9 +504,10 @@ export class Roster {
   }
 
   /**
-   * Open tickets mean nothing to a leaf, nor do other leaves, unless they may write the same map. It gets a revocation at once,
-   * because it may have to bring that to a restored hub (A12 withdrawals-survive). It gets a handover too, because that may renew a
-   * ticket which only the leaf knows as revoked.
+   * Whether leaves need the record soon. They need no invitation, and no listing of another leaf unless that leaf may
+   * write a shared map. They need a revocation at once, because a leaf may have to report it to a restored hub
+   * (A12 withdrawals-survive). They need a handover too, because it may renew a ticket that only a leaf knows as
+   * revoked.
    */
   #affectsLeafNodes(statement: Statement | undefined): boolean {
     if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)

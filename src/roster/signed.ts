@@ -9,16 +9,16 @@ import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
 import { BODY_LENGTH_MAX } from './limits.ts'
 
-/** Part of what is signed, so that a signature for one purpose is never valid for another. */
+/** The purpose is part of the signed bytes, so that a signature for one purpose is never valid for another. */
 export type Purpose = 'record' | 'receipt' | 'endorsement' | 'certificate'
 
 export const Signed = z.object({
-  /** ASCII, so that one text has one sequence of bytes. */
+  /** The body is ASCII, so that one text has exactly one sequence of bytes. */
   body: z
     .string()
     .max(BODY_LENGTH_MAX)
     .regex(/^[ -~]*$/),
-  /** 64 bytes. */
+  /** The 64 bytes of an Ed25519 signature, in base64url. */
   signature: z.string().regex(/^[\w-]{86}$/),
 })
 export type Signed = z.infer<typeof Signed>
@@ -74,7 +74,7 @@ export function protocolViolationError(what: string): HearsayError {
   return new HearsayError('PROTOCOL_VIOLATION', `the peer sent ${what}`)
 }
 
-/** The public name of a key: 16 hexadecimal digits. */
+/** The label of a key, which is its public name: 16 hexadecimal digits of its hash. */
 export function keyFingerprint(key: PublicKey): string {
   return hash('sha256', key.raw).slice(0, 16)
 }

@@ -1,5 +1,5 @@
 /**
- * What a daemon refuses beyond its roster, because of what it has heard.
+ * What a daemon refuses although its roster allows it, because the daemon knows of its own removal or of lost changes.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import { matchesMapPattern } from '../api/maps.ts'
@@ -8,7 +8,7 @@ import type { PeerId } from '../net/transport.ts'
 import type { RosterState } from './files.ts'
 import { openChanges } from './lost-changes.ts'
 
-/** Call it before the admin key signs (A16 removed-cannot-administer). Throws NOT_A_MEMBER. */
+/** Call this before signing with the admin key (A16 removed-cannot-administer). Throws NOT_A_MEMBER. */
 export function assertNotRemoved({ roster, wasRemoved }: RosterState, self: PeerId): void {
   if (wasRemoved !== true && roster.membershipOf(self) !== 'removed') return
   throw new HearsayError(
@@ -17,7 +17,10 @@ export function assertNotRemoved({ roster, wasRemoved }: RosterState, self: Peer
   )
 }
 
-/** The listed peers that this daemon itself has known as removed, until the operator decides (A8 report-losses). */
+/**
+ * The listed peers that this daemon refuses because it knew them as removed. A peer stays on the list until the
+ * operator has decided on the lost removal (A8 report-losses).
+ */
 export function keptOutPeers(state: RosterState): PeerId[] {
   const { keptOut = [] } = state
   if (keptOut.length === 0) return []
@@ -26,8 +29,8 @@ export function keptOutPeers(state: RosterState): PeerId[] {
 }
 
 /**
- * The maps that a leaf could write by a change which awaits a decision. It must not open them as a reader, because the resync of a
- * former writer drops its writes (A18 writes-await-decision).
+ * The maps that a leaf could write under a lost change which awaits a decision. The leaf must not open them as a
+ * reader, because the resync of a former writer drops its writes (A18 writes-await-decision).
  */
 export function mapsAwaitingDecision(state: RosterState, leaf: PeerId): Set<string> {
   const name = state.roster.nameOf(leaf) ?? ''

@@ -1,5 +1,5 @@
 /**
- * What the roster of a new admin key keeps, and its signing.
+ * Plans and signs a successor: the roster of a new admin key.
  * Rules: docs/internals/admin-key.md#the-successor
  */
 import type { PrivateKey } from '@libp2p/interface'
@@ -23,17 +23,20 @@ import type { OpenTicket } from './tickets.ts'
 import { findPeerByNameOrId } from './views.ts'
 
 export interface SuccessorPlan {
-  /** The first is the daemon that signs. */
+  /** The first member is the daemon that signs. */
   members: NamedPeer[]
   leaves: NamedPeer[]
   grants: Grant[]
   tickets: OpenTicket[]
-  /** Maps and sizes that the roster before lacks, and the signer holds. */
+  /** The maps and larger sizes that the signer holds, and that the previous roster lacks. */
   laterMaps?: RosterMap[]
   leftOut: { peers: NamedPeer[]; grants: Grant[]; tickets: OpenTicket[] }
 }
 
-/** A recovery lists its signer in any case, because a thief may have removed it. Throws BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL, NOT_A_MEMBER. */
+/**
+ * A recovery always lists its signer, even a removed one, because a thief may have signed that removal.
+ * Throws BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL, NOT_A_MEMBER.
+ */
 export function planSuccessor(
   state: RosterState,
   self: NamedPeer,
@@ -43,7 +46,7 @@ export function planSuccessor(
   const { roster, firstSeen } = state
   const isPlanned = recoveryKey === undefined
   if (isPlanned) assertNotRemoved(state, self.peer)
-  // One place stays free for a recovery.
+  // The last endorsement of a lineage is reserved for a recovery.
   if (isPlanned && roster.lineage.length + 1 >= ENDORSEMENTS_MAX) {
     const message = `the admin key has had ${roster.lineage.length} planned changes, and can have no more. A change with the recovery key drops those since that key was made`
     throw new HearsayError('ROSTER_FULL', message)
@@ -88,7 +91,10 @@ function findOtherPeer(others: readonly NamedPeer[], text: string): PeerId {
   throw new HearsayError('UNKNOWN_PEER', message)
 }
 
-/** The key that endorses a successor, and the lineage that it continues. For a planned change that is the one of the roster. */
+/**
+ * The key that endorses a successor, and the lineage that the successor continues. A planned change continues the
+ * lineage of the roster in force.
+ */
 export interface Endorser {
   key: PrivateKey
   base: Certified | Pick<Roster, 'lineage' | 'certificate'>
@@ -122,7 +128,10 @@ export async function signSuccessor(
   return roster
 }
 
-/** The state of the daemon that has signed `successor`. A change of the key decides no lost change. */
+/**
+ * The state of the daemon that has signed `successor`. Lost changes carry over, because a change of the key neither
+ * accepts nor dismisses them.
+ */
 export function stateAfterSigning(state: RosterState, successor: Roster): RosterState {
   return {
     ...state,
@@ -156,7 +165,10 @@ function* listingsAndMaps(before: Roster, plan: SuccessorPlan): Generator<Statem
     if (kept.has(describeGrant(grant))) yield { type: 'grant', ...grant, id }
 }
 
-/** A peer is listed with each open ticket that it has used, which its removal revokes (F6). Any other one shows that it has joined. */
+/**
+ * The tickets with which a successor lists a peer. It names each open ticket that the peer has used, so that a later
+ * removal revokes those (F6). Without an open ticket it names a closed one, which shows that the peer has joined.
+ */
 function ticketsByUser(before: Roster, open: readonly OpenTicket[]) {
   return (peer: PeerId): (string | undefined)[] => {
     const used = open.filter(({ ticket }) => before.tickets.get(ticket)!.usedBy.has(peer))
@@ -170,7 +182,10 @@ function removals(before: Roster, { members, leftOut }: SuccessorPlan, at: numbe
   return [...earlier, ...added]
 }
 
-/** The revoked tickets, undone grants and dismissals. With them a daemon that adopts can tell what the signer has withdrawn from what it has never heard of (A8 report-losses). */
+/**
+ * The revoked tickets, undone grants and dismissals. They let an adopting daemon distinguish what the signer has
+ * withdrawn from what the signer never knew (A8 report-losses).
+ */
 function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): Statement[][] {
   const revoked = [...before.tickets].flatMap(([id, one]) => (before.isRevoked(one) ? [id] : []))
   const tickets = [...revoked, ...leftOut.tickets.map(({ ticket }) => ticket)]
@@ -182,7 +197,7 @@ function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): S
     ),
   ]
   const dismissed = [...before.dismissed]
-  // A recovery voids the removal of its signer, and has shown that to the operator.
+  // A recovery voids the removal of its signer. The plan has shown that to the operator, so the loss is dismissed.
   if (before.membershipOf(members[0]!.peer) === 'removed')
     dismissed.push(idOf({ kind: 'removal', ...members[0]!, from: before.label }))
   return [
@@ -193,8 +208,8 @@ function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): S
 }
 
 /**
- * The latest tombstones of each list, and the ids of all earlier ones. Without those, a spare that returns after years would report
- * each machine and grant that was withdrawn meanwhile as lost.
+ * The latest tombstones of each list, and the ids of all earlier ones. Without the ids, a machine that was offline for
+ * years would report each machine and grant that was withdrawn meanwhile as lost.
  */
 function latestTombstones(before: Roster, lists: readonly Statement[][]): Statement[] {
   const earlier = lists.flatMap((all) => all.slice(0, -TOMBSTONES_MAX))
@@ -212,7 +227,10 @@ function retiredIdsOf(tombstone: Statement): string[] {
   return tombstone.type === 'dismiss' ? [tombstone.change] : []
 }
 
-/** The uses of removed machines are no longer listed, so the ticket has that many fewer. */
+/**
+ * The records that carry an open ticket into a successor. The successor does not list the uses of removed machines, so
+ * `uses` is reduced by their number.
+ */
 function ticketStatements(
   before: Roster,
   { usesLeft, ...invite }: OpenTicket,

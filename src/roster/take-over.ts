@@ -24,7 +24,10 @@ export interface Handover {
   now: number
 }
 
-/** The state of a backup, for the successor of `old`. That may have its settings, and must not join again with a ticket in them. */
+/**
+ * The state of a backup, prepared for the daemon that replaces `old`. That daemon may inherit the settings of `old`, so
+ * the tickets that `old` has used are noted to prevent a second join.
+ */
 export function stateToTakeOver(backup: RosterState, old: PeerId): RosterState {
   const used = [...backup.roster.tickets].flatMap(([id, { usedBy }]) =>
     usedBy.has(old) ? [id] : [],
@@ -47,8 +50,10 @@ export async function takeOverWithKey(
 }
 
 /**
- * Takes over with an admin key that was made after the backup. The records of that key are on the peers, and merge with these. A removal or a
- * drop among them wins by its name. An undone grant would not, so the grants of the backup are lost changes until those records arrive.
+ * Takes over with an admin key that was made after the backup. The peers have that key's records, which will merge with
+ * the ones signed here. A removal or a drop among them wins, because it names the peer or the map. An undoing names one
+ * grant record, and would miss a grant signed here. So the backup's grants are lost changes until the peers' records
+ * arrive.
  */
 export async function takeOverWithLaterKey(
   backup: RosterState,
@@ -72,14 +77,15 @@ export async function takeOverWithLaterKey(
     if (one.type === 'leaf') await roster.append(key, { ...one, ticket: before.ticketOf(one.peer) })
     else if (one.type === 'map') await roster.append(key, one)
   }
-  // A peer adopts only this many records (A6 atomic-adoption), and it may be that no other peer has the originals.
+  // The roster is padded: a peer adopts it only with `lineage.records` records (A6 atomic-adoption), and possibly no
+  // other peer has the original ones.
   while (roster.size < lineage.records) await roster.append(key, own)
   const lostChanges = changesLostTo(backup, roster, handover.old.peer)
   const state = { ...backup, roster, lostChanges, losses: undefined, keptOut: undefined }
   return takeOverWithKey(state, key, handover)
 }
 
-/** What a backup without a roster says: who made it, and which maps it had. */
+/** The state for a backup that has no roster. It lists only the member that made the backup, and the backup's maps. */
 export async function stateOfBareBackup(
   key: PrivateKey,
   old: NamedPeer,
@@ -117,7 +123,7 @@ export async function takeOverByRecovery(
 
 export interface RecoveryInPlace {
   self: PeerId
-  /** The text of its file. */
+  /** The content of the recovery key's file. */
   recoveryKey: string
   without: readonly string[]
   /** The new admin key. */
@@ -126,8 +132,9 @@ export interface RecoveryInPlace {
 }
 
 /**
- * Sets the roster of a member back to that of a backup, and keeps all its maps (A20 undo-keeps-data). What `live` has beyond the backup
- * becomes lost changes, because nothing tells a thief's records from the operator's. Throws BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL.
+ * Resets a member's roster to that of a backup, and keeps all the member's maps (A20 undo-keeps-data). Whatever `live`
+ * has beyond the backup becomes lost changes, because a thief's records cannot be told from the operator's.
+ * Throws BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL.
  */
 export async function recoverInPlace(
   backup: RosterState,
@@ -152,7 +159,7 @@ export async function recoverInPlace(
       'BAD_ARGUMENT',
       `the backup has the drop of the map ${doomed[0]}, which this member holds: use one from before the theft`,
     )
-  // This member may have replaced one of the backup.
+  // This member may have replaced a member of the same name since the backup. The replaced member is left out.
   const replaced = before
     .members()
     .filter((one) => one.name === name && one.peer !== self && !roster.lists(one.peer))
@@ -167,7 +174,7 @@ export async function recoverInPlace(
   const recovery = await prepareRecovery(before, recoveryKey, shown)
   const successor = await signSuccessor(before, plan, recovery, key, now)
   const lostChanges = [...(live.lostChanges ?? []), ...(backup.lostChanges ?? [])]
-  // A removal may be the operator's, so its machine stays out until the review.
+  // A removal since the backup may be the operator's, so the removed machine is refused until the review.
   const keptOut = [...roster.removals.values()]
     .map(({ peer }) => peer)
     .concat(live.keptOut ?? [])

@@ -3,10 +3,11 @@
  *
  *     CRC-32 of the rest, 4 | id, 8 | secret, 32 | cluster id, 16 | label of the admin key, 8 | peer id | addresses
  *
- * A fleet with leaves or named maps makes `hearsay2-` tickets, which 0.3.0 refuses before it uses them. They have one more byte
- * after the checksum: 0 for a member, 1 for a leaf.
+ * A fleet with leaves or named maps makes `hearsay2-` tickets, which 0.3.0 refuses without using them up. Such a ticket
+ * has one more byte after the checksum: 0 for a member, 1 for a leaf.
  *
- * The peer id and each address are in their binary form, after one byte with their length. No message shows a ticket.
+ * The peer id and each address are in their binary form, after one byte with their length. A ticket is a secret, so no
+ * error message quotes one.
  */
 import { crc32 } from 'node:zlib'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -31,7 +32,7 @@ export interface Ticket {
   secret: string
   cluster: string
   admin: string
-  /** The daemon that made it, and its addresses without a peer id. */
+  /** The daemon that made the ticket, and that daemon's addresses without a peer id. */
   peer: PeerId
   addresses: string[]
   /** Absent in a `hearsay1-` ticket, which is for a member. */

@@ -1,6 +1,6 @@
 /**
- * Making, handing over and redeeming tickets (F6). The roster counts their uses and names their
- * redeemers. It has no secret of a ticket.
+ * Making, handing over and redeeming tickets (F6). The roster counts their uses and names their redeemers, but never
+ * contains a ticket's secret.
  */
 import { hkdfSync, randomBytes } from 'node:crypto'
 import type { PrivateKey } from '@libp2p/interface'
@@ -17,13 +17,15 @@ import type { StatementOf } from './records.ts'
 import type { Roster } from './roster.ts'
 import { TICKET_ID_BYTES, TICKET_SECRET_BYTES } from './ticket.ts'
 
-/** How much of its peer id tells a daemon from others with the same name. */
+/** How many final characters of the peer id are appended to a name to make it unique. */
 const ID_END_LENGTH = 6
 
 type Invite = StatementOf<'invite' | 'inviteLeaf'>
 export type OpenTicket = Invite & { usesLeft: number }
 
-/** The tickets that can be redeemed. That of a removed redeemer needs a handover first, unless it is shared. */
+/**
+ * The tickets that can be redeemed. A ticket whose redeemer was removed needs a handover first, unless it is shared.
+ */
 export function redeemableTickets(roster: Roster, now: number): OpenTicket[] {
   return validTickets(roster, now).filter(({ ticket }) => {
     const redeemer = redeemerOf(roster, ticket)
@@ -32,13 +34,16 @@ export function redeemableTickets(roster: Roster, now: number): OpenTicket[] {
   })
 }
 
-/** Whether any admin machine takes the ticket over when a device asks (F6). A redeemer that may be stolen has given its secret away. */
+/**
+ * Whether the ticket is shared: it has several uses, and any admin machine takes it over when a device asks (F6). That
+ * stops once the redeemer is removed as possibly stolen, because a thief would know the secret.
+ */
 function isShared(roster: Roster, ticket: string): boolean {
   const { invite, redeemer } = roster.tickets.get(ticket) ?? {}
   return invite?.inviter !== undefined && invite.uses > 1 && !roster.distrusts(redeemer!.peer)
 }
 
-/** The valid tickets that `peer` has redeemed before another member took them over. */
+/** The valid tickets whose redeemer was `peer` before another member took them over. */
 export function ticketsTakenFrom(roster: Roster, peer: PeerId, now: number): OpenTicket[] {
   return validTickets(roster, now).filter(
     ({ ticket }) =>
@@ -59,7 +64,7 @@ export function openTicketsWithRedeemer(roster: Roster, peer: PeerId, now: numbe
 const redeemerOf = ({ tickets }: Roster, ticket: string): PeerId | undefined =>
   tickets.get(ticket)?.redeemer?.peer
 
-/** Not expired, not revoked, and with uses left. */
+/** The tickets that are not expired, not revoked, and have uses left. */
 function validTickets(roster: Roster, now: number): OpenTicket[] {
   return [...roster.tickets.values()].flatMap((state) => {
     const { invite, usedBy } = state
@@ -91,7 +96,10 @@ function deriveSecret({ raw }: PrivateKey, ticket: string, mask = ''): string {
   )
 }
 
-/** The mask with which the key `to` derives the secret that `from` does (A11 masked-tickets). A ticket of 0.4.0 has no derived secret. */
+/**
+ * The mask with which the key `to` derives the same secret as the key `from` (A11 masked-tickets). Undefined for a
+ * ticket of 0.4.0, whose secret is not derived.
+ */
 export function maskForKey(
   { ticket, inviter, mask }: Invite,
   from: PrivateKey,
@@ -148,7 +156,7 @@ export async function issueTicket(
     )
   }
   const forListed = namesake !== undefined
-  // A shared ticket may be meant for listed peers, so its room is checked at each use.
+  // A ticket of several uses may be meant for listed peers, so the limits on peers and maps are checked at each use.
   assertRosterCanGrow(
     roster,
     uses === 1 && !forListed ? rosterAdditionsForInvite(roster, leaf, name, ownMapBytes) : {},
@@ -165,9 +173,9 @@ export async function issueTicket(
 }
 
 /**
- * Makes `admin` the redeemer of a ticket that was made on a lost machine (A13 no-silent-lockout). `request` has its terms, if the roster lacks them.
- * The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL.
- * @param lost without its secret, the ticket is taken for one of the present admin key
+ * Makes `admin` the redeemer of a ticket that was made on a lost machine (A13 no-silent-lockout). If the roster lacks
+ * the ticket's terms, they are taken from `request`. The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL.
+ * @param lost the ticket. If no secret is given or saved, the secret is derived from the current admin key.
  */
 export async function renewTicket(
   state: RosterState,
@@ -201,7 +209,7 @@ export async function renewTicket(
     await roster.append(admin.key, { ...roster.tickets.get(id)!.invite!, mask })
   }
   secrets.set(id, secret)
-  // The handover outranks the first redeemer, also if its record arrives later.
+  // The handover's epoch outranks the original inviter, even if the original invitation arrives later.
   await takeOverJoinTickets(state, admin, [open])
   return { ...open, usesLeft: open.uses - used, secret }
 }
@@ -262,8 +270,9 @@ export interface InviterHost {
 }
 
 /**
- * The secret with which the member `self` answers a device. Undefined for a ticket that it does not know. It signs nothing, because
- * the device has proved nothing yet. Throws NOT_READY or NO_ADMIN_KEY, with the reason why this member cannot redeem the ticket.
+ * The secret with which the member `self` answers a device, or undefined for an unknown ticket. Nothing is signed here,
+ * because the device has proved nothing yet. Throws NOT_READY or NO_ADMIN_KEY, with the reason why this member cannot
+ * redeem the ticket.
  */
 export async function secretToRedeem(
   { roster, secrets }: RosterState,
@@ -289,7 +298,10 @@ function assertMayTakeOver(roster: Roster, self: PeerId, { ticket, name }: Invit
   )
 }
 
-/** As `admitPeerWithTicket`, and makes `self` the redeemer, which the device checks (F6). Also throws NOT_READY. */
+/**
+ * Lists the peer with `admitPeerWithTicket`, and makes `self` the ticket's redeemer, because the device checks that
+ * (F6). Throws NOT_READY, and the errors of `admitPeerWithTicket`.
+ */
 export async function redeemTicket(
   state: RosterState,
   self: PeerId,
@@ -311,7 +323,8 @@ export async function redeemTicket(
 }
 
 /**
- * Lists a peer that has proved the secret of the ticket. One call at a time; the caller saves the state before it answers.
+ * Lists a peer that has proved the ticket's secret. Calls must not overlap. The caller saves the state before
+ * answering.
  * Throws TICKET_REFUSED, NO_ADMIN_KEY, ROSTER_FULL, BAD_ARGUMENT.
  */
 export async function admitPeerWithTicket(
@@ -335,10 +348,10 @@ export async function admitPeerWithTicket(
     )
   }
   const type = invite.type === 'inviteLeaf' ? 'leaf' : 'member'
-  // A leaf must never get the secret of the fleet, and a member has it already
+  // A listed peer cannot change its role: a leaf must never get the fleet's secret, and a member already knows it
   // (L2 no-secret-for-leaves).
   if (standing !== 'unlisted' && standing !== type) throw otherRoleError(type, standing)
-  // The peer asks again: it has not got the answer, or could not save it.
+  // A repeated request succeeds, because the peer may have missed the answer or failed to save it.
   if (usedBy.has(peer)) return
   if (usedBy.size >= invite.uses) {
     throw ticketRefusedError(
@@ -351,7 +364,7 @@ export async function admitPeerWithTicket(
       `the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${ANOTHER}`,
     )
   }
-  // A peer that has joined needs only the key file. It leaves the uses of a shared ticket to new machines.
+  // A peer that has joined before needs only the key file, so it consumes no use of a ticket that has several.
   const hasJoined =
     roster.removalReceiptOf(peer) !== undefined || roster.maps.leaf(peer)?.joined === true
   if (invite.uses > 1 && hasJoined) return
@@ -369,7 +382,7 @@ export async function admitPeerWithTicket(
   )
 }
 
-/** A listed peer keeps its name, and no peer gets that of another. */
+/** A listed peer keeps its name, and no peer gets the name of another peer. */
 function chooseName(roster: Roster, { name, uses, forListed }: Invite, peer: PeerId): string {
   const listed = roster.nameOf(peer)
   const namesake = findPeerByName(roster, name)
@@ -382,12 +395,16 @@ function chooseName(roster: Roster, { name, uses, forListed }: Invite, peer: Pee
   if (listed !== undefined) return listed
   if (uses === 1 && namesake === undefined) return name
   const derived = withPeerIdSuffix(name, peer)
-  // A device chooses its peer id. With the name of another it would get its grants and its map.
+  // A device can choose its peer id, and so its suffix. With another leaf's name it would get that leaf's grants and
+  // map.
   if (findPeerByName(roster, derived) === undefined && !roster.maps.has(derived)) return derived
   throw ticketRefusedError(`the name ${derived} is taken. ${ANOTHER}`)
 }
 
-/** How the refusal of a removed peer begins, in every release. */
+/**
+ * The start of the message that refuses a removed peer. A joining daemon matches it, so it is the same in every
+ * release.
+ */
 export const REMOVED_PEER_ID = 'this peer id was removed from the fleet permanently'
 
 export function otherRoleError(ticketRole: string, role: string): HearsayError {

@@ -16,9 +16,9 @@ import type { Roster } from './roster.ts'
 import { mapsAwaitingDecision } from './standing.ts'
 import type { OpenTicket } from './tickets.ts'
 
-/** Entries of each list in a status. */
+/** The most entries that a status shows of each list. */
 export const LISTED_MAX = 100
-/** A shorter text is never taken for the end of a peer id. */
+/** The least length at which a text is matched against the end of a peer id. */
 const ID_END_MIN = 6
 
 export interface RemovalConfirmations {
@@ -29,7 +29,7 @@ export interface RemovalConfirmations {
 }
 
 export function peerRemovalConfirmations(roster: Roster): RemovalConfirmations {
-  // Most receipts name the same removals, so the history is walked only a few times.
+  // Members are grouped by the removals that their receipts name, so that the history is walked once per group.
   const groups = new Map<string, { lacks: Set<PeerId>; members: RosterMember[] }>()
   const members = roster.members().map(({ peer, name }): RosterMember => {
     const receipt = roster.removalReceiptOf(peer)
@@ -62,7 +62,7 @@ export function peerRemovalConfirmations(roster: Roster): RemovalConfirmations {
 
 const byName = (a: { name: string }, b: { name: string }): number => a.name.localeCompare(b.name)
 
-/** The removed peers of which a member with these latest removals does not know. */
+/** The removed peers whose removal is neither among `hashesKnownToMember` nor an ancestor of those. */
 function removedPeersUnknownToMember(
   roster: Roster,
   hashesKnownToMember: readonly string[],
@@ -118,7 +118,7 @@ export function summariseRoster(
   }
 }
 
-/** Finds a peer by its name, its peer id, or the end of that. Throws BAD_ARGUMENT if several match. */
+/** Finds a peer by its name, its peer id, or the end of its peer id. Throws BAD_ARGUMENT if several match. */
 export function findPeerByNameOrId(
   peers: readonly NamedPeer[],
   text: string,
@@ -138,7 +138,7 @@ export function matchesNameOrId({ peer, name }: NamedPeer, text: string): boolea
 /** A map that this daemon must hold. */
 export interface WantedMap {
   name: string
-  /** Undefined for `default`. */
+  /** The size limit of the map. Undefined for `default`. */
   bytesMax: number | undefined
   role: MapRole
   /** How often the admin key has told the readers to resync. */
