@@ -46,7 +46,9 @@ export class StreamChannel implements Channel {
     return this.isCompressed ? inflateRawSync(bytes, { maxOutputLength: MESSAGE_BYTES_MAX }) : bytes
   }
 
-  /** Waits until the peer hangs up. A reset from this side could destroy the last message before the peer has read it. */
+  /**
+   * Waits until the peer hangs up. A reset from this side could destroy the last message before the peer has read it.
+   */
   async waitForPeerClose(): Promise<void> {
     await this.#messages.read({ signal: AbortSignal.timeout(LINGER_MS) }).catch(() => undefined)
   }

@@ -489,7 +489,10 @@ export class FleetRoster implements RosterAdmin {
     return result
   }
 
-  /** Makes a roster with the admin key `kept`, or with a new one. Keys are written first, so an interrupted `init` can be repeated. */
+  /**
+   * Makes a roster with the admin key `kept`, or with a new one. Keys are written first, so an interrupted `init` can
+   * be repeated.
+   */
   async #createRoster(
     before: RosterState | undefined,
     kept: PrivateKey | undefined,

@@ -59,8 +59,8 @@ export const OFFER_BYTES_MAX = 32 * KiB
 /** Rounds of one exchange: enough for the largest roster with its receipts. */
 export const ROUNDS_MAX = 512
 /**
- * The timeout of one message. An exchange with a member has no overall deadline, because a slow link may take long. A
- * peer that may be no member is also bound by the deadline of the handshake.
+ * The timeout of one message. After the handshake an exchange has no overall deadline, because a slow link may take
+ * long. A peer that may be no member gets no further than the handshake, whose deadline also applies.
  */
 export const MESSAGE_MS = 60_000
 

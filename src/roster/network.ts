@@ -1,6 +1,7 @@
 /**
- * The roster on the network. Two daemons exchange their rosters right after the Noise handshake, before a muxer exists, so
- * no stream can open earlier (F4). Later changes travel on streams of their own. An idle fleet sends nothing.
+ * The roster on the network. Two daemons exchange their rosters right after the Noise handshake, before a muxer
+ * exists, so no stream can open earlier (F4). Later changes travel on streams of their own. An idle fleet sends
+ * nothing.
  */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { Connection, ConnectionEncrypter, MessageStream } from '@libp2p/interface'

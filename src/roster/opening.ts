@@ -65,7 +65,10 @@ interface JoinOptions extends Omit<OpeningHost, 'assertStoreFits'> {
   backoffMaxMs?: number
 }
 
-/** Throws BAD_CONFIG, BAD_ROSTER, BAD_KEY_FILE, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER, STOPPING. */
+/**
+ * Throws BAD_CONFIG, BAD_ROSTER, BAD_KEY_FILE, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER,
+ * STOPPING.
+ */
 export async function openRoster(given: DaemonConfig, host: OpeningHost): Promise<OpenedRoster> {
   const { data, log } = host
   let self = peerIdOf(data)
@@ -264,7 +267,10 @@ async function rejoinWithNewTicket(
   return state
 }
 
-/** Redeems the ticket, and saves the key file and the roster. Local checks come first, so that they do not use up the ticket. */
+/**
+ * Redeems the ticket, and saves the key file and the roster. Local checks come first, so that they do not use up the
+ * ticket.
+ */
 async function joinFleetWithTicket(
   options: JoinOptions,
   before: RosterState | undefined,

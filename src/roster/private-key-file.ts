@@ -1,6 +1,6 @@
 /**
- * The file of an admin key or a recovery key: a comment, the private key, and the lineage of the key. All data is hexadecimal and
- * outside comments, so it survives a password manager (A15 tolerant-key-files).
+ * The file of an admin key or a recovery key: a comment, the private key, and the lineage of the key. All data is
+ * hexadecimal and outside comments, so it survives a password manager (A15 tolerant-key-files).
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import { privateKeyFromRaw } from '@libp2p/crypto/keys'

@@ -45,7 +45,10 @@ export class Refusals {
     this.#log[level](refusal, 'a device was refused: see "hearsay doctor"')
   }
 
-  /** Lets in the device that `request.refused` names, on the terms of the request. The caller saves the state. Throws BAD_ARGUMENT, BAD_TICKET, ROSTER_FULL. */
+  /**
+   * Lets in the device that `request.refused` names, on the terms of the request. The caller saves the state.
+   * Throws BAD_ARGUMENT, BAD_TICKET, ROSTER_FULL.
+   */
   async admit(
     state: RosterState,
     admin: Reviewer,

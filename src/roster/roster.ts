@@ -61,7 +61,10 @@ export class Roster {
   readonly maps = new MapAccessTable()
   /** Counts the changes of records and receipts. */
   revision = 0
-  /** Counts only the changes that a leaf needs soon. Otherwise each of a thousand joins would be sent to a thousand leaves. */
+  /**
+   * Counts only the changes that a leaf needs soon. Otherwise each of a thousand joins would be sent to a thousand
+   * leaves.
+   */
   revisionForLeaves = 0
   bytes = 0
   /** Called after each new record or receipt. */
@@ -173,7 +176,10 @@ export class Roster {
     return [...(this.#uses.get(peer)?.keys() ?? [])].at(-1)
   }
 
-  /** The peers that have used a ticket which another admin machine has revoked without knowing of that use (A12 withdrawals-survive). */
+  /**
+   * The peers that have used a ticket which another admin machine has revoked without knowing of that use
+   * (A12 withdrawals-survive).
+   */
   get lateJoins(): ReadonlySet<PeerId> {
     return this.#lateJoins
   }

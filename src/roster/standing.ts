@@ -44,7 +44,10 @@ export function mapsAwaitingDecision(state: RosterState, leaf: PeerId): Set<stri
   )
 }
 
-/** A ticket that some machine knows as revoked admits nobody, until the operator decides (A12 withdrawals-survive). Throws NOT_READY. */
+/**
+ * A ticket that some machine knows as revoked admits nobody, until the operator decides (A12 withdrawals-survive).
+ * Throws NOT_READY.
+ */
 export function assertNotSuspended(state: RosterState, ticket: string): void {
   if (!openChanges(state).some((one) => one.kind === 'revocation' && one.ticket === ticket)) return
   throw new HearsayError(

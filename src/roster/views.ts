@@ -1,4 +1,6 @@
-/** Views of the roster: who is a member, invited or removed, who has not confirmed a removal, and which maps to hold. */
+/**
+ * Views of the roster: who is a member, invited or removed, who has not confirmed a removal, and which maps to hold.
+ */
 import { DEFAULT_MAP } from '../api/maps.ts'
 import type { MapRole } from '../api/maps.ts'
 import { HearsayError } from '../errors.ts'
