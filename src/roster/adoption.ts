@@ -58,13 +58,13 @@ export interface LaterKey {
 export class RosterExchanger {
   readonly #host: AdoptionHost
   /** A successor whose records have not all arrived. */
-  #unfinished: { lineage: Lineage; roster: Roster } | undefined
+  #partialSuccessor: { lineage: Lineage; roster: Roster } | undefined
   /**
    * The latest key that could not be adopted. `own` is the label of the key that was in force then, and the entry
    * expires when that key is replaced.
    */
   #laterKey: (LaterKey & { own: string }) | undefined
-  readonly #certified = new Map<string, Certified>()
+  readonly #shownRecoveryKeys = new Map<string, Certified>()
 
   constructor(host: AdoptionHost) {
     this.#host = host
@@ -79,7 +79,7 @@ export class RosterExchanger {
    * (A14 recovery-file-suffices).
    */
   get shownRecoveryKeys(): ReadonlyMap<string, Certified> {
-    return this.#certified
+    return this.#shownRecoveryKeys
   }
 
   /**
@@ -125,7 +125,7 @@ export class RosterExchanger {
       if (successor !== undefined) {
         const { standing } = result
         const removedSigner = removedSignerOf(own, successor.lineage, successor.roster)
-        this.#adoptIfWhole(successor.roster, successor.lineage, peer)
+        this.#adoptIfComplete(successor.roster, successor.lineage, peer)
         if (standing === 'removed' || standing === 'unlisted' || removedSigner !== undefined)
           this.#laterKey = { own: own.label, shownBy: peer, removedSigner }
         // Only `removed` is a removal. `unlisted` may mean that the successor's signer has never heard of this daemon.
@@ -150,7 +150,10 @@ export class RosterExchanger {
     const state = { roster: host.roster()!, lostChanges: host.lostChanges() }
     const known = withOwnRemoval(state, host.self, host.wasRemoved())
     if (roster === known.roster) return openChanges(known)
-    if (roster !== this.#unfinished?.roster || roster.size < this.#unfinished.lineage.records)
+    if (
+      roster !== this.#partialSuccessor?.roster ||
+      roster.size < this.#partialSuccessor.lineage.records
+    )
       return []
     return openChanges({ roster, lostChanges: changesLostTo(known, roster, this.#host.self) })
   }
@@ -172,9 +175,9 @@ export class RosterExchanger {
       return undefined
     }
     await lineage.verify()
-    if (this.#unfinished === undefined || !isSame(this.#unfinished.lineage, lineage))
-      this.#unfinished = { lineage, roster: new Roster(keyFromText(lineage.admin)) }
-    return this.#unfinished
+    if (this.#partialSuccessor === undefined || !isSame(this.#partialSuccessor.lineage, lineage))
+      this.#partialSuccessor = { lineage, roster: new Roster(keyFromText(lineage.admin)) }
+    return this.#partialSuccessor
   }
 
   /** Remembers a recovery key if the roster has none, or a higher-ranking lineage with the roster's recovery key. */
@@ -190,9 +193,11 @@ export class RosterExchanger {
       return
     // An honest peer may pass on what a thief has signed, so a bad certificate does not end the link.
     if (!(await isCertified({ lineage, certificate }))) return
-    const before = this.#certified.get(key)?.lineage
-    if (before === undefined ? this.#certified.size < REFUSALS_MAX : lineage.outranks(before))
-      this.#certified.set(key, { lineage, certificate })
+    const before = this.#shownRecoveryKeys.get(key)?.lineage
+    if (
+      before === undefined ? this.#shownRecoveryKeys.size < REFUSALS_MAX : lineage.outranks(before)
+    )
+      this.#shownRecoveryKeys.set(key, { lineage, certificate })
   }
 
   /**
@@ -222,14 +227,14 @@ export class RosterExchanger {
    * Adopts a successor once all its initial records have arrived (A6 atomic-adoption). `mayAdopt` is checked again,
    * because another exchange may have replaced the roster in force meanwhile. Throws PROTOCOL_VIOLATION.
    */
-  #adoptIfWhole(successor: Roster, lineage: Lineage, peer: PeerId): void {
+  #adoptIfComplete(successor: Roster, lineage: Lineage, peer: PeerId): void {
     const { self } = this.#host
     const own = this.#host.roster()!
     if (successor.size < lineage.records || !mayAdopt(own, lineage, peer)) return
     const isOfLineage = isSame(successor.lineage, lineage)
     // A refused successor stays in memory, so that a leaf does not fetch it again at each connection.
     if (isOfLineage && removedSignerOf(own, lineage, successor) !== undefined) return
-    this.#unfinished = undefined
+    this.#partialSuccessor = undefined
     if (!isOfLineage) throw protocolViolationError('a roster of another lineage')
     const role = own.isOrWasLeaf(self) ? 'leaf' : 'member'
     if (successor.membershipOf(self) === role) this.#host.adopt(successor)

@@ -126,13 +126,13 @@ export async function exchangeRoster(
     lost = theirs.lost?.filter((one) => one !== undefined) ?? lost
     certificate ??= theirs.certificate
     const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
-    const isWhole = withReceipts || (sameRecords && sameReceipts)
+    const coversReceipts = withReceipts || (sameRecords && sameReceipts)
     const result = {
       admin: theirs.admin,
       origin: theirs.origin,
       standing: theirs.you,
       wasRemoved: theirs.you === 'removed' && (await isMember(roster, peer, theirs)),
-      revision: isWhole ? revision : 0,
+      revision: coversReceipts ? revision : 0,
       lost,
       certificate,
     }

@@ -145,7 +145,7 @@ export function createJoinEncrypter(
   return createEncrypter({ inbound })
 }
 
-const FOREIGN =
+const UNKNOWN_TICKET =
   'the daemon at the address of the ticket does not know it: the ticket belongs to another fleet, to an earlier roster, or to another member'
 
 /** A failed handshake needs a message of its own, because a join proves the ticket's secret, not the network key. */
@@ -171,7 +171,7 @@ async function sendJoinRequest(
   const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
   plain.send({ ticket: ticket.id, adopts: true, compresses: true })
   // This answer is unauthenticated, so it fails only this dial, and the other addresses are still tried.
-  if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(FOREIGN)
+  if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(UNKNOWN_TICKET)
   plain.detachFromStream()
   const signal = AbortSignal.timeout(MESSAGE_MS)
   const secured = await createNoiseEncrypter(ticket.secret, components).secureOutbound(connection, {
@@ -195,7 +195,8 @@ async function sendJoinRequest(
     },
   })
   const { lineage } = roster
-  if (lineage.admin !== answer.admin || !lineage.hasKey(ticket.admin)) throw new Error(FOREIGN)
+  if (lineage.admin !== answer.admin || !lineage.hasKey(ticket.admin))
+    throw new Error(UNKNOWN_TICKET)
   await lineage.verify()
   const isListed = roster.membershipOf(components.peerId.toString()) === (ticket.role ?? 'member')
   if (!isListed || !roster.isOrWasRedeemer(peer, ticket.id)) throw new Error(NO_REDEEMER)
@@ -254,8 +255,8 @@ export async function requestJoin(
 function joinFailedError({ addresses }: Ticket, error: unknown): TransientJoinError {
   const all = errorMessagesOf(error).join()
   if (all.includes(NO_REDEEMER)) return new TransientJoinError('TICKET_REFUSED', NO_REDEEMER)
-  if (all.includes(FOREIGN) || all.includes(`negotiate ${JOIN_PROTOCOL}`)) {
-    return new TransientJoinError('TICKET_REFUSED', FOREIGN)
+  if (all.includes(UNKNOWN_TICKET) || all.includes(`negotiate ${JOIN_PROTOCOL}`)) {
+    return new TransientJoinError('TICKET_REFUSED', UNKNOWN_TICKET)
   }
   const { reason, kind } = classifyDialError(error)
   return new TransientJoinError(

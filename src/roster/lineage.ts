@@ -95,7 +95,7 @@ export class Lineage {
   }
 
   get certificate(): Signed | undefined {
-    return this.#certified?.certificate
+    return this.#stepWithCertificate?.certificate
   }
 
   get recoveryKey(): string | undefined {
@@ -103,7 +103,7 @@ export class Lineage {
   }
 
   get recoveries(): number {
-    return this.#certified?.recovery?.serial ?? 0
+    return this.#stepWithCertificate?.recovery?.serial ?? 0
   }
 
   /**
@@ -124,13 +124,15 @@ export class Lineage {
     return !this.signersSince(other).includes(undefined)
   }
 
-  get #certified(): Step | undefined {
+  get #stepWithCertificate(): Step | undefined {
     return this.#steps.find(({ certificate }) => certificate !== undefined)
   }
 
   /** The body of the endorsement that the recovery key has signed, or the empty string if there is none. */
   get #recoveryText(): string {
-    return this.#certified?.recovery === undefined ? '' : this.#certified.signed.body
+    return this.#stepWithCertificate?.recovery === undefined
+      ? ''
+      : this.#stepWithCertificate.signed.body
   }
 
   /** Throws PROTOCOL_VIOLATION. */
@@ -138,7 +140,10 @@ export class Lineage {
     for (const [at, step] of this.#steps.entries()) {
       const { from, certificate, recovery, signed } = step
       const isLinked = at === 0 || from === this.#steps[at - 1]!.admin
-      if (!isLinked || ((certificate ?? recovery) !== undefined && step !== this.#certified))
+      if (
+        !isLinked ||
+        ((certificate ?? recovery) !== undefined && step !== this.#stepWithCertificate)
+      )
         throw protocolViolationError('a broken lineage')
       if (certificate !== undefined) await verify(keyFromText(from), 'certificate', certificate)
       const signer = recovery === undefined ? from : this.recoveryKey!
@@ -187,7 +192,7 @@ export class Lineage {
   #rank(): (number | string)[] {
     return [
       Number(this.certificate !== undefined),
-      this.#certified?.recovery?.at ?? -1,
+      this.#stepWithCertificate?.recovery?.at ?? -1,
       this.#recoveryText,
       this.length,
       this.admin,
@@ -205,7 +210,7 @@ export class Lineage {
     certificate: Signed | undefined,
     recoveredAt: number | undefined,
   ): Promise<Lineage> {
-    const certified = this.#certified
+    const certified = this.#stepWithCertificate
     // A recovery takes the place of the endorsement with the certificate (A3 recovery-truncates).
     const replaced = recoveredAt === undefined ? undefined : certified
     const kept = this.endorsements.slice(0, replaced && this.#steps.indexOf(replaced))

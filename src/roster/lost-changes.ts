@@ -86,8 +86,8 @@ function isInRoster(roster: Roster, loss: Loss): boolean {
 
 function lacksOwnMap({ maps }: Roster, loss: Extract<Loss, { kind: 'machine' }>): boolean {
   const leaf = maps.leaf(loss.peer)
-  const isDue = loss.ownMapBytes !== undefined && !maps.droppedMaps.has(loss.name)
-  return isDue && leaf?.name === loss.name && !leaf.ownMap
+  const expectsOwnMap = loss.ownMapBytes !== undefined && !maps.droppedMaps.has(loss.name)
+  return expectsOwnMap && leaf?.name === loss.name && !leaf.ownMap
 }
 
 /** The id by which a `retired` record names a removed machine or an undone grant. */
@@ -128,7 +128,7 @@ function makesDifference(roster: Roster, loss: Loss): boolean {
  */
 export function keptChanges({ roster, lostChanges = [] }: Known): LostChange[] {
   const byId = new Map<string, { change: LostChange; rank: number }>()
-  for (const change of [...lostChanges, ...changesShownBy(roster, lostChanges)]) {
+  for (const change of [...lostChanges, ...derivedChanges(roster, lostChanges)]) {
     if (!isLacking(roster, change)) continue
     const id = idOf(change)
     if (byId.has(id)) continue
@@ -151,7 +151,7 @@ export const dismissedChanges = (known: Known): LostChange[] =>
 export const openChanges = (known: Known): LostChange[] =>
   unsettledChanges(known).filter((change) => makesDifference(known.roster, change))
 
-function* changesShownBy(roster: Roster, saved: readonly LostChange[]): Generator<LostChange> {
+function* derivedChanges(roster: Roster, saved: readonly LostChange[]): Generator<LostChange> {
   const from = roster.label
   const named = (peer: PeerId) => ({ peer, name: roster.nameOf(peer)!, from })
   const late = [...roster.lateJoins]

@@ -26,7 +26,7 @@ export const ROSTER_PROTOCOL = '/hearsay/roster/1'
  */
 const SPREAD_DELAY_MS = { least: 50, perLink: 10 }
 /** How long a frozen peer may delay `fleet init`. */
-const PROBE_MS = 5000
+const PROTOCOL_QUERY_MS = 5000
 
 export interface NetworkHost extends AdoptionHost {
   addressesFromJoinTickets(): readonly string[]
@@ -129,13 +129,13 @@ export class RosterNetwork implements RosterPort {
    * to 0.5.0 push none after `fleet init`. Only a daemon without a roster calls this.
    */
   async findPeerWithRoster(): Promise<PeerId | undefined> {
-    const probes = (this.#node?.getConnections() ?? []).map(async (connection) => {
-      const signal = AbortSignal.timeout(PROBE_MS)
+    const queries = (this.#node?.getConnections() ?? []).map(async (connection) => {
+      const signal = AbortSignal.timeout(PROTOCOL_QUERY_MS)
       const stream = await connection.newStream(ROSTER_PROTOCOL, { signal })
       stream.abort(new Error('this daemon has no roster'))
       return connection.remotePeer.toString()
     })
-    return Promise.any(probes).catch(() => undefined)
+    return Promise.any(queries).catch(() => undefined)
   }
 
   async attach(node: RosterNode): Promise<void> {

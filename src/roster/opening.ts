@@ -30,7 +30,7 @@ import type { Ticket } from './ticket.ts'
 import { otherRoleError, REMOVED_PEER_ID } from './tickets.ts'
 import type { WebSocketTls } from '../net/websocket/settings.ts'
 
-const PASSING_FAILURES: readonly string[] = ['CONNECT_FAILED', 'STORE_FAILED', 'DATA_DIR_UNUSABLE']
+const TRANSIENT_CODES: readonly string[] = ['CONNECT_FAILED', 'STORE_FAILED', 'DATA_DIR_UNUSABLE']
 
 export interface OpenedRoster {
   files: RosterFiles
@@ -83,7 +83,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const ticket = readConfiguredJoinTicket(given, isListed)
   const joining = ticket && { ...host, ticket, files, networkKey: given.networkKey }
   const needsNewPeerId = stored?.wasRemoved === true || host.isDuplicate === true
-  const isOwn =
+  const isTicketOfOwnFleet =
     isListed &&
     !needsNewPeerId &&
     ticket !== undefined &&
@@ -91,7 +91,9 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   // A listed daemon does not join with a ticket that it has used before, because after a change of the admin key that
   // ticket could lead back to the old key.
   const joins =
-    joining !== undefined && !isOwn && !(isListed && hasJoinedWithTicket(stored, joining.ticket))
+    joining !== undefined &&
+    !isTicketOfOwnFleet &&
+    !(isListed && hasJoinedWithTicket(stored, joining.ticket))
   if (joins ? ticket?.role === 'leaf' : stored?.roster.isOrWasLeaf(self) === true)
     assertConfigValidForLeaf(given)
   let state = stored ?? undefined
@@ -101,7 +103,8 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     const joined = await joinFleetWithTicket({ ...joining, ...waits }, state)
     state = joined.state
     inviter = { peer: joined.redeemer, addresses: joining.ticket.addresses }
-  } else if (isOwn && joining !== undefined) state = await rejoinWithNewTicket(joining, stored)
+  } else if (isTicketOfOwnFleet && joining !== undefined)
+    state = await rejoinWithNewTicket(joining, stored)
   if (state === undefined) {
     if (await hasEverStoredRoster(data)) throw files.unusableRosterError('is missing')
     if (given.init !== true) return { files, state: undefined, config: given }
@@ -239,10 +242,10 @@ async function rejoinWithNewTicket(
     own === undefined
   ) {
     // If the daemon has the key of this cluster, its store belongs to the cluster too, so the slow check is skipped.
-    const fits = own !== undefined && toHex(own.clusterId) === ticket.cluster
+    const hasKeyOfCluster = own !== undefined && toHex(own.clusterId) === ticket.cluster
     try {
       const repaired = await joinFleetWithTicket(
-        fits ? { ...options, assertStoreFits: undefined } : options,
+        hasKeyOfCluster ? { ...options, assertStoreFits: undefined } : options,
         before,
       )
       log.info(
@@ -254,7 +257,7 @@ async function rejoinWithNewTicket(
       if (!(error instanceof HearsayError)) throw error
       // If the attempt has replaced the peer id, the stored roster does not list the daemon, so the start must fail.
       if (before.roster.membershipOf(peerIdOf(options.data)) === 'unlisted') throw error
-      const isPending = PASSING_FAILURES.includes(error.code)
+      const isPending = TRANSIENT_CODES.includes(error.code)
       state.pendingTicket = isPending ? ticket.id : undefined
       const until = isPending ? ' until the next start' : ''
       log.warn({ code: error.code }, `the ticket is ignored${until}: ${error.message}`)

@@ -35,7 +35,7 @@ export class Refusals {
 
   note(roster: Roster, refusal: Omit<Entry, 'used'>): void {
     const entry = { ...refusal, used: roster.tickets.get(refusal.id)?.usedBy.size }
-    if (!isStranded(roster, entry) && !isWaiting(roster, entry)) return
+    if (!isMissingFromRoster(roster, entry) && !isRefusedThoughOpen(roster, entry)) return
     const isKnown = this.#entries.has(entry.id)
     this.#entries.set(entry.id, entry)
     if (isKnown) return
@@ -77,8 +77,8 @@ export class Refusals {
       const { kind, id, reason } = entry
       const name = roster.tickets.get(id)?.invite?.name
       const refusal = { kind, id, ...(name !== undefined && { name }) }
-      if (isWaiting(roster, entry)) return [{ ...refusal, reason: reason! }]
-      return isStranded(roster, entry) ? [refusal] : []
+      if (isRefusedThoughOpen(roster, entry)) return [{ ...refusal, reason: reason! }]
+      return isMissingFromRoster(roster, entry) ? [refusal] : []
     })
   }
 }
@@ -108,14 +108,14 @@ const isOpen = (roster: Roster, id: string): boolean =>
  * Whether an open ticket was refused, and nobody has used it since. A later use clears the entry, because the device
  * may have joined at another member. A device that has not joined asks again.
  */
-const isWaiting = (roster: Roster, { id, reason, used }: Entry): boolean =>
+const isRefusedThoughOpen = (roster: Roster, { id, reason, used }: Entry): boolean =>
   reason !== undefined && roster.tickets.get(id)?.usedBy.size === used && isOpen(roster, id)
 
 /**
  * Whether the roster lacks the peer, the invitation, or a redeemer for the ticket. A revoked ticket and a removed peer
  * do not count, because they are refused on purpose.
  */
-function isStranded(roster: Roster, { kind, id }: Entry): boolean {
+function isMissingFromRoster(roster: Roster, { kind, id }: Entry): boolean {
   if (kind === 'peer') return roster.membershipOf(id) === 'unlisted'
   const ticket = roster.tickets.get(id)
   if (ticket === undefined) return true

@@ -214,8 +214,9 @@ export class RosterMaintainer {
     const before = roster.removalReceiptOf(this.self)
     // The addresses are compared with those that this process last announced. Otherwise two clones of one daemon would
     // replace each other's receipt for ever.
-    const isMoved = addresses.join() !== (this.#announcedAddresses ?? before?.addresses.join())
-    if (before !== undefined && before.removals >= saved.removals && !isMoved) return
+    const hasNewAddresses =
+      addresses.join() !== (this.#announcedAddresses ?? before?.addresses.join())
+    if (before !== undefined && before.removals >= saved.removals && !hasNewAddresses) return
     this.#announcedAddresses = addresses.join()
     const version = (before?.version ?? 0) + 1
     const body: ReceiptBody = { peer: this.self, ...saved, addresses, losses, version }

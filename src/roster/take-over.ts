@@ -153,11 +153,11 @@ export async function recoverInPlace(
       'the data directory has a roster, and is not that of a member of the fleet that made the backup: use an empty directory',
     )
   const sizes = [...roster.maps.sizeLimitsByMap]
-  const doomed = sizes.find(([map]) => before.maps.droppedMaps.has(map))
-  if (doomed !== undefined)
+  const droppedInBackup = sizes.find(([map]) => before.maps.droppedMaps.has(map))
+  if (droppedInBackup !== undefined)
     throw new HearsayError(
       'BAD_ARGUMENT',
-      `the backup has the drop of the map ${doomed[0]}, which this member holds: use one from before the theft`,
+      `the backup has the drop of the map ${droppedInBackup[0]}, which this member holds: use one from before the theft`,
     )
   // This member may have replaced a member of the same name since the backup. The replaced member is left out.
   const replaced = before

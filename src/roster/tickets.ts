@@ -254,7 +254,7 @@ function makeRoomForTicketSecret(
 }
 
 const ticketRefusedError = (what: string): HearsayError => new HearsayError('TICKET_REFUSED', what)
-const ANOTHER = 'Ask for a new one: "hearsay fleet invite NAME"'
+const NEW_TICKET_ADVICE = 'Ask for a new one: "hearsay fleet invite NAME"'
 
 export interface JoinRequest {
   ticket: string
@@ -334,7 +334,8 @@ export async function admitPeerWithTicket(
   now: number,
 ): Promise<void> {
   const state = roster.tickets.get(ticket)
-  if (state?.invite === undefined) throw ticketRefusedError(`the ticket is unknown. ${ANOTHER}`)
+  if (state?.invite === undefined)
+    throw ticketRefusedError(`the ticket is unknown. ${NEW_TICKET_ADVICE}`)
   const { invite, usedBy } = state
   if (isOlder && invite.mask !== undefined) {
     throw ticketRefusedError(
@@ -355,13 +356,14 @@ export async function admitPeerWithTicket(
   if (usedBy.has(peer)) return
   if (usedBy.size >= invite.uses) {
     throw ticketRefusedError(
-      `the ticket was used already${invite.uses > 1 ? `, ${invite.uses} times` : ''}. ${ANOTHER}`,
+      `the ticket was used already${invite.uses > 1 ? `, ${invite.uses} times` : ''}. ${NEW_TICKET_ADVICE}`,
     )
   }
-  if (roster.isRevoked(state)) throw ticketRefusedError(`the ticket was revoked. ${ANOTHER}`)
+  if (roster.isRevoked(state))
+    throw ticketRefusedError(`the ticket was revoked. ${NEW_TICKET_ADVICE}`)
   if (invite.expiresAt <= now) {
     throw ticketRefusedError(
-      `the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${ANOTHER}`,
+      `the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${NEW_TICKET_ADVICE}`,
     )
   }
   // A peer that has joined before needs only the key file, so it consumes no use of a ticket that has several.
@@ -398,7 +400,7 @@ function chooseName(roster: Roster, { name, uses, forListed }: Invite, peer: Pee
   // A device can choose its peer id, and so its suffix. With another leaf's name it would get that leaf's grants and
   // map.
   if (findPeerByName(roster, derived) === undefined && !roster.maps.has(derived)) return derived
-  throw ticketRefusedError(`the name ${derived} is taken. ${ANOTHER}`)
+  throw ticketRefusedError(`the name ${derived} is taken. ${NEW_TICKET_ADVICE}`)
 }
 
 /**
