@@ -124,6 +124,11 @@ export async function signSuccessor(
   for (const endorsement of lineage.endorsements)
     await roster.append(key, { type: 'endorsement', endorsement })
   for (const statement of statements) await roster.append(key, statement)
+  invariant(
+    roster.size === lineage.records,
+    'A6 atomic-adoption',
+    'an endorsement miscounts the records of its successor',
+  )
   assertRemovalFitsRoster(roster)
   return roster
 }
