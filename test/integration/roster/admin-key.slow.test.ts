@@ -58,7 +58,7 @@ describe('the admin key:', () => {
       run(['restore', fleet.path('monday'), '--data', fleet.path('new'), ...flags.split(' ')]),
     )
 
-  it('two planned changes reach those that were offline, and keep the ticket of a factory image', async () => {
+  it('two planned changes reach the machines that were offline, and keep the ticket of a factory image', async () => {
     const atSecond = await anyPort()
     const pump = await fleet.join(leaf('pump'))
     const second = await fleet.join({ name: 'second' }, atSecond)
@@ -90,7 +90,7 @@ describe('the admin key:', () => {
     assert.notEqual(keyOf(hub), first)
   })
 
-  it('the recovery key undoes a thief who has invited a machine and changed the key', async () => {
+  it('the recovery key locks out a thief who has invited a machine and changed the key', async () => {
     const file = fleet.path('recovery.key')
     assert.match((await type('hub', 'doctor')).out, /fleet recovery-key FILE/)
     await succeeds('hub', `fleet recovery-key ${file}`)
@@ -129,7 +129,7 @@ describe('the admin key:', () => {
     await assert.rejects(fleet.restart('late', { join: open.ticket }), { code: 'TICKET_REFUSED' })
   })
 
-  it('rival changes end the same, with an alarm, and a revoked machine stays out where that was known', async () => {
+  it('rival changes converge and are reported by doctor, and a member that knew of a removal keeps refusing that machine', async () => {
     const atSecond = await anyPort()
     const pump = await fleet.join(leaf('pump'))
     let second = await fleet.join({ name: 'second' }, atSecond)
@@ -163,7 +163,7 @@ describe('the admin key:', () => {
     assert.equal(fleet.admin.view()!.keyConflicts, undefined)
   })
 
-  it('both doctors name a leaf that "fleet init --new-key" has left on the old key', async () => {
+  it('doctor fails on the hub and on a leaf that "fleet init --new-key" has left on the old key', async () => {
     await fleet.join(leaf('pump'))
     await fleet.admin.init({ newKey: true })
     await says('hub', 'doctor', /pump: it obeys an old admin key, and cannot adopt/)
@@ -177,7 +177,7 @@ describe('the admin key:', () => {
     await assert.rejects(fleet.admin.changeKey({ digest }), { code: 'BUSY' })
   })
 
-  it('a change begins again if a record arrives while it is saved', async () => {
+  it('a change starts over if a record arrives while the successor is being saved', async () => {
     const second = await fleet.join({ name: 'second' }, await anyPort())
     shareKey('second')
     const save = mock.method(
@@ -209,7 +209,7 @@ describe('the admin key:', () => {
     }
   })
 
-  it('a hub that has only the changed key file is accepted, and can change the key again', async () => {
+  it('a new hub that has only the key files after a change is accepted by the leaf, and can change the key again', async () => {
     const pump = await fleet.join(leaf('pump'))
     await fleet.admin.changeKey()
     await agree(hub, pump)

@@ -108,7 +108,7 @@ describe('a cluster with a signed member list', () => {
     })
   })
 
-  it('is named by a member that has not joined it, while a peer that has it is connected', async () => {
+  it('is reported by a member that has not joined the list, as long as a peer with the list is connected', async () => {
     const networkKey = keyFile()
     const a = await start('a', { networkKey })
     const old = { networkKey, bootstrap: [await addressOf(a)] }
@@ -147,7 +147,7 @@ describe('a cluster with a signed member list', () => {
     assert.equal(await holder(), undefined)
   })
 
-  it('is named as the step that a connected member lacks for a named map', async () => {
+  it('makes commands on a named map say which connected member has not joined the list', async () => {
     const networkKey = keyFile()
     const a = await start('a', { networkKey })
     const b = await start('b', { networkKey, bootstrap: [await addressOf(a)] })
@@ -164,7 +164,7 @@ describe('a cluster with a signed member list', () => {
     assert.doesNotMatch((await type('converged')).out, /roster/)
   })
 
-  it('is not created a second time by mistake, and fails both doctors while there are two', async () => {
+  it('is not created a second time by mistake, and doctor fails on both members while two lists exist', async () => {
     const networkKey = keyFile()
     const a = await start('a', { networkKey })
     const old = { networkKey, bootstrap: [await addressOf(a)] }

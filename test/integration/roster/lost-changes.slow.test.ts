@@ -22,7 +22,7 @@ const keyOf = (daemon: Daemon): string => rosterOf(daemon).view()!.admin
 const onlyTheKey = (text: string): string =>
   `  ${/^[0-9a-f]{128}$/m.exec(text)![0].toUpperCase()}\r\n`
 
-describe('what was revoked stays revoked, and no device is stranded:', () => {
+describe('what was revoked stays revoked, and no device is locked out unreported:', () => {
   const fleet = new MapFleet()
   let hub: Daemon
   let pump: Daemon
@@ -92,7 +92,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
   })
 
   for (const isLeafFirst of [true, false]) {
-    it(`a ticket that was revoked after the backup ${isLeafFirst ? 'is refused once a leaf is back' : 'raises an alarm if it admits before'}`, async () => {
+    it(`a ticket that was revoked after the backup ${isLeafFirst ? 'is refused once a leaf is back' : 'is reported by doctor if a machine joins before a leaf is back'}`, async () => {
       const { ticket } = await fleet.admin.invite({ name: 'spare' })
       await backUp()
       await fleet.admin.remove({ member: 'spare', ticketsOnly: true })
@@ -114,7 +114,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     })
   }
 
-  it('a change on a second admin machine restores no grant and no ticket in silence', async () => {
+  it('doctor reports an undone grant and a revoked ticket that a key change on a second admin machine brings back', async () => {
     const atSecond = await anyPort()
     let second = await fleet.join({ name: 'second' }, atSecond)
     copyFileSync(fleet.path('hub', 'admin.key'), fleet.path('second', 'admin.key'))
@@ -203,7 +203,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     await hasObeyed(1)
   })
 
-  it('a take-over names a wrong key file or machine, and tells the old hub from the new one', async () => {
+  it('a take-over explains a wrong key file or an unknown machine, and marks the old hub in its output', async () => {
     await ok('hub', `fleet recovery-key ${recoveryKey()}`)
     await backUp()
     assert.match((await takeOver('--admin-key', recoveryKey())).err, /give it as --recovery-key/)
@@ -212,7 +212,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     assert.match((await recover()).err, /It leaves out\s+1 member: hub \(the old machine\)/)
   })
 
-  it('a lost successor of the hub is not reported as if it were the present hub', async () => {
+  it('a lost replacement of the hub is reported as another member of that name, not as the present hub', async () => {
     await ok('hub', `fleet recovery-key ${recoveryKey()}`)
     await backUp()
     hub = await replaceHub()
@@ -308,7 +308,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     assert.doesNotMatch((await type('new', 'doctor')).out, /was refused/)
   })
 
-  it('the successor of a member starts with the used ticket in its settings, and so does the next one', async () => {
+  it('the replacement of a member starts although its settings name the used ticket, also after a second take-over', async () => {
     await ok('hub', `fleet recovery-key ${recoveryKey()}`)
     const settings = {
       ...(await anyPort()),
@@ -328,7 +328,7 @@ describe('what was revoked stays revoked, and no device is stranded:', () => {
     }
   })
 
-  it('a removed hub changes nothing', async () => {
+  it('a removed hub refuses every command that would change the roster', async () => {
     const site = await fleet.join({ name: 'site' }, await anyPort())
     // Nobody dials a removed hub, so it hears of its removal only where it can dial.
     await until('the address of the site', () =>

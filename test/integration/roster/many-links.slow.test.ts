@@ -15,7 +15,7 @@ describe('the roster among members with many links', () => {
   const daemons = new EmbeddedCluster()
   afterEach(() => daemons.end())
 
-  it('is confirmed by all after each removal, although the removed members were on its paths', async () => {
+  it('is confirmed by all after each removal, although the removed members had relayed updates', async () => {
     const settings = { listen: ['/ip4/127.0.0.1/tcp/0'], drainTimeout: 0 }
     const keyless = await daemons.start('admin', settings)
     await rosterOf(keyless).init()
@@ -44,7 +44,7 @@ describe('the roster among members with many links', () => {
     )
   })
 
-  it('reaches each member that has joined, while the members between them have not', async () => {
+  it('reaches each member that has joined, even if the other members have not joined', async () => {
     const networkKey = daemons.path('fleet.key')
     writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     const keyed = { listen: ['/ip4/127.0.0.1/tcp/0'], drainTimeout: 0, networkKey }

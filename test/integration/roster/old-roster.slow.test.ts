@@ -9,10 +9,10 @@ import { replaceDevices } from '../../tools/campaigns/age/histories.ts'
 
 const BREAKS_AFTER_BYTES = 60_000
 
-describe('a join of an old fleet', () => {
+describe('a join of a fleet whose roster has a long history', () => {
   const fleet = useFleet()
 
-  it('is compressed, and goes on at the next start where it broke off', async () => {
+  it('is compressed, and resumes at the next start after an interruption', async () => {
     const hub = await fleet().embed({ settings: { init: true } })
     await hub.stop()
     await replaceDevices(hub.data, 200, new Seeded(1))

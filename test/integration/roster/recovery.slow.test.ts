@@ -52,7 +52,7 @@ describe('recovery:', () => {
     }
 
     for (const keys of [1, 0]) {
-      it(`is cut off, also after a restart, until it is told that it is the only one; with ${keys} keys`, async () => {
+      it(`reports an unconfirmed copy, also after a restart, until the operator removes the absent members; with ${keys} keys`, async () => {
         await restore({ keys })
         await (await start()).stop()
         const a = await start()
@@ -67,7 +67,7 @@ describe('recovery:', () => {
       })
     }
 
-    it('is fresh once it has met a member', async () => {
+    it('counts as converged once it has met another member', async () => {
       await restore()
       const a = await start()
       await fleet.restart('b', { ...keyed(), bootstrap: (await a.status()).addresses })
@@ -181,7 +181,7 @@ describe('recovery:', () => {
       await sees(fleet.hub, 'pump', 'unsent', '1')
     })
 
-    it('joins under another name, names its former map, and delivers it with a grant', async () => {
+    it('joins under another name, reports its former map in doctor, and delivers the unsent writes once granted that map', async () => {
       const pump = await clone()
       const twin = await fleet.restart('clone', {
         join: await ticketFor({ ...PUMP, name: 'twin' }),
@@ -193,7 +193,7 @@ describe('recovery:', () => {
     })
   })
 
-  it('a member that joins another roster keeps its named maps, and names them', async () => {
+  it('a member that joins another roster keeps its named maps on disk, and doctor lists them', async () => {
     const hub = await fleet.found(LOOPBACK)
     const keyed = { ...LOOPBACK, networkKey: fleet.path('fleet.key') }
     const second = await fleet.restart('second', keyed)

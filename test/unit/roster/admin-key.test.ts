@@ -121,7 +121,7 @@ describe('a change of the admin key', () => {
     await connect(hub, second)
   })
 
-  it('raises no alarm at a spare for a device and a grant that were withdrawn over 1,000 withdrawals ago (A9)', async () => {
+  it('makes a long-offline leaf report no loss for a device and a grant that were withdrawn over 1,000 withdrawals ago (A9)', async () => {
     const { roster, admin } = hub
     const grant = { pattern: 'pump', map: 'default', access: 'read' } as const
     await roster.append(admin, ...(statementsToGrantAccess(roster, grant) as [Statement]))
@@ -153,7 +153,7 @@ describe('a change of the admin key', () => {
     assert.equal(pump.state.losses, undefined)
   })
 
-  it('is brought to a member by a leaf', async () => {
+  it('reaches a member through a leaf that has adopted the new key', async () => {
     const label = await rotate(hub)
     await connect(hub, pump)
     await connect(pump, second)
@@ -173,7 +173,7 @@ describe('a change of the admin key', () => {
   })
 
   for (const isOlder of [false, true]) {
-    it(`is refused from a removed member${isOlder ? ' of 0.7.0' : ''}, unless it is a recovery (A16)`, async () => {
+    it(`is refused if a removed member${isOlder ? ' of 0.7.0' : ''} has signed it, unless it is a recovery (A16)`, async () => {
       const by = await makeRecoveryKey(hub)
       for (const one of [second, pump]) await connect(hub, one)
       const { label } = hub.roster
@@ -195,7 +195,7 @@ describe('a change of the admin key', () => {
     })
   }
 
-  it('lets no member dismiss its own removal, unless it is the only one or has a recovery (A16)', async () => {
+  it('lets no member dismiss its own removal, unless it is the only member or the change was a recovery (A16)', async () => {
     const by = await makeRecoveryKey(hub)
     for (const one of [second, pump]) await connect(hub, one)
     await second.remove(hub)
@@ -219,7 +219,7 @@ describe('a change of the admin key', () => {
     assert.deepEqual(textsOf(sole), [])
   })
 
-  it('does not tell a member that it was removed, if its signer has never heard of it (A13)', async () => {
+  it('does not count as the removal of a member that the signer has never heard of (A13)', async () => {
     const late = await hub.add('late')
     await rotate(second)
     const [ofLate] = await connect(late, second)
@@ -227,7 +227,7 @@ describe('a change of the admin key', () => {
     assert.deepEqual(textsOf(second), ['the member late'])
   })
 
-  it('keeps a revocation across a roster that has only a user of the ticket (A12)', async () => {
+  it('does not erase a revocation that a leaf knows, even if the successor lists only a user of the ticket (A12)', async () => {
     const by = await makeRecoveryKey(hub)
     const ticket = await hub.ticket('batch', { uses: 3 })
     await hub.redeem(ticket, await hub.outsider())
@@ -248,7 +248,7 @@ describe('a change of the admin key', () => {
     )
   })
 
-  it('by 0.7.0 loses no undoing of a grant in silence, and no grant that it has undone looks lost (A12)', async () => {
+  it('signed by 0.7.0 causes a report for a lost undoing of a grant, but none for a grant that the signer has undone (A12)', async () => {
     const grant = (pattern: string) => ({ pattern, map: 'default', access: 'read' }) as const
     const undo = (on: Machine, pattern: string) =>
       on.roster.append(
@@ -265,7 +265,7 @@ describe('a change of the admin key', () => {
     assert.deepEqual(textsOf(hub), ['the undoing of the grant "a may read default"'])
   })
 
-  it('gets hundreds of lost removals from one leaf, a share at a time, and signs none by itself (A8)', async () => {
+  it('lets one leaf report hundreds of lost removals in batches, none of which is signed without a review (A8)', async () => {
     const peers = Array.from({ length: 300 }, (_, index) => ({
       peer: `p${index}`,
       name: `n${index}`,
@@ -289,7 +289,7 @@ describe('a change of the admin key', () => {
     assert.deepEqual([shares, hub.roster.maps.leafCount], [[64, 64, 64, 64, 44, 0], 1])
   })
 
-  it('raises no false alarm on a hub that takes over with it, and an older backup (A13)', async () => {
+  it('leaves no false lost change on a hub that takes over with the new key and an older backup (A13)', async () => {
     const ticket = await hub.ticket('batch', { ...LEAF, uses: 5 })
     await hub.redeem(ticket, await hub.outsider())
     await hub.roster.append(hub.admin, {
@@ -310,7 +310,7 @@ describe('a change of the admin key', () => {
     assert.deepEqual([textsOf(next), textsOf(pump), next.roster.maps.grants().length], [[], [], 1])
   })
 
-  it('lets in a refused peer that has shown no record, only by its id (A13)', async () => {
+  it('lets the operator admit a refused peer that has shown no record, by its id on the list of refusals (A13)', async () => {
     const late = await second.add('late', LEAF)
     await rotate(hub)
     const refusals = new Refusals(pino({ level: 'silent' }))
@@ -327,7 +327,7 @@ describe('a change of the admin key', () => {
     assert.deepEqual([late.roster.label, textsOf(hub)], [hub.roster.label, []])
   })
 
-  it('does not believe a member that keeps the old key, and says that this one is removed (A7)', async () => {
+  it('makes a daemon ignore a claim of its removal from a member that keeps the old key (A7)', async () => {
     await rotate(hub)
     await second.remove(hub)
     const [ofHub, ofSecond] = channels()
@@ -370,7 +370,7 @@ describe('a change of the admin key', () => {
     assert.deepEqual([ofThief.wasRemoved, thief.roster.label === label], [true, false])
   })
 
-  it('by the recovery key outranks an earlier one, also from an old roster or with a slow clock (A4)', async () => {
+  it('by the recovery key outranks an earlier recovery, also from an old roster or with a slow clock (A4)', async () => {
     const by = await makeRecoveryKey(hub)
     await connect(hub, second)
     await rotate(hub, { by }, 100)
@@ -442,7 +442,7 @@ describe('a change of the admin key', () => {
     assert.notEqual(second.roster.label, label)
   })
 
-  it('takes several connections on a link that breaks, and changes nothing until the last (A6)', async () => {
+  it('is fetched over several connections if the link breaks, and is adopted only when complete (A6)', async () => {
     for (let index = 0; index < 400; index++)
       await hub.roster.append(hub.admin, { type: 'map', map: `m${index}`, bytesMax: 1 })
     const before = pump.roster
@@ -470,7 +470,7 @@ describe('a change of the admin key', () => {
     await assert.rejects(rotate(hub, { without: ['first'] }), { code: 'UNKNOWN_PEER' })
   })
 
-  it('ends the same everywhere after rival changes, in any order of meetings (A4, A8)', async () => {
+  it('converges on one key after rival changes, in a random order of connections (A4, A8)', async () => {
     const third = await hub.add('third')
     const all = [hub, second, third, pump]
     for (const one of all.slice(1)) await connect(hub, one)
@@ -490,7 +490,7 @@ describe('a change of the admin key', () => {
     )
   })
 
-  it('notes a removal and a drop that its signer had not heard of, also across a rival (A8)', async () => {
+  it('makes a member note a removal and a drop that the signer had not heard of, and keep both after a rival change (A8)', async () => {
     const third = await hub.add('third')
     await connect(hub, second)
     await second.remove(pump)
@@ -511,7 +511,7 @@ describe('a change of the admin key', () => {
     )
   })
 
-  it('keeps the secret and the uses of an open ticket, but only if it is planned (A11)', async () => {
+  it('keeps the secret and the uses of an open ticket, but only if the change is planned (A11)', async () => {
     const ticket = await hub.ticket('batch', { ...LEAF, uses: 5 })
     const secret = hub.state.secrets.get(ticket)
     const [used, gone] = [
@@ -543,7 +543,7 @@ describe('a change of the admin key', () => {
     assert.deepEqual(redeemableTickets(hub.roster, 0), [])
   })
 
-  it('has room for invitations again, and is advised before they end', async () => {
+  it('frees room for invitations in a full roster, which is flagged as nearly full beforehand', async () => {
     const padding = { type: 'revoke', ticket: '0'.repeat(16), padding: 'x'.repeat(15_000) } as const
     while (keysViewOf(hub.roster).nearlyFull !== true) await hub.roster.append(hub.admin, padding)
     await hub.ticket('still')

@@ -189,7 +189,7 @@ describe('the comparison of a roster with its successor', () => {
 })
 
 describe('a review that stops halfway', () => {
-  it('says what it has signed', async () => {
+  it('names in its error the changes that were already signed', async () => {
     const valve = { ...pump, peer: 'valve', name: 'valve' }
     const before = await rosterOf([pump, valve])
     const { roster, key } = await rosterOf([{ ...valve, peer: 'namesake' }])
@@ -204,7 +204,7 @@ describe('a review that stops halfway', () => {
   })
 })
 
-describe('the machines that cannot compare', () => {
+describe('the machines that are too old to report lost changes', () => {
   it('are named after a recovery, and not before', async () => {
     const { roster, key } = await rosterOf([site, pump])
     const fleet = {

@@ -56,7 +56,7 @@ describe('a key file', () => {
     })
   }
 
-  it('of 0.7.0 works while it has its comments, and otherwise says what it lacks', async () => {
+  it('of 0.7.0 yields its lineage only while its comments are intact, and is otherwise reported as lacking or damaged', async () => {
     const { first, origin, key, lineage, file } = await secondKey()
     const old = withoutLineage(file)
     assert.deepEqual(await parseAdminLineage(WAYS['indented']!(old), key), lineage)
@@ -81,14 +81,14 @@ describe('a key file', () => {
     await assert.rejects(prepareRecovery(roster, 'password'), /damaged/)
   })
 
-  it('of the recovery key says whether its lineage is missing or damaged', async () => {
+  it('of the recovery key is refused with an error that tells a missing lineage from a damaged one', async () => {
     const hub = await Machine.found()
     const file = await recoveryFileOf(hub)
     await assert.rejects(prepareRecovery(hub.roster, withoutLineage(file)), /lacks its line/)
     await assert.rejects(prepareRecovery(hub.roster, file.slice(0, -20)), /"lineage:" is damaged/)
   })
 
-  it('of one key is not taken for that of the other', async () => {
+  it('of an admin key is not accepted as that of a recovery key, nor the reverse', async () => {
     const hub = await Machine.found()
     await assert.rejects(prepareRecovery(hub.roster, (await secondKey()).file), /is an admin key/)
     const file = await recoveryFileOf(hub)

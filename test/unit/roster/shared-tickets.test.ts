@@ -41,7 +41,7 @@ describe('a ticket of several uses', () => {
     assert.ok(second.roster.isOrWasRedeemer(first.peer, ticket))
   })
 
-  it('is the only kind that moves by itself', async () => {
+  it('is the only kind of ticket that another admin machine takes over without a command', async () => {
     const single = await first.ticket('valve', { leaf: true })
     await meet(first, second)
     await assert.rejects(secretAt(second, single), /only first redeems it.*--refused/)
@@ -49,7 +49,7 @@ describe('a ticket of several uses', () => {
     assert.equal(second.roster.membershipOf('device1'), 'unlisted')
   })
 
-  it('outlasts a redeemer that was replaced before the ticket was known', async () => {
+  it('stays redeemable if its redeemer is removed with --keep-tickets and no handover', async () => {
     const { peer } = first
     const removal = { type: 'remove', peer, name: 'first', at: 0, keepsTicket: true } as const
     await second.roster.append(second.admin, removal)
@@ -70,7 +70,7 @@ describe('a ticket of several uses', () => {
     })
   }
 
-  it('cannot be moved for ever by a device that is listed', async () => {
+  it('is handed over only a bounded number of times for a device that has joined already', async () => {
     const bounce = async (): Promise<void> => {
       for (let turn = 0; turn < 2 * HANDOVERS_MAX.atFirst; turn++) {
         await joinAt(turn % 2 === 0 ? second : first, ticket, 'device1')
@@ -82,7 +82,7 @@ describe('a ticket of several uses', () => {
     assert.ok(second.roster.mayRedeem(second.peer, ticket))
   })
 
-  it('lists the same surplus for removal on both sides of a partition', async () => {
+  it('that was overused during a partition makes both sides list the same surplus devices for removal', async () => {
     await joinAt(first, ticket, 'device9')
     await meet(first, second)
     for (const peer of ['device1', 'device2']) await joinAt(first, ticket, peer)
@@ -98,7 +98,7 @@ describe('a ticket of several uses', () => {
     assert.deepEqual(lostChangeViews(second.state), listed)
   })
 
-  it('is named with the reason of a refusal, until a device has joined', async () => {
+  it('appears in the list of refusals with the reason, until a device joins with the ticket', async () => {
     const request = { name: 'valve', leaf: true, uses: 3 }
     const { state, peer, admin: key, roster } = first
     const { ticket: id } = await issueTicket(state, { peer, key }, request, Date.now())

@@ -6,7 +6,7 @@ import { checkSeed } from './check.ts'
 const SEEDS_PER_TEST = 100
 const TESTS = 3 * SCALE
 
-describe('withdrawals survive, and no device is stranded', () => {
+describe('withdrawals survive, and no device is locked out unreported', () => {
   it('in histories that have once failed', async () => {
     for (const seed of [100_550, 109_729, 116_698, 310_555, 311_162, 314_094, 607_828])
       await checkSeed(seed, true)
