@@ -1,3 +1,5 @@
+import { LazyDeleteMap } from '../../base/lazy-delete-map.ts'
+
 /**
  * What `KeyIncarnationTable` needs to know of a key incarnation (one lifetime of a key).
  *
@@ -19,7 +21,7 @@ class KeyIncarnationsById<T> extends Map<string, T> {
 }
 
 export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
-  #byKey = new Map<string, T | KeyIncarnationsById<T>>()
+  #byKey = new LazyDeleteMap<T | KeyIncarnationsById<T>>()
   #size = 0
   #keyBytes = 0
 
@@ -41,7 +43,7 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
   }
 
   hasKey(key: string): boolean {
-    return this.#byKey.has(key)
+    return this.#byKey.get(key) !== undefined
   }
 
   get(key: string, id: string): T | undefined {
@@ -61,7 +63,7 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
     this.#size++
     this.#keyBytes += entry.key.length
     const found = this.#byKey.get(entry.key)
-    if (found === undefined) return void this.#byKey.set(entry.key, entry)
+    if (found === undefined) return this.#byKey.set(entry.key, entry)
     if (found instanceof KeyIncarnationsById) found.set(entry.id, entry)
     else {
       const several = new KeyIncarnationsById<T>().set(found.id, found).set(entry.id, entry)
@@ -86,9 +88,9 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
     this.#size--
     this.#keyBytes -= key.length
     // Each lone collection passes through here, and V8 would promote what an old Map once held.
-    if (this.#size === 0) return void (this.#byKey = new Map())
+    if (this.#size === 0) return void (this.#byKey = new LazyDeleteMap())
     const found = this.#byKey.get(key)
-    if (!(found instanceof KeyIncarnationsById)) return void this.#byKey.delete(key)
+    if (!(found instanceof KeyIncarnationsById)) return this.#byKey.delete(key)
     found.delete(id)
     if (subkeys !== undefined)
       found.withElements = found.withElements.filter((one) => one.id !== id)

@@ -2,6 +2,7 @@
  * In-memory rank indexes of sorted sets and lists. They are never stored, and
  * `read/rank-access.ts` keeps them up to date.
  */
+import { LazyDeleteMap } from '../../base/lazy-delete-map.ts'
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
 import { isOrderedPartTag } from '../../../api/data-types.ts'
@@ -58,7 +59,7 @@ export class RankIndex implements ReadonlyRankIndex {
   /** @internal The items for which `RankIndexes.memoryBytes` counts this index. */
   countedItems = 0
   readonly #tree = new RangeIndex<RankedElement>({ compare: compareByScoreThenField })
-  readonly #byField = new Map<string, RankedElement>()
+  readonly #byField = new LazyDeleteMap<RankedElement>()
   /**
    * The wall-clock interval in which the indexed scores are valid. A score can be a counter, and
    * changes without a write if a tombstone expires and the increments that it reset count again.
@@ -116,8 +117,7 @@ export class RankIndex implements ReadonlyRankIndex {
     const old = this.#byField.get(field)
     if (old?.score === score) return
     if (old !== undefined) this.#tree.delete(old)
-    this.#byField.delete(field)
-    if (score === undefined) return
+    if (score === undefined) return this.#byField.delete(field)
     const element = { field, score }
     this.#byField.set(field, element)
     this.#tree.insert(element)

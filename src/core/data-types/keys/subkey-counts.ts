@@ -6,6 +6,7 @@
  * Invariant: a key has an entry exactly if an element or a data format 1 TTL is stored for it.
  * Strings, counters, tombstones and expiry records (the TTL items of data format 2) do not count.
  */
+import { LazyDeleteMap } from '../../base/lazy-delete-map.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { isSubkey, userKeyOf, parseSubkey, sumOverTypes, zeroCountsByType } from './subkeys.ts'
 import type { CountsByType } from './subkeys.ts'
@@ -73,7 +74,7 @@ class CollectionMetadata implements ActorWrite {
 export type SubkeyCounts = CollectionMetadata & CountsByType
 
 export class SubkeyCountIndex {
-  readonly #countsByKey = new Map<string, SubkeyCounts>()
+  readonly #countsByKey = new LazyDeleteMap<SubkeyCounts>()
   /** The total over all keys: one subkey per stored element, and one per data format 1 TTL. */
   #subkeyCount = 0
   /**
