@@ -99,6 +99,8 @@ export class Arguments {
   }
 
   #mapArgumentsFrom<T>(from: number, one: (at: number) => T): T[] {
-    return Array.from({ length: this.length - from }, (_, index) => one(from + index))
+    const all: T[] = []
+    for (let at = from; at < this.length; at++) all.push(one(at))
+    return all
   }
 }

@@ -91,37 +91,72 @@ const VIEWS = new WeakMap<WriteTransaction, IndexedView>()
 /** The view of a write. There is one for each transaction, because it remembers what it has counted. */
 export function transactionView(txn: WriteTransaction): IndexedView {
   let view = VIEWS.get(txn)
-  if (view === undefined) VIEWS.set(txn, (view = createTransactionView(txn)))
+  if (view === undefined) VIEWS.set(txn, (view = new TransactionReadView(txn)))
   return view
 }
 
-function createTransactionView(txn: WriteTransaction): IndexedView {
-  const { committed, wall } = txn
-  const databases: UncommittedKeys[] = []
-  const uncommitted = (database: number): UncommittedKeys =>
-    (databases[database] ??= new UncommittedKeys(txn, database))
-  return {
-    wall,
-    format: txn.format,
-    get hasKinds() {
-      return txn.hasKinds
-    },
-    siblings: (name) => txn.siblings(name),
-    condensedSiblings: (name) => txn.condensedSiblings(name),
-    subkeys: (key, tag, after) => txn.subkeys(key, tag, after),
-    committed,
-    budget: txn.budget,
-    changed: (key, tag) => txn.changed(key, tag),
-    logs: (key, tag) => txn.logs(key, tag),
-    countChanges: (key) => txn.countChanges(key),
-    keysFrom: (database, from = '') =>
-      mergeSortedKeys(
-        keysInDatabase(committed, database, from),
-        uncommitted(database).addedKeysFrom(from),
-      ),
-    uncommittedNewKeys: (database) => uncommitted(database).addedKeysFrom(''),
-    keyCount: (database) =>
-      committed.keyCounts.visible(database, wall) + uncommitted(database).keyCountDelta,
+class TransactionReadView implements IndexedView {
+  readonly wall: number
+  readonly format: MapView['format']
+  readonly committed: Replica
+  readonly budget: ReadView['budget']
+  readonly #txn: WriteTransaction
+  readonly #databases: UncommittedKeys[] = []
+
+  constructor(txn: WriteTransaction) {
+    this.wall = txn.wall
+    this.format = txn.format
+    this.committed = txn.committed
+    this.budget = txn.budget
+    this.#txn = txn
+  }
+
+  get hasKinds(): boolean {
+    return this.#txn.hasKinds
+  }
+
+  siblings(name: string): ReturnType<MapView['siblings']> {
+    return this.#txn.siblings(name)
+  }
+
+  condensedSiblings(name: string): ReturnType<MapView['siblings']> {
+    return this.#txn.condensedSiblings(name)
+  }
+
+  subkeys(...range: Parameters<MapView['subkeys']>): Iterable<string> {
+    return this.#txn.subkeys(...range)
+  }
+
+  changed(...collection: Parameters<MapView['changed']>): ReturnType<MapView['changed']> {
+    return this.#txn.changed(...collection)
+  }
+
+  logs(...collection: Parameters<MapView['logs']>): ReturnType<MapView['logs']> {
+    return this.#txn.logs(...collection)
+  }
+
+  countChanges(key: string): ReturnType<MapView['countChanges']> {
+    return this.#txn.countChanges(key)
+  }
+
+  keysFrom(database: number, from = ''): Iterable<string> {
+    return mergeSortedKeys(
+      keysInDatabase(this.committed, database, from),
+      this.#uncommitted(database).addedKeysFrom(from),
+    )
+  }
+
+  uncommittedNewKeys(database: number): Iterable<string> {
+    return this.#uncommitted(database).addedKeysFrom('')
+  }
+
+  keyCount(database: number): number {
+    const committedCount = this.committed.keyCounts.visible(database, this.wall)
+    return committedCount + this.#uncommitted(database).keyCountDelta
+  }
+
+  #uncommitted(database: number): UncommittedKeys {
+    return (this.#databases[database] ??= new UncommittedKeys(this.#txn, database))
   }
 }
 

@@ -1,5 +1,5 @@
 /** The scripts that a daemon knows, and their engine. As in Redis, they are neither stored nor replicated. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { latin1Of } from '../../util/latin1.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
@@ -82,7 +82,7 @@ export class Scripts {
 
   /** Throws a `Failure` if it does not compile. */
   add(bytes: Uint8Array, by: 'load' | 'eval'): Script {
-    const sha = createHash('sha1').update(bytes).digest('hex')
+    const sha = hash('sha1', bytes)
     const known = this.find(sha)
     if (known !== undefined && by === 'eval') return known
     const script = known ?? this.#compile(sha, bytes)
