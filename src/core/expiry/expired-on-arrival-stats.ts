@@ -6,7 +6,6 @@ import type { EngineContext } from '../context/engine-context.ts'
 import { isTombstone } from '../data-types/counter/item-state.ts'
 import { isExpiryRecord } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
-import { NEVER } from '../map/item.ts'
 
 /**
  * Values that arrive already expired are counted separately for at most this many writers. Beyond
@@ -41,7 +40,7 @@ export class ExpiredOnArrivalStats {
     // expired normally, and they do not indicate a problem with their writer.
     if (!this.#engine.completeness.hasFinishedInitialSync) return
     for (const item of added) {
-      const deadline = item.expiry || (replica.incarnations.of(item)?.deadline ?? NEVER)
+      const deadline = item.expiry || replica.incarnations.deadlineOf(item)
       if (deadline > wall || item.actor.endsWith(this.#engine.peerHash)) continue
       if (!isExpiryRecord(item) && !isTombstone(item)) this.#countExpiredItem(item.actor, wall)
     }

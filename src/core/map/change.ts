@@ -18,7 +18,7 @@ import {
   SubkeyChanges,
   findKeysRewrittenWithSameValue,
 } from '../data-types/hooks/subkey-changes.ts'
-import { isDeleteOfCounter, isStringValue } from '../data-types/hooks/item-rules.ts'
+import { isDeleteOfCounter } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { KIND_COUNTER, requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
@@ -554,7 +554,7 @@ export class Change {
     this.replica.unfinishedPulls.onCommitted()
     const placed = new ItemSet()
     for (const item of this.removed) {
-      const successor = this.#findOverwritingItem(item)
+      const successor = this.findOverwritingItem(item)
       if (successor === undefined) this.replica.remove(item)
       else {
         this.replica.replace(item, successor)
@@ -576,18 +576,17 @@ export class Change {
   }
 
   /**
-   * Returns the added item that overwrites `removed`, if both are string values and each is the
-   * only item of the key. Such an overwrite can reuse the old item's slot in the key index.
+   * Returns the added item that overwrites `removed`, if each is the only item of the key.
+   * Such an overwrite can reuse the old item's slot in the key index.
+   * @internal
    */
-  #findOverwritingItem(removed: Item): Item | undefined {
+  findOverwritingItem(removed: Item): Item | undefined {
     // An overwrite inserts its new item early, before the change's other removals are applied.
     // After a dot conflict, one of those pending removals may have the new item's dot, and the dot
     // index cannot hold a dot twice. So take the slow path: remove everything first, then insert.
     if (this.#hasDotConflict) return undefined
     const added = this.#addedByKey.get(removed.key)
-    if (added?.length !== 1 || !isStringValue(removed) || !this.replica.isAlone(removed))
-      return undefined
-    return isStringValue(added[0]!) ? added[0] : undefined
+    return added?.length === 1 && this.replica.isAlone(removed) ? added[0] : undefined
   }
 
   /**

@@ -140,7 +140,7 @@ function isKeyTooLongToDowngrade(replica: Replica, item: Item): boolean {
   if (isKeyTooLongForDataFormat1(item.key)) return true
   if (!item.hasCounts || !isKeyTooLongForDataFormat1(encodeSubkey(userKeyOf(item.key), 't')))
     return false
-  return (replica.incarnations.of(item)?.deadline ?? NEVER) !== NEVER
+  return replica.incarnations.deadlineOf(item) !== NEVER
 }
 
 /** Finds an unexpired key that data format 1 cannot represent. */
@@ -148,7 +148,7 @@ function findKeyBlockingDowngrade(replica: Replica, wall: number): string | unde
   for (const item of replica.fromKey('')) {
     const isNewType = item.incarnation !== undefined && isTypeUnsupportedInFormat1(item)
     if (!isNewType && !isKeyTooLongToDowngrade(replica, item)) continue
-    if ((replica.incarnations.of(item)?.deadline ?? NEVER) > wall) return userKeyOf(item.key)
+    if (replica.incarnations.deadlineOf(item) > wall) return userKeyOf(item.key)
   }
   return undefined
 }

@@ -8,12 +8,19 @@ import { KeyIncarnationIndex } from '../incarnations/key-incarnation-index.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { SubkeyCountIndex } from '../keys/subkey-counts.ts'
-import { isSubkey, isNonStringItem, isExpiryRecordSubkey, userKeyOf } from '../keys/subkeys.ts'
+import {
+  isSubkey,
+  isNonStringItem,
+  isExpiryRecordSubkey,
+  isFormat1TtlSubkey,
+  userKeyOf,
+} from '../keys/subkeys.ts'
 import { KeyCounts } from '../keys/key-counts.ts'
 import { RankIndexes } from '../keys/rank-indexes.ts'
 import { CounterSummaryIndex } from '../counter/summary-index.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { isTombstone } from '../counter/item-state.ts'
+import { isStringValue } from './item-rules.ts'
 
 /** The replica's items by internal key. It is updated before the secondary indexes. */
 interface PrimaryIndex {
@@ -35,6 +42,8 @@ export class ReplicaIndexes {
   readonly counters: CounterSummaryIndex
   /** The number and the total size of counter tombstones. */
   readonly tombstones = { items: 0, bytes: 0 }
+  /** The number of items that store a TTL of data format 1, including their tombstones. */
+  format1TtlItemCount = 0
   readonly #primaryIndex: PrimaryIndex
   readonly #tombstoneCounts = new Map<string, number>()
   /** Number of internal keys with at least one stored item that is not a tombstone. */
@@ -102,8 +111,12 @@ export class ReplicaIndexes {
     this.#updateKeyCounts(item, storedKeyCount)
   }
 
-  /** Updates the indexes when a string without siblings is overwritten by another string. */
-  recordStringOverwrite(oldItem: Item, newItem: Item): void {
+  /** Updates the indexes when the only item of an internal key is overwritten. */
+  replace(oldItem: Item, newItem: Item): void {
+    if (!isStringValue(oldItem) || !isStringValue(newItem)) {
+      this.remove(oldItem, 0)
+      return this.insert(newItem, 0)
+    }
     this.#updateItemTotals(oldItem, -1)
     this.#updateItemTotals(newItem, 1)
     if (oldItem.isFixed) this.keyCounts.recordItemChange(oldItem, 0)
@@ -125,7 +138,10 @@ export class ReplicaIndexes {
   }
 
   #updateItemTotals(item: Item, delta: 1 | -1): void {
-    if (isNonStringItem(item)) this.#nonStringItemCount += delta
+    if (isNonStringItem(item)) {
+      this.#nonStringItemCount += delta
+      if (isFormat1TtlSubkey(item.key)) this.format1TtlItemCount += delta
+    }
     if (isTombstone(item)) {
       this.tombstones.items += delta
       this.tombstones.bytes += delta * estimateItemBytes(item)

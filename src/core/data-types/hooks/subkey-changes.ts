@@ -77,14 +77,11 @@ export class SubkeyChanges {
     if (item.isFixed) return item.expiry > expiriesNotifiedUntil
     const { incarnations } = this.#replica
     const subkey = parseSubkey(item.key)
-    const isRecord = subkey?.tag === 'e'
-    const incarnation = isRecord
-      ? incarnations.get(subkey.key, subkey.field)
-      : incarnations.of(item)
+    if (subkey?.tag !== 'e') return incarnations.deadlineOf(item) > expiriesNotifiedUntil
     // An expiry record only sets the deadline of the values of one key incarnation. If none of
     // those values is stored, watchers cannot notice the record's removal.
-    if (isRecord && !incarnation?.valueCount) return false
-    return (incarnation?.deadline ?? Infinity) > expiriesNotifiedUntil
+    const { valueCount = 0, deadline = 0 } = incarnations.get(subkey.key, subkey.field) ?? {}
+    return valueCount > 0 && deadline > expiriesNotifiedUntil
   }
 
   /** Updates the per-key indexes after the change was applied to the replica. */

@@ -14,6 +14,7 @@ import {
   latestDeadline,
   expiryRecordSubkey,
 } from './key-incarnation.ts'
+import type { ElementCountChange } from './key-incarnation.ts'
 import type { MapView } from '../keys/map-view.ts'
 
 /**
@@ -107,7 +108,8 @@ function hasNoKeyIncarnation({ incarnation }: Item): boolean {
 export interface KeyIncarnationSummary {
   id: string
   deadline: number
-  counts: ElementItemCounts
+  /** These may be the counts of the index itself, which the next commit changes. */
+  counts: Readonly<ElementItemCounts>
 }
 
 /**
@@ -115,20 +117,29 @@ export interface KeyIncarnationSummary {
  * with its deadline and item counts. Includes the view's uncommitted changes.
  */
 export function keyIncarnationsWithElements(view: MapView, key: string): KeyIncarnationSummary[] {
-  const all = new Map<string, KeyIncarnationSummary>()
-  const add = (id: string, counts: ElementItemCounts, deadline: number): void => {
-    let one = all.get(id)
-    if (one === undefined) all.set(id, (one = { id, deadline, counts: new ElementItemCounts() }))
-    one.counts.add(counts)
-    one.deadline = Math.max(one.deadline, deadline)
-  }
-  for (const { id, subkeys } of view.committed.incarnations.listWithElements(key))
-    add(id, subkeys!, 0)
-  for (const changes of view.countChanges(key)) {
-    for (const [id, change] of changes ?? []) add(id, change, change.deadline)
-  }
-  const found = [...all.values()].filter(({ counts }) => !counts.isEmpty)
+  let found = view.committed.incarnations
+    .listWithElements(key)
+    .map(({ id, subkeys }): KeyIncarnationSummary => ({ id, deadline: 0, counts: subkeys! }))
+  for (const changes of view.countChanges(key))
+    if (changes !== undefined && changes.size > 0) found = withCountChanges(found, changes)
+  found = found.filter(({ counts }) => !counts.isEmpty)
   for (const one of found)
     one.deadline = keyIncarnationDeadline(view, key, one.id, () => one.deadline || NEVER)
   return found
+}
+
+function withCountChanges(
+  summaries: readonly KeyIncarnationSummary[],
+  changes: ReadonlyMap<string, ElementCountChange>,
+): KeyIncarnationSummary[] {
+  const byId = new Map<string, KeyIncarnationSummary>()
+  for (const one of summaries) byId.set(one.id, one)
+  for (const [id, change] of changes) {
+    const before = byId.get(id)
+    const counts = new ElementItemCounts()
+    if (before !== undefined) counts.add(before.counts)
+    counts.add(change)
+    byId.set(id, { id, deadline: Math.max(before?.deadline ?? 0, change.deadline), counts })
+  }
+  return [...byId.values()]
 }

@@ -173,6 +173,19 @@ export class KeyIncarnationIndex {
     return this.get(key, keyIncarnationIdOf(item))
   }
 
+  /** The deadline of `of(item)`, or `NEVER`. It makes no entry for a lone collection. */
+  deadlineOf(item: Item): number {
+    if (this.#table.size === 0 || !expiresWithKeyIncarnation(item)) return NEVER
+    const key = userKeyOf(item.key)
+    if (!this.#table.hasKey(key)) return NEVER
+    return this.#table.get(key, keyIncarnationIdOf(item))?.deadline ?? NEVER
+  }
+
+  /** Whether a key has a lone collection, so that it never expires. */
+  hasLoneCollection(key: string): boolean {
+    return this.#loneCollections.has(key)
+  }
+
   /**
    * Lists the incarnations (lifetimes) of a key that have collection elements. There can be
    * several: for example, an expired hash stays stored until garbage collection, beside its
@@ -254,9 +267,9 @@ export class KeyIncarnationIndex {
     if (item.incarnation !== undefined) this.#loneCount += delta
     if (incarnation !== undefined) return void this.#getOrCreateForUpdate(item.key, incarnation.id)
     if (item.incarnation === undefined) return
-    // A new lone item needs no entry, not even until the commit ends.
-    if (delta > 0 && item.deadline() === NEVER && this.#primaryIndex.siblingCount(item.key) === 1)
-      return
+    // A removed item without an entry was lone. A lone item needs none, not even until the commit ends.
+    if (delta < 0) return
+    if (item.deadline() === NEVER && this.#primaryIndex.siblingCount(item.key) === 1) return
     this.#getOrCreateForUpdate(item.key, keyIncarnationIdOf(item))
   }
 

@@ -16,6 +16,8 @@ export class LoneCollections {
   /** The total length of their keys. */
   keyBytes = 0
   readonly #counts: SubkeyCountIndex
+  /** A one-entry cache, because a command asks for its key several times. */
+  #lastFound: KeyIncarnation | undefined
 
   constructor(counts: SubkeyCountIndex) {
     this.#counts = counts
@@ -25,8 +27,13 @@ export class LoneCollections {
     return this.size > 0 && this.#counts.of(key)?.loneIncarnationId !== undefined
   }
 
-  /** A new entry for the lone collection of a key, if it has one. */
+  /** A temporary entry for the lone collection of a key, if it has one. Do not change it. */
   find(key: string): KeyIncarnation | undefined {
+    if (this.#lastFound?.key !== key) this.#lastFound = this.#createEntry(key)
+    return this.#lastFound
+  }
+
+  #createEntry(key: string): KeyIncarnation | undefined {
     const counts = this.size === 0 ? undefined : this.#counts.of(key)
     if (counts?.loneIncarnationId === undefined) return undefined
     const subkeys = new ElementStats()
@@ -68,8 +75,9 @@ export class LoneCollections {
 
   /** Like `find`, and the collection is no longer lone. */
   take(key: string): KeyIncarnation | undefined {
-    const entry = this.find(key)
+    const entry = this.#createEntry(key)
     if (entry === undefined) return undefined
+    this.#lastFound = undefined
     this.#counts.setLoneIncarnation(key, undefined)
     this.size--
     this.keyBytes -= key.length

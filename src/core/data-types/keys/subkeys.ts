@@ -100,9 +100,10 @@ function parsePrefix(internalKey: string): typeof lastParsed {
   while (end !== -1 && internalKey[end + 1] === '\xff') end = internalKey.indexOf('\0', end + 2)
   const tag = end === -1 ? undefined : TAGS_BY_FIRST_CHARACTER.get(internalKey.charAt(end + 1))
   if (tag === undefined || !internalKey.startsWith(tag, end + 1)) return undefined
+  const escaped = internalKey.slice(SUBKEY_MARKER.length, end)
   // Indexes keep the key, and a mere slice would keep the whole subkey in memory.
   const key = copyBinaryString(
-    internalKey.slice(SUBKEY_MARKER.length, end).replaceAll(SUBKEY_MARKER, '\0'),
+    escaped.includes('\0') ? escaped.replaceAll(SUBKEY_MARKER, '\0') : escaped,
   )
   return { prefix: internalKey.slice(0, end + 1 + tag.length), key, tag }
 }
@@ -123,6 +124,11 @@ export function isExpiryRecordSubkey(internalKey: string): boolean {
     internalKey.at(-INCARNATION_BYTES - 1) === 'e' &&
     parseSubkey(internalKey)?.tag === 'e'
   )
+}
+
+/** Whether an internal key holds the TTL of a user key in data format 1. */
+export function isFormat1TtlSubkey(internalKey: string): boolean {
+  return isSubkey(internalKey) && internalKey.endsWith('t') && parseSubkey(internalKey)?.tag === 't'
 }
 
 /** The user key to which an internal key belongs. */

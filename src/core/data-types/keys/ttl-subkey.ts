@@ -25,7 +25,10 @@ const NO_ITEMS: readonly Item[] = []
 const WITHOUT_TTL: Format1TtlState = { isExpired: false, expiredIncarnationIds: new Set() }
 
 function ttlItemsOf(view: MapView, key: string): readonly Item[] {
-  return view.hasKinds ? view.siblings(encodeSubkey(key, 't')) : NO_ITEMS
+  if (!view.hasKinds) return NO_ITEMS
+  // Most maps have no such TTL, and a miss searches the whole key index.
+  if (!view.committed.hasFormat1Ttls && view.logs(key, 't').length === 0) return NO_ITEMS
+  return view.siblings(encodeSubkey(key, 't'))
 }
 
 export function hasFormat1Ttl(view: MapView, key: string): boolean {

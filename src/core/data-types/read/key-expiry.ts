@@ -85,6 +85,7 @@ function computeKeyExpiry(
   stringItems: readonly Item[],
   wallMs: number,
 ): number {
+  if (replica.incarnations.hasLoneCollection(key)) return NEVER
   if (replica.subkeyCounts.of(key) === undefined) {
     const [only, other] = stringItems
     if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
@@ -98,7 +99,7 @@ function computeKeyExpiry(
       replica.tombstones.items > 0 &&
       replica.hasOnlyTombstones(encodeSubkey(key, 't'))
     if (other === undefined && (isString || isCounter) && !mayBeHidden) {
-      return only.expiry || (replica.incarnations.of(only)?.deadline ?? NEVER)
+      return only.expiry || replica.incarnations.deadlineOf(only)
     }
   }
   const view = createCommittedView(replica)

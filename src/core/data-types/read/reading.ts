@@ -85,9 +85,9 @@ export function mergeSiblings(items: readonly Item[], wallMs: number): MergedVal
   }
   if (items.length === 1 && isTombstone(only)) return undefined
   const visible = items.filter((item) => isVisible(item, wallMs))
-  const [register] = visible.filter(({ kind }) => kind === KIND_REGISTER)
-  if (visible.every(({ kind }) => kind === KIND_REGISTER) && register === undefined)
-    return undefined
+  if (visible.length === 0) return undefined
+  const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
+  const [register] = registers
   const counts = mergeCounterStates(visible.map(counterStateOfItem))
   const isCounter = hasLiveIncrements(counts)
   if (register === undefined && !isCounter) return undefined
@@ -95,7 +95,6 @@ export function mergeSiblings(items: readonly Item[], wallMs: number): MergedVal
     ({ kind, incarnation }) => kind !== KIND_COUNTER || incarnation === undefined,
   )
   const number = isCounter ? applyIncrementsToBase(register?.value(), counts, isFormat1) : undefined
-  const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
   return { register, registers, counts, number }
 }
 

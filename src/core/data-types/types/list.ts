@@ -23,7 +23,9 @@ import { encodeSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'
 import type { RankedElement, ReadonlyRankIndex } from '../keys/rank-indexes.ts'
 import { normalizeRankRange, getRankIndex } from '../read/rank-access.ts'
-import { mergedValueBytes, readMergedValue } from '../read/reading.ts'
+import { mergedValueBytes, mergeSiblings } from '../read/reading.ts'
+import type { MergedValue } from '../read/reading.ts'
+import { createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import { checkKeyType, makeRemoveByRankCommand } from '../write/key-writes.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
@@ -81,14 +83,30 @@ function withRemovedCount(remove: Command<number>): Command<TypedWriteResult> {
   }
 }
 
+/**
+ * Returns a function that reads an element found in the rank index, until the key is written. It
+ * looks up the key's TTL only once.
+ */
+export function createListReader(
+  view: MapView,
+  key: string,
+  wallMs: number,
+): (element: RankedElement) => MergedValue | undefined {
+  const isUnexpired = createUnexpiredFilter(view, key, wallMs)
+  return ({ field }) => {
+    const items = view.condensedSiblings(encodeSubkey(key, 'list', field))
+    return mergeSiblings(items.filter(isUnexpired), wallMs)
+  }
+}
+
 /** The value of a list element found in the rank index. Undefined if it was removed since. */
 export function listElementValue(
   view: MapView,
   key: string,
-  { field }: RankedElement,
+  element: RankedElement,
   wallMs: number,
 ): Uint8Array | undefined {
-  const subkey = readMergedValue(view, key, encodeSubkey(key, 'list', field), wallMs)
+  const subkey = createListReader(view, key, wallMs)(element)
   return subkey && mergedValueBytes(subkey)
 }
 

@@ -19,17 +19,22 @@ interface ChangeView {
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
   condensedSiblings(key: string): readonly Item[]
+  findOverwritingItem(removed: Item): Item | undefined
 }
 
 export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<string> {
   const rewritten = new Set<string>()
   if (!change.subkeys.hasNonStringItems || change.removed.size === 0) return rewritten
-  const replaced = new Set<string>()
+  const replaced = new Map<string, Item>()
   for (const item of change.removed)
-    if (isNonStringItem(item) && !isExpiryRecordSubkey(item.key)) replaced.add(item.key)
+    if (isNonStringItem(item) && !isExpiryRecordSubkey(item.key)) replaced.set(item.key, item)
   for (const { key } of change.added) {
-    if (!replaced.delete(key)) continue
-    const [before, after] = [change.replica.condensedSiblings(key), change.condensedSiblings(key)]
+    const removed = replaced.get(key)
+    if (removed === undefined) continue
+    replaced.delete(key)
+    const successor = change.findOverwritingItem(removed)
+    const before = successor ? [removed] : change.replica.condensedSiblings(key)
+    const after = successor ? [successor] : change.condensedSiblings(key)
     if (hasVisibleValue(before, change.wall) !== hasVisibleValue(after, change.wall)) continue
     const isSameValue = areMergedValuesEqual(
       mergeSiblings(before, change.wall),

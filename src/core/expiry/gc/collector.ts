@@ -252,9 +252,7 @@ export class GarbageCollector {
     if (key === undefined) return false
     const { replica } = this.#engine
     const strings = replica.isAlone({ key }) ? [] : replica.condensedSiblings(key)
-    const expired = strings.filter(
-      (item) => (replica.incarnations.of(item)?.deadline ?? Infinity) <= wall,
-    )
+    const expired = strings.filter((item) => replica.incarnations.deadlineOf(item) <= wall)
     const collections = replica.incarnations
       .listWithElements(key)
       .filter(({ deadline }) => deadline <= wall)

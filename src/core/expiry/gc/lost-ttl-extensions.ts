@@ -103,5 +103,5 @@ export class LostTtlExtensionDetector {
 }
 
 function hasExpired({ replica, wall }: Change, item: Item): boolean {
-  return !isVisible(item, wall) || (replica.incarnations.of(item)?.deadline ?? Infinity) <= wall
+  return !isVisible(item, wall) || replica.incarnations.deadlineOf(item) <= wall
 }

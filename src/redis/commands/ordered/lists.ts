@@ -1,8 +1,7 @@
 /** Lists, for feeds and logs. */
 import {
-  encodeSubkey,
+  createListReader,
   listElementValue,
-  readMergedValue,
   pushElements,
   normalizeRankRange,
   makeRemoveEqualCommand,
@@ -30,10 +29,7 @@ import { readValueBytes } from '../../db/values.ts'
 import type { PopEnd } from './ranks.ts'
 
 const readListElement = (view: ReadView, key: string, part: RankedElement): Uint8Array =>
-  readValueBytes(
-    view,
-    readMergedValue(view, key, encodeSubkey(key, 'list', part.field), view.wall)!,
-  )
+  readValueBytes(view, createListReader(view, key, view.wall)(part)!)
 
 const HEAD: PopEnd<Uint8Array> = {
   kind: 'list',
@@ -124,8 +120,9 @@ export const LISTS: Commands = {
   lrange: defineReadCommand(4, (view, args) => {
     const [key, start, stop] = [args.key(1), args.integer(2), args.integer(3)]
     const ranks = rankIndexOfKey(view, key, 'list')
+    const read = createListReader(view, key, view.wall)
     return readRankRange(view, ranks, ...normalizeRankRange(ranks.size, start, stop)).map((part) =>
-      readListElement(view, key, part),
+      readValueBytes(view, read(part)!),
     )
   }),
   lindex: defineReadCommand(3, (view, args) => {
