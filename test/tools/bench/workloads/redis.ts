@@ -46,6 +46,17 @@ const LOADS_OF_MANY_KEYS: Record<string, Load> = {
   'SET, pipeline of 16': { requests: 48_000, pipeline: 16, words: SET, keys: MANY_KEYS },
   'GET, pipeline of 16': { requests: 160_000, pipeline: 16, words: GET, keys: MANY_KEYS },
 }
+/** `LPUSH` comes before `LRANGE`, and makes its list. */
+const COLLECTION_LOADS: Record<string, Load> = {
+  HSET: {
+    requests: 10_000,
+    pipeline: 1,
+    words: ['HSET', 'cart:__rand_int__', 'f', '__rand_int__'],
+  },
+  ZADD: { requests: 10_000, pipeline: 1, words: ['ZADD', 'top', '__rand_int__', '__rand_int__'] },
+  LPUSH: { requests: 10_000, pipeline: 1, words: ['LPUSH', 'feed', VALUE] },
+  'LRANGE of ten': { requests: 20_000, pipeline: 1, words: ['LRANGE', 'feed', '0', '9'] },
+}
 export const INCR: Load = { requests: 10_000, pipeline: 1, words: ['INCR', 'count:__rand_int__'] }
 const SCRIPT: Load = {
   requests: 3_000,
@@ -110,10 +121,13 @@ export const redisWorkload: Workload = {
       for (const system of [hearsay, ...rivals]) await fleets.open(system, 1)
       await alternate(setting, LOADS)
       await fleets.alternate(setting, measureScript)
+      await alternate(setting, COLLECTION_LOADS)
       if (!bench.quick) await alternate(`${CLIENTS} clients, ${MANY_KEYS} keys`, LOADS_OF_MANY_KEYS)
     })
     for (const { name: build } of bench.rivalsAmong()) {
       for (const name of Object.keys(LOADS)) bench.compare(setting, `${name}, CPU`, build, '≤ 1')
+      for (const name of ['INCR', 'rate limiter in Lua', ...Object.keys(COLLECTION_LOADS)])
+        bench.compare(setting, `${name}, CPU`, build, '≤ 1')
     }
   },
 }
