@@ -9,6 +9,7 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import type { HintedKeys } from '../anti-entropy/pull/hinted-keys.ts'
+import { hasElementsOfAnotherType, isPlainIncrementOf } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import type { Delta } from '../map/delta.ts'
 import { dotToLookupKey, KIND_COUNTER } from '../map/item.ts'
@@ -17,7 +18,7 @@ import type { Peer } from '../peers/peer.ts'
 
 type Put = Delta & { item: Item }
 
-/** Returns whether the write may be applied now. If not, its keys are hinted. */
+/** Returns whether the write may be applied now. If not, its keys are hinted, unless one changes its type. */
 export function admitOutOfOrderWrite(
   change: Change,
   deltas: readonly Delta[],
@@ -28,6 +29,8 @@ export function admitOutOfOrderWrite(
     (one): one is Put => one.item !== undefined && !change.covers(one.dot.actor, one.dot.counter),
   )
   if (puts.length === 0) return true
+  // A hint would bring the put without the removal of those elements.
+  if (puts.some(({ item }) => hasElementsOfAnotherType(change.replica, item))) return false
   const pulls: HintedKeys[] = []
   for (const { id, isLeaf, session } of peers) {
     // A leaf gets the writes of others from this daemon, so it need not be asked for them.
@@ -55,9 +58,7 @@ function createExactReplacementTest(
   const superseded = new Set(write.flatMap(({ supersedes }) => supersedes.map(dotToLookupKey)))
   return ({ item, supersedes }) => {
     const stored = change.condensedSiblings(item.key)
-    // A counter takes the latest state of each shard, so an old item beside a new one changes nothing.
-    if (stored.length > 0 && [item, ...stored].every(({ kind }) => kind === KIND_COUNTER))
-      return true
+    if (stored.length > 0 && isPlainIncrementOf(item, stored)) return true
     return (
       supersedes.every(isStored) &&
       change

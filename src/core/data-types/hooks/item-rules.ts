@@ -5,7 +5,9 @@
  */
 import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
+import type { Replica } from '../../map/replica.ts'
+import { isPartTag, PART_TAGS } from '../../../api/data-types.ts'
+import { isNonStringItem, isExpiryRecordSubkey, parseSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem, isTombstone, peersOfItem } from '../counter/item-state.ts'
 import {
   counterFloatPart,
@@ -31,6 +33,31 @@ export function soleCountingPeerOf(item: Item): string | undefined {
  */
 export function isStringValue(item: Item): boolean {
   return item.kind === KIND_REGISTER && !isNonStringItem(item)
+}
+
+/**
+ * Whether the replica stores elements under the item's user key that are of another type than the item.
+ * The item may hide those, and its end would then uncover them.
+ */
+export function hasElementsOfAnotherType({ subkeyCounts }: Replica, { key }: Item): boolean {
+  if (subkeyCounts.keys === 0) return false
+  const subkey = parseSubkey(key)
+  if (subkey !== undefined && !isPartTag(subkey.tag)) return false
+  const counts = subkeyCounts.of(subkey?.key ?? key)
+  return counts !== undefined && PART_TAGS.some((tag) => tag !== subkey?.tag && counts[tag] > 0)
+}
+
+/**
+ * Whether a counter item can stand beside these siblings without hiding one. A counter takes the
+ * latest state of each shard, but the resets that an item repeats end with its key incarnation.
+ */
+export function isPlainIncrementOf(item: Item, siblings: readonly Item[]): boolean {
+  if (![item, ...siblings].every(({ kind }) => kind === KIND_COUNTER)) return false
+  return (
+    isTombstone(item) ||
+    counterStateOfItem(item).minus.size === 0 ||
+    siblings.every((one) => one.incarnation === item.incarnation || isTombstone(one))
+  )
 }
 
 /** Whether the item only stores a TTL, written by EXPIRE or PERSIST. Reads never return it. */

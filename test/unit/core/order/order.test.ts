@@ -5,10 +5,18 @@ import type { LocalMutation } from '../../../../src/core/data-types/write/put-de
 import type { CoreEffect } from '../../../../src/core/contract/events.ts'
 import { WATERMARK_ENTRIES_MAX } from '../../../../src/core/map/watermarks/watermarks.ts'
 import { ORDER_WAIT_MS } from '../../../../src/core/contract/settings.ts'
+import {
+  createCommittedView,
+  mergedValueBytes,
+  readMergedValue,
+  visibleKeyType,
+} from '../../../../src/core/data-types/read/reading.ts'
+import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { OrderOracle } from '../../../harness/checks/order.ts'
 import { SETTINGS, SimCluster } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
+import { runOf } from '../../../harness/redis-fleet.ts'
 
 const MINUTE_MS = 60_000
 const put = (key: string, bytes = 1): LocalMutation => ({
@@ -296,6 +304,47 @@ describe('causal write order:', () => {
         assert.equal(world.b.live.replica.unfinishedPulls.size, 0)
       })
     }
+
+    it('uncovers no value of another type or of a reset counter when it expires', () => {
+      const cases = {
+        hash: ['HSET hash f 1', 'HSET hash f 2', 'SET hash 100'],
+        set: ['SADD set a', 'DEL set', 'SET set 100'],
+        counter: ['INCR counter', 'DEL counter', 'INCRBY counter 100'],
+        number: ['INCR number', 'SET number 0', 'INCRBY number 100'],
+      }
+      const repair = { ...SETTINGS.repair, bytesPerSecond: 8_000 }
+      const world = new OrderCluster({ settings: { ...SETTINGS, repair }, format: 2 })
+      const { a, b } = world
+      const run = (line: string): void => {
+        world.command(a, runOf(line.split(' ')), false, line.length)
+        world.pass(50)
+      }
+      const runStep = (step: number): void => {
+        for (const steps of Object.values(cases)) run(steps[step]!)
+      }
+      const textOf = (key: string): string | undefined => {
+        const [view, { wall }] = [createCommittedView(b.live.replica), world.now(b)]
+        const value = readMergedValue(view, key, key, wall)
+        return value ? toBinaryString(mergedValueBytes(value)) : visibleKeyType(view, key, wall)
+      }
+      runStep(0)
+      world.partition(a, b)
+      for (let at = 0; at < 120; at++) world.do(a, put(`fill${at}`, 8_000))
+      runStep(1)
+      world.heal()
+      world.connect(a, b)
+      assert.ok(world.until(() => world.order(b).state === 'catching-up', MINUTE_MS))
+      runStep(2)
+      world.pass(20_000)
+      const shown = Object.keys(cases).filter((key) => textOf(key) === '100')
+      for (const key of Object.keys(cases)) run(`PEXPIRE ${key} 1000`)
+      world.pass(20_000)
+      assert.equal(world.order(b).state, 'catching-up')
+      assert.deepEqual(shown.map(textOf).filter(Boolean), [])
+      assert.ok(shown.includes('counter') && shown.includes('number'))
+      world.returnsToOrder(b, 5 * MINUTE_MS)
+      assert.deepEqual(Object.keys(cases).map(textOf).filter(Boolean), [])
+    })
 
     it('needs no request if its key is new, or has the value that it replaces', () => {
       const world = catchingUp(put('busy', 2))
