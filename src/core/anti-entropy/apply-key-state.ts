@@ -39,6 +39,11 @@ export interface RemovalChecks {
    */
   isDead(item: Item, state: KeyState): boolean
   /**
+   * Whether the responder's context is known to be corrupt, so that it removes nothing. Its items then
+   * wait if they would stand beside a value that they may have replaced (R15 far-range).
+   */
+  isPeerCorrupt?: boolean
+  /**
    * Decides whether to remove `items`, which the responder reports as removed without naming a
    * delete or a newer value. A faulty responder may simply have lost them (R13 removal-guard).
    * `isFirstHand` is false if the responder itself knows of the removal only from a peer's report.
@@ -99,10 +104,11 @@ export function applyKeyState(
     needsPeerQuery: false,
     expiredAtPeer: [],
   }
-  // Only a replica that is short of memory needs this list.
+  // Only a replica that is short of memory, or doubts the responder, needs this list.
   let unheld: Item[] | undefined
   const findReplaced = (): Item[] => (unheld ??= findUnheldSiblings(change, state))
-  for (const item of state.items) {
+  const mustWait = checks.isPeerCorrupt === true && findReplaced().length > 0
+  for (const item of mustWait ? [] : state.items) {
     const isUnseen = !change.covers(item.actor, item.counter)
     if (isUnseen && change.takeIfReplaced(item, checks.pulls)) result.itemsReplaced++
     else applyItem(change, item, findReplaced, result)

@@ -18,6 +18,8 @@ import type { RepairHost } from './repair-host.ts'
 const RETENTION_MS_MIN = 60_000
 
 export class PeerView {
+  /** Whether the peer has tried and failed to prove a far counter (R15 far-range). */
+  isContextCorrupt = false
   readonly #host: RepairHost
   /** The finished pulls of this session. They show which dots the peer has seen. */
   readonly #pulls: PullInitiator[] = []

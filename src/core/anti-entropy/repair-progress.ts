@@ -4,10 +4,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { createSupersededTest } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
-import { findItemsByDots } from '../map/delta.ts'
-import { KIND_COUNTER } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { RepairChannel } from './repair-channel.ts'
 import { applyKeyState } from './apply-key-state.ts'
@@ -138,20 +135,17 @@ export class RepairProgress {
   }
 
   /**
-   * Wraps `checks` for a peer that reports an implausibly high dot counter of any actor
-   * (R15 far-range). It removes only those items of other actors for which it has a later value.
+   * Wraps `checks` so that no item is removed if the peer reports an implausibly high dot counter
+   * for any actor (R15 far-range).
    */
   addDotPlausibilityCheck(change: Change, checks: RemovalChecks): RemovalChecks {
-    const isDead = (item: Item, state: KeyState): boolean => {
-      if (!checks.isDead(item, state)) return false
+    const isPlausible = (): boolean => {
       if (this.#peerView.isContextPlausible(change)) return true
       this.hasUnresolvedDifference = true
-      return (
-        item.kind !== KIND_COUNTER &&
-        this.#peerView.isMaxCounterPlausible(change, item.actor) &&
-        createSupersededTest(findItemsByDots(change, state.held))(item)
-      )
+      return false
     }
-    return { ...checks, isDead }
+    const isDead = (item: Item, state: KeyState): boolean =>
+      checks.isDead(item, state) && isPlausible()
+    return { ...checks, isDead, isPeerCorrupt: this.#peerView.isContextCorrupt && !isPlausible() }
   }
 }

@@ -17,6 +17,19 @@ export const FALSE_CLAIMS: Regression[] = [
     ]),
   ],
   [
+    'a peer with a corrupt context puts no overwrite beside the old value, which its delete would uncover (R15)',
+    formedScenario(2, { nodes: 3, endMs: 40_000 }, [
+      [0, 0, write(0, put(1, 4))],
+      [1, 100, write(1, put(2, 4))],
+      [2, 3_000, { do: 'only', online: [2] }],
+      [3, 3_100, { do: 'flipContext', node: 2, bit: 25, ms: 60_000 }],
+      [4, 3_500, write(2, put(1, 5))],
+      [5, 3_600, write(2, put(1, 6))],
+      [6, 4_000, { do: 'only', online: [0, 2] }],
+      [7, 25_000, write(2, remove(1))],
+    ]),
+  ],
+  [
     'a delete covers the old value of one writer while the context of another is in doubt (R3, R15)',
     formedScenario(2, { nodes: 3, endMs: 60_000 }, [
       [0, 0, write(1, put(2, 4))],

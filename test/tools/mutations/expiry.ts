@@ -284,8 +284,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E12',
     what: 'watchers are told when expired items are collected',
     file: 'data-types/hooks/subkey-changes.js',
-    find: `Infinity) > expiriesNotifiedUntil;`,
-    replace: `Infinity) > -Infinity;`,
+    find: `deadlineOf(item) > expiriesNotifiedUntil;`,
+    replace: `deadlineOf(item) > -Infinity;`,
   },
   {
     name: 'E12 fixed',

@@ -427,8 +427,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['flipped bit in memory'],
     what: 'what a peer says is removed is believed although it claims more than is',
     file: 'anti-entropy/repair-progress.js',
-    find: `isContextPlausible(change)`,
-    replace: `isMaxCounterPlausible(change, dot.actor)`,
+    find: `checks.isDead(item, state) && isPlausible()`,
+    replace: `checks.isDead(item, state) && this.#peerView.isMaxCounterPlausible(change, item.actor)`,
   },
   {
     name: 'R16',

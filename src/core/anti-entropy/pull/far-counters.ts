@@ -1,6 +1,7 @@
 /**
  * Proves that a counter far beyond the initiator's is no flipped bit (R15 far-range). The responder
- * checks its context against its checksum, and sends the hash of the actor's dots with them.
+ * checks its context against its checksum, and sends the hash of the actor's dots with them. If the
+ * check fails, it sends an empty proof.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -35,8 +36,8 @@ export function encodeWithProofs(
     if (counter <= maxCounter(intervalsOfActor(theirs, actor)) + PLAUSIBLE_JUMP_MAX) continue
     const bucket = bucketOf(actor)
     if (!isIntactByBucket.has(bucket)) isIntactByBucket.set(bucket, context.isBucketIntact(bucket))
-    if (isIntactByBucket.get(bucket) === true && counter <= maxCounter(context.get(actor)))
-      entry.proof = proofOf(context, actor, dots)
+    const isIntact = isIntactByBucket.get(bucket)! && counter <= maxCounter(context.get(actor))
+    entry.proof = isIntact ? proofOf(context, actor, dots) : new Uint8Array(0)
   }
   return entries
 }

@@ -62,6 +62,7 @@ export class PullInitiator {
   readonly #responderContext = new Map<ActorId, Intervals>()
   /** The actors of that context whose far counters the responder has proven (R15 far-range). */
   readonly provenActors = new Set<ActorId>()
+  hasFailedProof = false
   /** Whether the responder's context has arrived with all its pages. */
   hasResponderContext = false
 
@@ -232,7 +233,10 @@ export class PullInitiator {
       if (entry.proof === undefined && this.provenActors.size === 0) continue
       const actor = toBinaryString(entry.actor)
       if (isProven(this.#context, actor, page.get(actor)!, entry)) this.provenActors.add(actor)
-      else this.provenActors.delete(actor)
+      else {
+        this.provenActors.delete(actor)
+        this.hasFailedProof ||= entry.proof !== undefined
+      }
     }
     if (wire.awaitsNextPage === true) return this.hasMoreBuckets ? 'next page' : 'malformed'
     this.hasResponderContext = true

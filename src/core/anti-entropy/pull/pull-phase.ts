@@ -185,6 +185,7 @@ export class PullPhase {
       return this.#channel.abortAsMalformed('opening')
     if (peerContext === 'next page')
       return this.#channel.sendRequest('pullRequest', pull.buildNextPage(this.#pulledBuckets))
+    this.#peerView.isContextCorrupt ||= pull.hasFailedProof
     const ahead: [ActorId, Intervals][] = []
     for (const [actor, theirs] of peerContext) {
       this.#peerView.recordSeenCounters(actor, theirs, pull.provenActors.has(actor))

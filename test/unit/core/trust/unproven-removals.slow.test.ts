@@ -104,9 +104,11 @@ describe('silent data loss on one replica (R13):', () => {
     fleet.faults.gossipLoss = 0
     putAll(3)
     fleet.restartWithoutLogs(a)
-    assert.equal(b.live.replica.size, 40)
+    const valuesOfPeer = (): number[] =>
+      Array.from(b.live.replica.fromKey(''), (item) => item.value()[0]!)
+    assert.deepEqual(valuesOfPeer(), Array(20).fill(1))
     assert.ok(agree(fleet, 12), stateOf(b))
-    assert.equal(b.live.replica.size, 20)
+    assert.deepEqual(valuesOfPeer(), Array(20).fill(3))
     assert.equal(b.live.counters()['removalsHeldBack'], undefined)
   })
 
