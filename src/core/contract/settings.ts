@@ -184,6 +184,8 @@ export interface EngineOptions {
   metered?: boolean
   /** When the store was last restored from a backup, in wall-clock milliseconds. */
   restoredAt?: number | undefined
+  /** @internal Whether the store was just emptied, because this reader may write now (L9 fixed-role). */
+  wasReader?: boolean
 }
 
 /**

@@ -72,6 +72,7 @@ export class RepairSessions {
     this.rollback = new RollbackDetector(
       engine.options.peerHash,
       engine.replica.watermarks.rolledBackRuns,
+      engine.options.wasReader,
     )
     this.tentativeRemovals = new TentativeRemovalChecker(engine, {
       onRevoked: () => this.#restartAll(),

@@ -22,10 +22,15 @@ export interface DetectedRollback {
 export class RollbackDetector {
   readonly #peerHash: string
   readonly #lostRuns: Set<ActorId>
+  readonly #wasEmptied: boolean
   #rollback: DetectedRollback | undefined
 
-  /** `lostRuns` gets the actors of which writes are missing. */
-  constructor(peerHash: Uint8Array, lostRuns = new Set<ActorId>()) {
+  /**
+   * @param lostRuns gets the actors of which writes are missing
+   * @param wasEmptied whether the daemon has dropped its earlier writes on purpose
+   */
+  constructor(peerHash: Uint8Array, lostRuns = new Set<ActorId>(), wasEmptied = false) {
+    this.#wasEmptied = wasEmptied
     this.#lostRuns = lostRuns
     this.#peerHash = toBinaryString(peerHash)
   }
@@ -46,7 +51,7 @@ export class RollbackDetector {
       this.#lostRuns.add(actor)
       dots += intervals.count(seen)
     }
-    if (dots === 0 || this.#rollback !== undefined) return false
+    if (dots === 0 || this.#wasEmptied || this.#rollback !== undefined) return false
     this.#rollback = { at: wall, dots }
     return true
   }

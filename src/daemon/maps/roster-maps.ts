@@ -125,11 +125,12 @@ export class RosterMaps implements MapSource {
     const data = await openMapDirectory(mapPath(this.#parts.data, map), takeShare)
     const transport = network.transportOf(name)
     try {
-      await this.prepareStoreForRole(data, name, role)
+      const wasReader = await this.prepareStoreForRole(data, name, role)
       const members = role === 'reader' ? undefined : this.#createMapMembers(name, transport)
       const options = {
         ...namedMapEngineOptions(this.#parts.options, { map, role, members: members?.list }),
         restoredAt: await readRestoredAt(data.path),
+        wasReader,
       }
       const loaded = await loadEngine(data, options, log, spillPlan)
       const membership = members ?? NO_MEMBERS
@@ -143,15 +144,16 @@ export class RosterMaps implements MapSource {
 
   /**
    * Notes the role in which a store is opened. A reader that may write now begins with an empty store, and a former writer owes a
-   * resync (L9 fixed-role).
+   * resync (L9 fixed-role). Returns whether the store of a reader was emptied.
    */
-  async prepareStoreForRole(data: StoreDirectory, name: string, role: MapRole): Promise<void> {
+  async prepareStoreForRole(data: StoreDirectory, name: string, role: MapRole): Promise<boolean> {
     const before = await readMapMetadata(data.path)
-    if (before?.role === role) return
+    if (before?.role === role) return false
     if (before === undefined || before.role === 'reader') await data.setAwaitsFirstCommit(true)
     if (before?.role === 'reader') await data.replaceStore([], 'store.replaced')
     const resyncs = before === undefined ? (this.wantedMaps().get(name)?.resyncs ?? 0) : -1
     await writeMapMetadata(data.path, { name, role, resyncs })
+    return before?.role === 'reader'
   }
 
   unlistedMaps(): readonly string[] {
