@@ -191,7 +191,7 @@ export const RosterSummary = RosterView.omit({
     .exactOptional(),
   unheard: z
     .array(NamedPeer)
-    .describe('After a recovery: the leaves that have not connected since.')
+    .describe('After a recovery or a take-over: the leaves that have not connected since.')
     .exactOptional(),
   pending: z
     .array(RosterMember)

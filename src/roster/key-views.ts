@@ -64,22 +64,36 @@ export function lossesViewOf(
 
 /**
  * After a recovery, the machines that may know of unreported lost changes: those too old to report, and the leaves last
- * seen with an old key. The next planned change empties both lists.
+ * seen with an old key. The next planned change empties both lists. After a take-over without a recovery, the leaves of
+ * which no member has a record.
  */
 export function silentMachinesOf(
   roster: Roster,
   fleet: Pick<RosterFleet, 'releases' | 'leavesSeen'> | undefined,
 ): Pick<RosterSummary, 'cannotReport' | 'unheard'> {
-  if (!roster.lineage.endsWithRecovery) return {}
+  const isRecovered = roster.lineage.endsWithRecovery
+  if (!isRecovered && !isSoleMemberByTakeOver(roster)) return {}
   const [releases, seen] = [fleet?.releases?.(), fleet?.leavesSeen?.()]
   if (releases === undefined || seen === undefined) return {}
   const all = roster.memberAndLeafNodes()
-  const tooOld = all.filter(({ peer }) => cannotReport(releases.get(peer)))
-  const unheard = all.filter(({ peer }) => seen.get(peer)?.oldKey === true)
+  const tooOld = all.filter(({ peer }) => isRecovered && cannotReport(releases.get(peer)))
+  const unheard = all.filter(({ peer }) => {
+    const leaf = seen.get(peer)
+    if (isRecovered) return leaf?.oldKey === true
+    return leaf !== undefined && leaf.connected !== true && leaf.lastSeen === undefined
+  })
   return {
     ...(tooOld.length > 0 && { cannotReport: tooOld.slice(0, LISTED_MAX) }),
     ...(unheard.length > 0 && { unheard: unheard.slice(0, LISTED_MAX) }),
   }
+}
+
+/** A take-over lists the new hub under the name of the one that it removes. */
+function isSoleMemberByTakeOver(roster: Roster): boolean {
+  const [hub, other] = roster.members()
+  if (hub === undefined || other !== undefined) return false
+  for (const { name } of roster.removals.values()) if (name === hub.name) return true
+  return false
 }
 
 /**

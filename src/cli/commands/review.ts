@@ -98,7 +98,7 @@ function findChanges(all: readonly LostChangeView[], text: string): LostChangeVi
     )
   const message =
     found.length === 0
-      ? `no lost change is called ${JSON.stringify(text)}: "hearsay fleet review" lists all`
+      ? `no lost change is called ${JSON.stringify(text)}. A pattern matches only lost machines, and a grant has the name of its map. "hearsay fleet review --all" lists the ids`
       : `${JSON.stringify(text)} is ambiguous, so nothing was changed. Give an id: ${found.map((one) => `${one.id} for ${one.text}`).join(', ')}`
   throw new HearsayError('BAD_ARGUMENT', message)
 }

@@ -1,4 +1,5 @@
 /** The check of the admin key: do all obey the current one, and has a change of it lost anything? Only in a fleet that has a roster. */
+import type { RosterSummary } from '../../api/roster.ts'
 import {
   describeLosses,
   describeRefusal,
@@ -10,6 +11,16 @@ import type { Check } from './check.ts'
 
 /** `fleet review` lists all refusals. */
 const REFUSALS_SHOWN = 3
+
+/** The refused devices, and the leaves that may have lost changes to report. */
+function describeUnknowns({ refused = [], unheard }: RosterSummary): string[] {
+  const texts = refused.slice(-REFUSALS_SHOWN).map(describeRefusal)
+  if (unheard === undefined) return texts
+  return [
+    ...texts,
+    `Not connected since the recovery or take-over, so it is unknown whether they know of lost changes: ${formatPeerNames(unheard)}.`,
+  ]
+}
 
 export const adminKeyCheck: Check = {
   name: 'admin key',
@@ -46,17 +57,17 @@ export const adminKeyCheck: Check = {
       tooOld.length > 0 &&
         `Too old to adopt the new admin key: ${formatPeerNames(tooOld)}. Until an upgrade to 0.7.0, such a member obeys the old key, and hears of no removal, new machine or new map.`,
     ]
-    return texts.filter(Boolean).join(' ') || undefined
+    const problems = texts.filter(Boolean)
+    // A problem hides the note, which may be needed to decide it.
+    return problems.length === 0 ? undefined : [...problems, ...describeUnknowns(roster!)].join(' ')
   },
   note({ roster }) {
-    const { isLeaf, pending, nearlyFull, lacksLineage, refused = [], unheard } = roster!
+    const { isLeaf, pending, nearlyFull, lacksLineage } = roster!
     if (isLeaf === true) return undefined
     const old = pending.filter(({ oldKey }) => oldKey)
     const texts = [
-      ...refused.slice(-REFUSALS_SHOWN).map(describeRefusal),
+      ...describeUnknowns(roster!),
       lacksLineage === true && `${LACKS_LINEAGE}.`,
-      unheard !== undefined &&
-        `Not connected since the recovery, so it is unknown whether they know of lost changes: ${formatPeerNames(unheard)}.`,
       old.length > 0 &&
         `An old admin key is still obeyed by ${formatPeerNames(old)}. A member adopts the new one when it next connects.`,
       nearlyFull === true &&

@@ -157,6 +157,7 @@ describe('what was revoked stays revoked, and no device is locked out unreported
     // A recovery on the refused member would expel the new hub.
     await says('site', 'doctor', /obeys a later admin key.*"hearsay fleet review" there/)
     assert.match((await type('new', 'fleet review --accept all')).err, /only --dismiss takes "all"/)
+    await says('new', 'doctor', /The roster lacks the member site.*Not connected since.*: pump\./)
     await ok('new', 'fleet review --dismiss all')
     await says('new', 'doctor', /Not connected since the recovery.*: pump\.(?!.*All is well)/)
     await rosterOf(next).changeKey()
@@ -182,6 +183,34 @@ describe('what was revoked stays revoked, and no device is locked out unreported
     await says('pump', 'doctor', /On this disk, but not served.*orders/)
     await ok('new', 'fleet review --accept orders')
     await sees(next, 'orders', 'k', '1')
+  })
+
+  it('a writer that was a reader in between is not taken for an old copy', async () => {
+    await fleet.admin.createMap({ name: 'orders' })
+    await fleet.admin.grant({ pattern: 'pump*', map: 'orders', access: 'read' })
+    const write = async (key: string): Promise<void> => {
+      await ok('hub', 'fleet grant pump --write orders')
+      const put = async () => pump.map('orders').put(bytes(key), bytes('1'))
+      await until('the write', () => put().then(Boolean, () => false))
+      await sees(hub, 'orders', key, '1')
+    }
+    await write('first')
+    await ok('hub', 'fleet grant pump --write orders --undo')
+    await until('the role of a reader', async () =>
+      (await findStoredMaps(fleet.path('pump'), [])).some(
+        ({ name, role }) => name === 'orders' && role === 'reader',
+      ),
+    )
+    await write('second')
+    await sees(pump, 'orders', 'first', '1')
+    assert.doesNotMatch((await type('pump', 'doctor')).out, /old copy/)
+  })
+
+  it('doctor on a restored hub names a leaf that has not connected', async () => {
+    await backUp()
+    await pump.stop()
+    await replaceHub()
+    await says('new', 'doctor', /Not connected since the recovery or take-over.*: pump\./)
   })
 
   it('a reader that has obeyed a lost resync obeys the next one', async () => {
