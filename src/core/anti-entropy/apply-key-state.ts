@@ -16,7 +16,7 @@
 import { createSupersededTest, soleCountingPeerOf } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import { removedItemWinsDotConflict } from '../map/recently-removed-cache.ts'
-import { compareDots, dotToLookupKey, hashPrefix } from '../map/item.ts'
+import { compareDots, dotToLookupKey, hashPrefix, KIND_REGISTER } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { findItemsByDots } from '../map/delta.ts'
 import type { UnfinishedPull } from '../map/unfinished-pulls.ts'
@@ -104,10 +104,12 @@ export function applyKeyState(
     needsPeerQuery: false,
     expiredAtPeer: [],
   }
-  // Only a replica that is short of memory, or doubts the responder, needs this list.
+  // Most keys do not need this list.
   let unheld: Item[] | undefined
   const findReplaced = (): Item[] => (unheld ??= findUnheldSiblings(change, state))
-  const mustWait = checks.isPeerCorrupt === true && findReplaced().length > 0
+  const mustWait =
+    (checks.isPeerCorrupt === true && findReplaced().length > 0) ||
+    (state.held.length > 1 && skipSiblingsUnlessAllFit(change, state, findReplaced, result))
   for (const item of mustWait ? [] : state.items) {
     const isUnseen = !change.covers(item.actor, item.counter)
     if (isUnseen && change.takeIfReplaced(item, checks.pulls)) result.itemsReplaced++
@@ -124,6 +126,27 @@ export function applyKeyState(
   const commonSiblings = findItemsByDots(change, state.held).filter(({ key }) => key === state.key)
   removeMissingSiblings(change, removedAtPeer, { state, commonSiblings, checks, result })
   return result
+}
+
+/** A full replica takes the concurrent values that replace its own together, or none. Returns whether it has skipped them. */
+function skipSiblingsUnlessAllFit(
+  change: Change,
+  { held, items }: KeyState,
+  findReplaced: () => Item[],
+  result: KeyMergeResult,
+): boolean {
+  const { memory } = change.replica
+  const isUnseen = ({ actor, counter }: Dot): boolean => !change.covers(actor, counter)
+  const unseen = items.filter(isUnseen)
+  if (unseen.length === 0 || unseen.some(({ kind }) => kind !== KIND_REGISTER)) return false
+  const sent = new Set(unseen.map(dotToLookupKey))
+  const lacksSibling = held.some(
+    (dot) => memory.skipped.has(dot) && isUnseen(dot) && !sent.has(dotToLookupKey(dot)),
+  )
+  if ((unseen.length === 1 && !lacksSibling) || findReplaced().length === 0) return false
+  if (memory.admitOrSkipSiblings(change, unseen, findReplaced(), lacksSibling)) return false
+  result.itemsSkipped += unseen.length
+  return true
 }
 
 /** The local siblings that a state covers, but does not list. */

@@ -41,6 +41,8 @@ export interface SkipDetails {
   freeBytesNeeded: number
   /** Whether it is an expiry record. Without it, a key may only seem expired (E11 collect-then-evict). */
   isTtlChange: boolean
+  /** Whether the next pull must offer the item again, because its fate depends on its siblings. */
+  isUnlisted?: boolean
 }
 
 /**
@@ -82,7 +84,7 @@ export class SkippedItems {
    */
   #union = new SkippedItemGroup()
   /**
-   * Whether this cache was too full to record some skipped dots. Peers omit only the recorded dots
+   * Whether this cache has not recorded some skipped dots, as when it is full. Peers omit only the recorded dots
    * from a pull, so every pull resends the other skipped items.
    */
   hasOverflowed = false
@@ -110,9 +112,8 @@ export class SkippedItems {
 
   add(dot: Dot, skip: SkipDetails, capacity: number): void {
     if (this.has(dot)) return
-    if (
-      this.#union.dotSetBytes >= Math.min(Math.max(MEMORY.share * capacity, MEMORY.min), MEMORY.max)
-    ) {
+    const bytesMax = Math.min(Math.max(MEMORY.share * capacity, MEMORY.min), MEMORY.max)
+    if (skip.isUnlisted === true || this.#union.dotSetBytes >= bytesMax) {
       this.hasOverflowed = true
       return this.#union.addToTotals(skip, 0)
     }

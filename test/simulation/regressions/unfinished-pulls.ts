@@ -43,6 +43,12 @@ export const UNFINISHED_PULLS: readonly Story[] = [
     steps:
       'split 2 | put 0 1 1 4 | pass 500 | only 1 | put 1 1 1 8000 | room 2 2000 | only 1 2 | pass 10000 | only 0 2 | pass 30000',
   },
+  {
+    name: 'a full member takes no sibling without the other, whose delete would uncover the old value (R19)',
+    nodes: 3,
+    steps:
+      'put 0 1 1 4 | pass 500 | only 0 | put 0 1 1 8000 | put 1 1 1 5 | pass 50 | only 0 1 | pass 5000 | room 2 2000 | heal | pass 10000 | session 2 | pass 100 | session 2 | room 2 0 | pass 100000',
+  },
   ...deletesAfterBrokenPull(),
   ...deletesDuringCatchUp(),
   ...deletesOnThirdNode(),
