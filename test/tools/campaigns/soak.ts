@@ -25,7 +25,7 @@ import { campaign, withFleet } from './campaign.ts'
 import { Growth } from './growth/growth.ts'
 import { judge } from './guarantees/report.ts'
 import { Loops } from './guarantees/workload.ts'
-import { PlainCluster } from './nightly/cluster.ts'
+import { PlainCluster } from './lifecycle/cluster.ts'
 
 const JUDGED = 2
 const STAYING = JUDGED + 1

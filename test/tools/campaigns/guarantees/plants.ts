@@ -138,7 +138,7 @@ export const PLANTS: Plants = {
   },
 }
 
-/** With those that need a scenario of `nightly`. */
+/** With those that need a scenario of `lifecycle`. */
 export const ALL_PLANTS: Plants = {
   ...PLANTS,
   'only-last-secret': {

@@ -1,13 +1,13 @@
-/** `npm run campaign -- nightly`: the life of fleets with the settings of users, judged by the checkers of `guarantees`. */
+/** `npm run campaign -- lifecycle`: the life of fleets with the settings of users, judged by the checkers of `guarantees`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { choicesOf, program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
 import { judge } from './guarantees/report.ts'
-import { PlainCluster } from './nightly/cluster.ts'
-import { forming, removed, replaced, rolling, rotation } from './nightly/membership.ts'
-import { cut, sideBySide } from './nightly/networks.ts'
-import { deployment, statefulSet } from './nightly/pods.ts'
-import type { Scenario } from './nightly/scenario.ts'
+import { PlainCluster } from './lifecycle/cluster.ts'
+import { forming, removed, replaced, rolling, rotation } from './lifecycle/membership.ts'
+import { cut, sideBySide } from './lifecycle/networks.ts'
+import { deployment, statefulSet } from './lifecycle/pods.ts'
+import type { Scenario } from './lifecycle/scenario.ts'
 
 const SCENARIOS: Record<string, Scenario> = {
   forming,
@@ -24,7 +24,7 @@ const NAMES = Object.keys(SCENARIOS)
 const CHECK_EVERY_MS = 1_000
 
 const { daemons, rounds, seed, only, selfTest } = program(
-  'npm run campaign -- nightly',
+  'npm run campaign -- lifecycle',
   'The life of fleets of real daemons. Some scenarios need root.',
 )
   .option('--daemons <n>', 'at a time', wholeNumber(4), 10)
