@@ -283,7 +283,10 @@ export class DataTypesClient {
     return written!
   }
 
-  /** As `batch`, for options that were checked as those of another call. */
+  /**
+   * This is `batch` without the validation of arguments that wraps the public methods. Its callers have validated
+   * their own options.
+   */
   #writeAll(writes: readonly Write[], options: ConfirmOptions): Promise<Written[]> {
     return this.#calls.batch(writes.map(toOperation), options)
   }

@@ -28,7 +28,10 @@ import type { Load, Ticket } from './request-queue.ts'
 const TIMED_OUT_TARGETS_MAX = 1_024
 
 export interface SessionWait {
-  /** The runs of other daemons that the session may have to wait for. Empty if there is none. */
+  /**
+   * The ids of the daemon processes whose state the session has seen, except the one that last answered this client,
+   * joined by commas. The session may have to wait for their writes.
+   */
   waitTarget: () => string
   timeoutMs: number | undefined
   /** After `timeoutMs` the daemon serves the request anyway. */

@@ -44,7 +44,10 @@ export function assertRecordsFitRoster(roster: Roster, statements: readonly Stat
   assertRosterBytesBelow({ bytes }, ROSTER_BYTES_MAX.invite)
 }
 
-/** Checks the room for a record that may use the reserve for removals, such as a withdrawal. Throws ROSTER_FULL. */
+/**
+ * Throws ROSTER_FULL at the higher size limit of removals, revocations and key changes, which so still fit when
+ * additions are refused.
+ */
 export function assertRemovalFitsRoster(roster: Roster): void {
   assertRosterBytesBelow(roster, ROSTER_BYTES_MAX.remove)
 }

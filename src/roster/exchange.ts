@@ -57,7 +57,10 @@ export interface Exchanged {
    * of its removal.
    */
   wasRemoved: boolean
-  /** The peer was offered everything up to this revision, if it is a member or a leaf. */
+  /**
+   * A member or leaf was offered all records and receipts up to this revision of the local roster. It is 0 if
+   * receipts were left out and the digests still differ.
+   */
   revision: number
   /** The lost changes that the peer has reported last. */
   lost: LostChange[]
@@ -136,7 +139,8 @@ export async function exchangeRoster(
       lost,
       certificate,
     }
-    // While a fleet moves to a new admin key, each side admits by its own roster.
+    // Rosters of different admin keys cannot be merged. During a key change, each daemon admits the peer by its own
+    // roster.
     if (theirs.admin !== admin) return result
     if (sameRecords && (sameReceipts || !withReceipts)) return result
     // A proof from one side alone does not prolong the exchange, because a receiver of release 0.3.0 would stop here.

@@ -18,8 +18,8 @@ export interface RosterFleet {
   transport: Pick<FleetTransport, 'addresses' | 'disconnectDisallowedPeers'>
   members: { all(): Member[]; refresh?(): void }
   /**
-   * Commits a complete store for a map before the map's record is signed (N1 map-creation). Does nothing for a map that
-   * has data.
+   * Durably creates the first replica of a map, which needs no initial sync, before the map's record is signed (N1
+   * map-creation). Existing data stays. Throws NOT_READY.
    */
   createMap?(name: string): Promise<void>
   /** The maps that were restored from a backup, and that the roster does not know. */

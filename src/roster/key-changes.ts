@@ -83,8 +83,9 @@ async function tryToChangeAdminKey(
   const key = await generateKeyPair('Ed25519')
   const roster = await signSuccessor(before, plan, endorser, key, now)
   await files.writeSuccessor(stateAfterSigning(state, roster), key)
-  // Records and successors may have arrived meanwhile. A planned change then starts over. A recovery does so only if it
-  // is outranked, because otherwise a thief could delay it by sending records.
+  // Meanwhile this daemon may have merged records, or adopted the roster of another admin key. An ordinary key
+  // change then starts over. One with the recovery key does so only if its chain of keys no longer outranks the
+  // current one, because otherwise the thief of the admin key could delay it by sending records.
   const hasChanged = maintainer.state !== state || before.size !== size
   const isOutranked = !roster.lineage.outranks(maintainer.state!.roster.lineage)
   if (request.recoveryKey === undefined ? hasChanged : isOutranked) {

@@ -97,8 +97,9 @@ function isSoleMemberByTakeOver(roster: Roster): boolean {
 }
 
 /**
- * The conflict that a member's receipt reports. A lost removal or drop is left out once it is signed again or
- * dismissed.
+ * What a member has lost by adopting the current roster, according to its signed receipt: a competing admin key,
+ * removals of peers, and drops of maps. A removal or drop is left out once the operator has repeated or dismissed
+ * it.
  */
 function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
   const losses = roster.removalReceiptOf(member.peer)?.losses

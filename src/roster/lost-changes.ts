@@ -113,7 +113,8 @@ export const isSettled = (roster: Roster, change: LostChange): boolean =>
   !isLacking(roster, change) || isDismissed(roster, change)
 
 function makesDifference(roster: Roster, loss: Loss): boolean {
-  // A successor lists only the latest removals. If that list is full, a missing removal matters only for a listed peer.
+  // A key change copies only the latest removals into the new roster. At that limit a missing removal may have been
+  // pruned, so it matters only if the peer is still a member or a leaf.
   if (loss.kind === 'removal')
     return roster.lists(loss.peer) || roster.removals.size < TOMBSTONES_MAX
   if (loss.kind === 'map' && loss.isResize === true) return roster.maps.has(loss.map)

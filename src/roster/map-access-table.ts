@@ -26,7 +26,9 @@ export class MapAccessTable {
   /** The named maps, without the dropped ones. */
   readonly #sizes = new Map<string, number>()
   readonly #dropped = new Set<string>()
-  /** The maps that were made as the own map of a leaf. */
+  /**
+   * The maps that were each created for one leaf, under that leaf's name. An entry stays after the leaf is removed.
+   */
   readonly #ownMaps = new Set<string>()
   readonly #resyncs = new Map<string, number>()
   /** The grants in force, by the hash of their records. */

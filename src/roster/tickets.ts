@@ -35,8 +35,9 @@ export function redeemableTickets(roster: Roster, now: number): OpenTicket[] {
 }
 
 /**
- * Whether the ticket is shared: it has several uses, and any admin machine takes it over when a device asks (F6). That
- * stops once the redeemer is removed as possibly stolen, because a thief would know the secret.
+ * Whether a ticket is shared: it has several uses, so any member with the admin key may accept it from a device, and
+ * replace the member that is responsible for it, its redeemer (F6). That ends once the redeemer is removed as
+ * possibly stolen, because a thief would know the secret.
  */
 function isShared(roster: Roster, ticket: string): boolean {
   const { invite, redeemer } = roster.tickets.get(ticket) ?? {}

@@ -44,7 +44,10 @@ const COMPACTION_RETRY_MS = 30_000
 const RETRY_SHARE = 7 / 8
 /** The metadata of all stores may take this share of the room for garbage, and at most these bytes. */
 const METADATA = { share: 1 / 8, bytesMax: 32 * MiB }
-/** Reopening does not shrink metadata below this, because the manifest lists every table. */
+/**
+ * A store that was just opened may have `bytes` plus `share` of its size in `LOG` and `MANIFEST`, because the
+ * manifest lists every table. One with less is not reopened.
+ */
 const FRESH_METADATA = { bytes: 16 * KiB, share: 1 / 256 }
 
 /** What the policy knows of one store. */

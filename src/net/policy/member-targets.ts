@@ -140,7 +140,10 @@ export class MemberTargets implements Targets {
   readonly #replacing = new Set<PeerId>()
   readonly #discovered = new Map<PeerId, { addresses: string[]; until: number }>()
   #exploreAt = Infinity
-  /** `rounds` counts from the last link that was lost. */
+  /**
+   * `rounds` counts the rounds of the search for unreachable members, and sets its backoff. The loss of a stable
+   * link resets it.
+   */
   readonly #search = { rounds: 0, dueAt: 0, dialling: 0 }
   /** Rounds of fallback addresses since the last link was lost. `endedAt` is infinite while a round is under way. */
   readonly #fallback = { rounds: 0, endedAt: Infinity, pauseMs: 0 }
