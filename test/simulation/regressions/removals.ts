@@ -6,6 +6,29 @@ import type { Regression } from './history.ts'
 
 export const REMOVALS: Regression[] = [
   [
+    'beside an older release, key reconciliation brings no value that is later than the pull (R3)',
+    formedScenario(
+      7206363,
+      {
+        nodes: 3,
+        kinds: ['older release'],
+        endMs: 10_000,
+        faults: { linkDelay: [1, 20], gossipDelay: [1, 400], commitTime: [0, 5] },
+      },
+      [
+        [80, 21, write(2, put(1, 4))],
+        [88, 25, write(1, put(1, 4))],
+        [362, 26, { do: 'session', session: 3, node: 2 }],
+        [286, 37, { do: 'boundedRead', node: 2, staleMs: 0 }],
+        [287, 37, { do: 'boundedRead', node: 0, staleMs: 0 }],
+        [95, 75, write(1, put(1, 4))],
+        [416, 75, { do: 'session', session: 3, node: 0 }],
+        [56, 105, write(1, put(1, 4))],
+        [427, 208, { do: 'session', session: 3, node: 2 }],
+      ],
+    ),
+  ],
+  [
     'anti-entropy does not mistake an overwrite during the session for a delete (R5)',
     scenario(
       600_376,

@@ -81,7 +81,9 @@ export class KeyReconciliationPhase {
     const accepted =
       requested.asOfPull === true && wire.exposure !== undefined
         ? states.flatMap((one) => this.#excludeWritesAfterPull(one, peerWatermarks))
-        : states
+        : contexts.length > 0
+          ? states
+          : states.map((one) => this.#excludeItemsOfUnknownPast(one))
     this.#channel.commit(0, (change) => {
       const before = this.#progress.changedItemCount
       this.#mergeKeyStates(change, accepted, contexts, wire.catchingUp)
@@ -112,6 +114,15 @@ export class KeyReconciliationPhase {
     return [
       { ...state, held: state.held.filter(predatesPull), items: state.items.filter(predatesPull) },
     ]
+  }
+
+  /**
+   * Without key contexts, nothing tells what a value has replaced that the peer received after the
+   * contexts were compared. Such a value is left to the next pull (R3 removals-last).
+   */
+  #excludeItemsOfUnknownPast(state: KeyState): KeyState {
+    const items = state.items.filter((item) => this.#peerView.wasDotInFetchedContext(item))
+    return { ...state, items }
   }
 
   #mergeKeyStates(
