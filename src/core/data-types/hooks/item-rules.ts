@@ -5,7 +5,7 @@
  */
 import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import type { Replica } from '../../map/replica.ts'
+import type { SubkeyCountIndex } from '../keys/subkey-counts.ts'
 import { isPartTag, PART_TAGS } from '../../../api/data-types.ts'
 import { isNonStringItem, isExpiryRecordSubkey, parseSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem, isTombstone, peersOfItem } from '../counter/item-state.ts'
@@ -39,7 +39,10 @@ export function isStringValue(item: Item): boolean {
  * Whether the replica stores elements under the item's user key that are of another type than the item.
  * The item may hide those, and its end would then uncover them.
  */
-export function hasElementsOfAnotherType({ subkeyCounts }: Replica, { key }: Item): boolean {
+export function hasElementsOfAnotherType(
+  { subkeyCounts }: { subkeyCounts: SubkeyCountIndex },
+  { key }: Item,
+): boolean {
   if (subkeyCounts.keys === 0) return false
   const subkey = parseSubkey(key)
   if (subkey !== undefined && !isPartTag(subkey.tag)) return false
