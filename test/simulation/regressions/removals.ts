@@ -6,6 +6,26 @@ import type { Regression } from './history.ts'
 
 export const REMOVALS: Regression[] = [
   [
+    'one string replaces the siblings and the increments of a counter that has a summary',
+    formedScenario(
+      7403162,
+      {
+        nodes: 3,
+        format: 'upgrade',
+        applications: ['quota'],
+        endMs: 31_280,
+        sizes: { ...SIZES, summaryBytes: 1 },
+      },
+      [
+        [3, 1_227, { do: 'command', node: 1, line: 'SET quota * PX 37000' }],
+        [4, 1_227, { do: 'command', node: 2, line: 'SET quota * KEEPTTL' }],
+        [7, 3_061, { do: 'command', node: 1, line: 'INCRBY quota *' }],
+        [8, 6_815, { do: 'command', node: 1, line: 'PEXPIRE quota 3000 LT' }],
+        [17, 21_678, { do: 'command', node: 1, line: 'SET quota * KEEPTTL' }],
+      ],
+    ),
+  ],
+  [
     'beside an older release, key reconciliation brings no value that is later than the pull (R3)',
     formedScenario(
       7206363,

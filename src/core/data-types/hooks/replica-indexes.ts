@@ -113,7 +113,9 @@ export class ReplicaIndexes {
 
   /** Updates the indexes when the only item of an internal key is overwritten. */
   replace(oldItem: Item, newItem: Item): void {
-    if (!isStringValue(oldItem) || !isStringValue(newItem)) {
+    // The key still has its summary if this commit has removed the other items of a large counter.
+    const hasSummary = this.counters.get(newItem.key) !== undefined
+    if (hasSummary || !isStringValue(oldItem) || !isStringValue(newItem)) {
       this.remove(oldItem, 0)
       return this.insert(newItem, 0)
     }
