@@ -1,5 +1,6 @@
 /** A replica can get a reset before the removal of the increments that it cancels, as when it is full. */
 import assert from 'node:assert/strict'
+import { Change } from '../../../../src/core/map/change.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import { DAY_MS } from '../../../simulation/scenario.ts'
@@ -18,17 +19,13 @@ describe('a key incarnation whose increments are all cancelled', () => {
       fleet.agree()
       fleet.split([a])
       run('DEL k', `HINCRBY k ${field} 4`, 'PEXPIRE k 2000')
-      const deltas = [...a.live.replica.fromKey('')].map((item) => ({
-        dot: item,
-        item,
-        supersedes: [],
-        announcedBytes: 0,
-      }))
-      fleet.dispatch(b, { type: 'gossip', author: a.id, deltas, bytes: 200 })
-      fleet.pass(100)
+      // Gossip would hold these items back (O12).
+      const change = new Change(b.live.replica, fleet.now(b).wall)
+      for (const item of a.live.replica.fromKey(''))
+        if (!change.covers(item.actor, item.counter)) change.add(item)
+      change.apply()
       assert.deepEqual(fleet.view(b, 'k'), fleet.view(a, 'k'))
-      fleet.pass(2_000)
-      assert.equal(b.live.replica.keyCounts.visible(0, fleet.now(b).wall), 0)
+      assert.equal(b.live.replica.keyCounts.visible(0, fleet.now(b).wall + 2_000), 0)
     })
   }
 })
