@@ -16,7 +16,7 @@ function filesOfOtherShards() {
   if (!(shard >= 1 && shard <= shards)) throw new Error('HEARSAY_TEST_SHARD must be such as 2/3')
   return readdirSync(`${__dirname}/dist/test`, { recursive: true })
     .filter((file) => file.endsWith('.test.js'))
-    .toSorted()
+    .toSorted((a, b) => (a < b ? -1 : 1))
     .filter((_, index) => index % shards !== shard - 1)
     .map((file) => `dist/test/${file}`)
 }
