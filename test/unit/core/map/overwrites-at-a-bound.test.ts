@@ -61,3 +61,53 @@ for (const [name, bind] of Object.entries(BOUNDS)) {
     })
   })
 }
+
+describe('a map whose measured bound falls far below its size', () => {
+  const BALLAST_BYTES = 200_000
+
+  function worldAfterFall(): ExpiryFixture {
+    const world = new ExpiryFixture(2)
+    world.do(world.nodes[0], `SET ballast ${'v'.repeat(BALLAST_BYTES)}`, ...CREATE)
+    world.fleet.agree()
+    for (const node of world.nodes) {
+      BOUNDS.memory(node.live.replica)
+      fall(node.live.replica)
+    }
+    return world
+  }
+
+  function fall({ memory }: Replica): void {
+    const writes = BALLAST_BYTES / 2
+    memory.set({ writes: Infinity, peers: Infinity }, { writes, peers: writes + MARGIN })
+  }
+
+  /** Returns how many TTLs the first node takes until it refuses one. */
+  function takeTtls(world: ExpiryFixture, keys: readonly string[]): number {
+    const before = world.refusals().length
+    for (const key of keys) world.do(world.nodes[0], `EXPIRE ${key} 3600`)
+    return keys.length - (world.refusals().length - before)
+  }
+
+  it('takes overwrites and a TTL, and so does its peer', () => {
+    const world = worldAfterFall()
+    world.do(world.nodes[0], ...UPDATE, 'EXPIRE s 3600')
+    assert.deepEqual(world.refusals(), [])
+    world.fleet.agree()
+  })
+
+  it('grows by less than a hundredth, and by no more after a restart', () => {
+    const world = new ExpiryFixture(1)
+    const [a] = world.nodes
+    const keys = Array.from({ length: 100 }, (_, at) => `k${at}`)
+    world.do(a, ...keys.map((key) => `SET ${key} ${'v'.repeat(BALLAST_BYTES / keys.length)}`))
+    const { bytes } = a.live.replica
+    BOUNDS.memory(a.live.replica)
+    fall(a.live.replica)
+    assert.ok(takeTtls(world, keys) > 0)
+    assert.ok(a.live.replica.bytes < 1.01 * bytes)
+    world.fleet.crash(a)
+    world.fleet.restart(a)
+    fall(a.live.replica)
+    assert.equal(takeTtls(world, keys.slice(-10)), 0)
+  })
+})
