@@ -53,6 +53,20 @@ describe('the memory limiter', () => {
     change.apply()
   }
 
+  it('fetches a value that it skipped between deletes, once overwrites fit the disk again', () => {
+    const { memory, bytes } = replica
+    const limitDisk = (to: number, overwritesExceedRoom: boolean): void =>
+      memory.setDiskLimits({ writes: to, peers: to, forecast: to, overwritesExceedRoom })
+    limitDisk(bytes, true)
+    assert.equal(write({ op: 'delete', key: 'a' }, { op: 'delete', key: 'b' }), 'done')
+    const item = itemOf('new', 1)
+    gossip(item)
+    assert.ok(memory.skipped.has(item))
+    limitDisk(replica.bytes + 2 * VALUE_BYTES, false)
+    memory.retrySkippedItems(replica.bytes)
+    assert.ok(!memory.skipped.has(item))
+  })
+
   describe('with a limit on real memory', () => {
     const LIMIT = 200_000
     const UNLIMITED = { writes: Infinity, peers: Infinity }
