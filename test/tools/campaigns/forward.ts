@@ -26,8 +26,6 @@ const DRAIN = { waitMs: 10 * 60_000 }
 const GROWTH_MAX = { heap: 1.25, disk: 1.5 }
 const FORWARDER_MIB_MAX = 150
 const MiB = 2 ** 20
-/** A map does fill up: `append` writes faster than a slow link carries. */
-const TRUE_PROBLEMS = new Set(['full'])
 /** What a forwarder may say: that it has started, and that the daemon or the target is away or back. */
 const TRUE_REPORT = /^hearsay: (?:delivering the keys|.* failed, retrying: |.* works again after )/
 
@@ -140,7 +138,7 @@ class Run {
     for (const hub of this.#plant.hubs) {
       const { maps, leaves } = await hub.client.status()
       const problems = [...(maps?.problems ?? []), ...(leaves?.problems ?? [])]
-      const untrue = problems.filter(({ kind }) => !TRUE_PROBLEMS.has(kind))
+      const untrue = problems.filter((problem) => !this.#isTrue(problem))
       assert.deepEqual(untrue, [], `false alarms on ${hub.name}`)
       this.#diskMiB[round] = Math.max(this.#diskMiB[round] ?? 0, bytesIn(hub.data) / MiB)
     }
@@ -148,6 +146,15 @@ class Run {
       this.#forwarderMiB() <= FORWARDER_MIB_MAX,
       `a forwarder took ${this.#forwarderMiB()} MiB`,
     )
+  }
+
+  /** A map does fill up: `append` writes faster than a slow link carries. A hub that lacks the latest deletes then skips values. */
+  #isTrue({ kind, names }: { kind: string; names: readonly string[] }): boolean {
+    const hasSkipped = (map: string): boolean =>
+      this.#plant.hubs.some((hub) =>
+        hub.logged('MEMORY_FULL').some((line) => line.includes(`"map":"${map}"`)),
+      )
+    return kind === 'full' || (kind === 'undelivered' && names.every(hasSkipped))
   }
 
   #forwarderMiB(): number {
