@@ -53,6 +53,7 @@ export type { KeyIncarnation } from './incarnations/key-incarnation-entry.ts'
 export { increment, incrementFloat } from './types/counter.ts'
 export { setField } from './types/hash.ts'
 export {
+  createListMatcher,
   createListReader,
   listElementValue,
   pushSideOfElement,

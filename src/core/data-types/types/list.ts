@@ -110,6 +110,17 @@ export function listElementValue(
   return subkey && mergedValueBytes(subkey)
 }
 
+/** Returns a test of whether an element found in the rank index has this value, until the key is written. */
+export function createListMatcher(
+  view: MapView,
+  key: string,
+  value: Uint8Array,
+  wallMs: number,
+): (element: RankedElement) => boolean {
+  const read = createListReader(view, key, wallMs)
+  return (element) => sameBytes(mergedValueBytes(read(element)!), value)
+}
+
 /** LPUSH and RPUSH: pushes the values one after another. Returns the new length of the list. */
 export function pushElements(
   txn: WriteTransaction,
@@ -223,9 +234,10 @@ export function makeRemoveEqualCommand(
   return makeRemoveByRankCommand(key, 'list', (ranks, txn) => {
     const found: RankedElement[] = []
     const wanted = Math.abs(count) || Infinity
+    const isMatch = createListMatcher(txn, key, value, txn.wall)
     for (let at = 0; at < ranks.size && found.length < wanted; at++) {
       const element = ranks.at(count < 0 ? ranks.size - 1 - at : at)!
-      if (sameBytes(listElementValue(txn, key, element, txn.wall)!, value)) found.push(element)
+      if (isMatch(element)) found.push(element)
     }
     return found
   })

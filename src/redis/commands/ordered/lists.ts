@@ -1,14 +1,13 @@
 /** Lists, for feeds and logs. */
 import {
+  createListMatcher,
   createListReader,
-  listElementValue,
   pushElements,
   normalizeRankRange,
   makeRemoveEqualCommand,
   makeTrimListCommand,
 } from '../../../core/data-types/index.ts'
 import type { ListEnd, RankedElement } from '../../../core/data-types/index.ts'
-import { sameBytes } from '../../../core/dots/bytes.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { existsOrThrowIfWrongType } from '../../db/values.ts'
 import { readRankRange } from '../../db/results.ts'
@@ -96,13 +95,10 @@ function lpos(view: ReadView, args: Arguments): Reply {
   const wanted = (count ?? 1) || Infinity
   const searched = Math.min(ranks.size, maxLength || Infinity)
   const found: number[] = []
+  const isMatch = createListMatcher(view, key, args.bytes(2), view.wall)
   for (let seen = 0, matches = 0; seen < searched && found.length < wanted; seen++) {
     const index = rank < 0 ? ranks.size - 1 - seen : seen
-    const isMatch = sameBytes(
-      listElementValue(view, key, ranks.at(index)!, view.wall)!,
-      args.bytes(2),
-    )
-    if (isMatch && ++matches >= Math.abs(rank)) found.push(index)
+    if (isMatch(ranks.at(index)!) && ++matches >= Math.abs(rank)) found.push(index)
   }
   return count === undefined ? (found[0] ?? null) : found
 }
