@@ -43,8 +43,10 @@ export class Mutations implements Observer {
   readonly #lostInMemory = new Set<Mutation>()
   /** The values whose dots an older release has taken for dead without a replacement. */
   readonly #takenEarly = new Set<Mutation>()
-  /** The values that were removed when a store was damaged. Its node no longer knows that (R8). */
-  readonly #removedBeforeDamage = new Set<Mutation>()
+  /** The nodes whose damaged store is being loaded. */
+  readonly #damaged = new Set<SimNode>()
+  /** The values whose dots a damaged store has lost, although it has kept a successor (R8). */
+  readonly #forgottenByDamage = new Set<Mutation>()
   readonly #falseActors = new Map<ActorId, 'bad-memory' | 'reused-dots'>()
   /** By how much the clock of each node has been ahead at most, and any clock behind. */
   readonly #aheadMs = new Map<SimNode, number>()
@@ -123,13 +125,21 @@ export class Mutations implements Observer {
     }
   }
 
-  damaged(): void {
-    for (const one of this.all) if (one.supersededBy.length > 0) this.#removedBeforeDamage.add(one)
+  damaged(node: SimNode): void {
+    this.#damaged.add(node)
+  }
+
+  started(node: SimNode): void {
+    if (!this.#damaged.delete(node)) return
+    for (const one of this.all) {
+      if (!covers(node, one) && withSuccessors(one).some((later) => covers(node, later)))
+        this.#forgottenByDamage.add(one)
+    }
   }
 
   /** Why a replica may have a value again beside or after its successor. */
   excusesOfReturn(old: Mutation): Excuses {
-    return { ...this.excusesOfMissing(old), 'lost-disk': this.#removedBeforeDamage.has(old) }
+    return { ...this.excusesOfMissing(old), 'lost-disk': this.#forgottenByDamage.has(old) }
   }
 
   /** A replica has lost these items from its memory, and kept their dots. */
