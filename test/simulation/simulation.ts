@@ -1,6 +1,7 @@
 /** The fleet of a scenario, with its clients, its fault injector and every checker. */
 import { check } from '../harness/checks/check-failure.ts'
 import type { OrderOracle } from '../harness/checks/order.ts'
+import { ShownTypes } from '../harness/checks/shown-types.ts'
 import { ShownValues } from '../harness/checks/shown-values.ts'
 import { FleetChecks } from '../harness/fleet-checks.ts'
 import { RedisFleet } from '../harness/redis-fleet.ts'
@@ -68,6 +69,7 @@ export class Simulation {
       new CatchingUpChecker(fleet, this.causes, world),
       this.completeness,
       new ShownValues(fleet),
+      new ShownTypes(fleet),
       new ReaderChecker(fleet),
       new FastClockChecker(fleet, this.causes),
       releaseChecker(fleet, timeouts),

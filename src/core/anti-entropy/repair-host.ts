@@ -82,6 +82,11 @@ export interface RepairHost extends PeerReportChecks {
   /** The hash of this daemon's peer id, which is part of each of its actor ids. */
   peerHash: string
   staging: StagingMemory
+  /**
+   * The type ids of the keys in which key reconciliation has found that the peer has several types too. The
+   * next pull takes their values at once, or a busy one would keep every pull from finishing (O13 type-change).
+   */
+  readonly concurrentTypes: Set<string>
   /** `order.wait` */
   orderWaitMs: number
   /** `expiry.skew` */

@@ -251,6 +251,7 @@ export class RepairSessions {
       hash: options.hash,
       peerHash: this.#engine.peerHash,
       staging: this.#engine.staging,
+      concurrentTypes: peer.concurrentTypes,
       orderWaitMs: holdBackTimeoutMs(options.settings),
       skewMs: options.settings.expiry.skew,
       bufferingBudgetMs: this.#stagingTimeLeftMs(peer),

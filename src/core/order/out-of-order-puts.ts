@@ -9,7 +9,8 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import type { HintedKeys } from '../anti-entropy/pull/hinted-keys.ts'
-import { hasElementsOfAnotherType, isPlainIncrementOf } from '../data-types/hooks/item-rules.ts'
+import { isPlainIncrementOf } from '../data-types/hooks/item-rules.ts'
+import { hasElementsOfAnotherType } from '../data-types/hooks/type-changes.ts'
 import type { Change } from '../map/change.ts'
 import type { Delta } from '../map/delta.ts'
 import { dotToLookupKey, KIND_COUNTER } from '../map/item.ts'
@@ -29,8 +30,8 @@ export function admitOutOfOrderWrite(
     (one): one is Put => one.item !== undefined && !change.covers(one.dot.actor, one.dot.counter),
   )
   if (puts.length === 0) return true
-  // A hint would bring the put without the removal of those elements.
-  if (puts.some(({ item }) => hasElementsOfAnotherType(change.replica, item))) return false
+  // A hint would bring the put without the removal of those elements (O13 type-change).
+  if (puts.some(({ item }) => hasElementsOfAnotherType(change, item.key))) return false
   const pulls: HintedKeys[] = []
   for (const { id, isLeaf, session } of peers) {
     // A leaf gets the writes of others from this daemon, so it need not be asked for them.

@@ -173,6 +173,8 @@ export class Peer {
   failureCount = 0
   /** Whether a pull from this peer was postponed because of a pull from another peer. */
   isPullPostponed = false
+  /** See `RepairHost`. */
+  readonly concurrentTypes = new Set<string>()
   /**
    * Whether the latest range reconciliation found removals but could apply none yet, for example
    * because they are quarantined (R13 removal-guard). Range reconciliation then runs less often.

@@ -204,8 +204,16 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O12 overtaken',
     what: 'a chunk brings an older value of a key that gossip has written since',
     file: 'anti-entropy/pull/hinted-keys.js',
-    find: `if (this.#overtaken.size === 0)`,
+    find: `if (this.#overtakenBytes === 0)`,
     replace: `if (true)`,
+  },
+  {
+    name: 'O13',
+    what: 'a chunk brings a value before the removal of the collection that it has replaced',
+    file: 'anti-entropy/pull/pull-phase.js',
+    find: `if (!mayHideAnotherType(change, state.items))`,
+    replace: `if (true)`,
+    test: 'order/retyped-keys',
   },
   {
     name: 'O11',

@@ -3,10 +3,13 @@
  *
  * - A *hinted* key has a put that could not be applied. The pull requests the key ahead of its backlog.
  * - An *overtaken* key has got a value since the pull began. A chunk that was built before may still
- *   bring an older one, so the items of that key are left to key reconciliation.
+ *   bring an older one, so the items of that key are left to key reconciliation. So are those of the
+ *   other types of its user key (O13 type-change).
  *
  * Rules: docs/internals/order.md#the-rules
  */
+import { typedKeyOf } from '../../data-types/hooks/type-changes.ts'
+import type { TypedKey } from '../../data-types/hooks/type-changes.ts'
 import type { Change } from '../../map/change.ts'
 import { dotToLookupKey } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
@@ -17,12 +20,16 @@ import type { RepairChannel } from '../repair-channel.ts'
 import type { KeyContext } from './key-contexts.ts'
 
 const ENTRY_BYTES = 96
+/** No user key is empty. This one stands for all those whose type there was no room to remember. */
+const EVERY_KEY = ''
 /** The least time between two requests, and before the first. Each response costs a commit and a record. */
 const REQUEST_INTERVAL_MS = 500
 
 interface Dependencies {
   /** Whether the pull's snapshot has a dot. */
   responderCovers(dot: Dot): boolean
+  /** Whether all chunks were built at the start, so that one may be older than a response before it. */
+  isAtomic(): boolean
   merge(change: Change, states: readonly KeyState[], contexts: readonly KeyContext[]): void
 }
 
@@ -36,6 +43,8 @@ interface Hint {
 export class HintedKeys {
   readonly #hints = new Map<string, Hint>()
   readonly #overtaken = new Set<string>()
+  /** By user key, the types that have got a value. A string in `#overtaken` needs no entry. */
+  readonly #overtakenTypes = new Map<string, Set<TypedKey['tag']>>()
   readonly #channel: RepairChannel
   readonly #deps: Dependencies
   /** The memory for each of the two kinds of keys. */
@@ -139,6 +148,8 @@ export class HintedKeys {
     this.#deps.merge(change, whole, contexts)
     for (const { key, held } of whole) {
       if (held.length === 0 || !held.every(isSeen)) continue
+      const typed = this.#deps.isAtomic() ? typedKeyOf(key) : undefined
+      if (typed !== undefined) this.#markType(typed)
       for (const dot of hints.get(key)?.supersedes ?? [])
         if (this.#deps.responderCovers(dot)) change.markSeenIfRoom(dot)
     }
@@ -148,15 +159,33 @@ export class HintedKeys {
   tryMarkOvertaken(key: string): boolean {
     if (this.#overtaken.has(key)) return true
     if (this.#overtakenBytes >= this.#bytesMax) return false
+    const typed = typedKeyOf(key)
+    if (typed?.tag !== undefined) this.#markType(typed)
     this.#overtaken.add(key)
     this.#overtakenBytes += ENTRY_BYTES + key.length
     return true
   }
 
+  #markType({ key, tag }: TypedKey): void {
+    const isKnown = this.#overtakenTypes.has(key)
+    const name = isKnown || this.#overtakenBytes < this.#bytesMax ? key : EVERY_KEY
+    if (!isKnown && name === key) this.#overtakenBytes += 2 * ENTRY_BYTES + key.length
+    this.#overtakenTypes.set(name, (this.#overtakenTypes.get(name) ?? new Set()).add(tag))
+  }
+
+  #isOvertaken(internalKey: string): boolean {
+    if (this.#overtaken.has(internalKey)) return true
+    const { key, tag } = typedKeyOf(internalKey) ?? {}
+    if (key === undefined) return false
+    const hasOtherType = (name: string): boolean =>
+      [...(this.#overtakenTypes.get(name) ?? [])].some((other) => other !== tag)
+    return this.#overtaken.has(key) || hasOtherType(key) || hasOtherType(EVERY_KEY)
+  }
+
   /** Takes the items of overtaken keys out of the states of a chunk. */
   withoutOvertakenItems(states: readonly KeyState[]): readonly KeyState[] {
-    if (this.#overtaken.size === 0) return states
-    return states.map((state) => (this.#overtaken.has(state.key) ? { ...state, items: [] } : state))
+    if (this.#overtakenBytes === 0) return states
+    return states.map((state) => (this.#isOvertaken(state.key) ? { ...state, items: [] } : state))
   }
 }
 

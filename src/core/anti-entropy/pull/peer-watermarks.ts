@@ -195,6 +195,10 @@ export class PeerWatermarks {
     return watermarkOrDefault(this.#marks, actor, this.#pull.responderMaxCounter(actor))
   }
 
+  get listsSupersededDots(): boolean {
+    return this.#superseded !== undefined
+  }
+
   /** Whether the responder has applied the writes of every actor in order. */
   get areAllWritesInOrder(): boolean {
     return [...this.#marks.values()].every(isActorInOrder)

@@ -10,12 +10,14 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { invariant } from '../../base/invariant.ts'
+import { mayHideAnotherType, typeIdOf } from '../../data-types/hooks/type-changes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { decodeActors, decodeRanges, groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
+import { dotToLookupKey } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
@@ -45,6 +47,13 @@ interface ReceivedChunk {
   bytes: number
   /** Monotonic time of its arrival. */
   at: number
+}
+
+interface MergeResult {
+  /** The dots of the responder's items that are still missing here. */
+  undelivered: Dot[]
+  /** The items that were left to key reconciliation, because they change the type of their key. */
+  retyped: { items: readonly Item[]; merge(): void }[]
 }
 
 function itemsOf(chunks: readonly ReceivedChunk[]): Item[] {
@@ -90,6 +99,7 @@ export class PullPhase {
   /** What stays known of the delivered keys if the dead dots are not taken. */
   readonly evidence: PullEvidence
   readonly hints: HintedKeys
+  readonly #concurrentTypes: ReadonlySet<string>
   #hasChunk = false
   /**
    * The chunks that wait to be committed together. `bytes` is their memory use; the times are
@@ -113,8 +123,11 @@ export class PullPhase {
     this.#onDone = onDone
     this.#deadDots = new DeadDots(peerView)
     this.evidence = new PullEvidence(peerView)
+    this.#concurrentTypes = new Set(channel.host.concurrentTypes)
+    channel.host.concurrentTypes.clear()
     this.hints = new HintedKeys(channel, {
       responderCovers: (dot) => this.#pull!.responderCovers(dot),
+      isAtomic: () => this.peerWatermarks?.isAtomic === true,
       merge: (change, states, contexts) => {
         const recorded = this.evidence.recordResponse(change, states, contexts)
         this.#mergeStates(change, this.#pull!, states, recorded)
@@ -308,24 +321,39 @@ export class PullPhase {
     credit()
   }
 
-  #applyChunk(change: Change, pull: PullInitiator, chunk: ReceivedChunk): void {
+  #applyChunk(change: Change, pull: PullInitiator, chunk: ReceivedChunk): MergeResult {
     const states = this.hints.withoutOvertakenItems(chunk.states)
     const recorded = this.evidence.recordChunk(change, states, chunk.ranges, chunk.contexts)
-    const undelivered = this.#mergeStates(change, pull, states, recorded)
-    this.#deadDots.addRanges(chunk.ranges, groupRangesByActor(undelivered.map(dotToRange)))
+    const result = this.#mergeStates(change, pull, states, recorded)
+    this.#deadDots.addRanges(chunk.ranges, groupRangesByActor(result.undelivered.map(dotToRange)))
     for (const one of states.flatMap((state) => state.logged)) {
       if (pull.responderCovers(one.mutation) && pull.responderCovers(one.removed))
         this.#deadDots.takeLoggedDelete(change, one)
     }
+    return result
   }
 
-  /** Returns the dots of the responder's items that are still missing here. */
+  /**
+   * Applies the chunks of an atomic pull. If only values of a new type are missing then, they need
+   * not wait: the same commit removes what the responder lists as superseded (O13 type-change).
+   */
+  #applyLastChunks(change: Change, pull: PullInitiator, chunks: readonly ReceivedChunk[]): void {
+    const results = chunks.map((chunk) => this.#applyChunk(change, pull, chunk))
+    const retyped = results.flatMap((one) => one.retyped)
+    if (retyped.length === 0 || !this.peerWatermarks!.listsSupersededDots) return
+    const waiting = new Set(retyped.flatMap(({ items }) => items.map(dotToLookupKey)))
+    const isAtHand = (dot: Dot): boolean =>
+      waiting.has(dotToLookupKey(dot)) || change.covers(dot.actor, dot.counter)
+    if (!results.every(({ undelivered }) => undelivered.every(isAtHand))) return
+    for (const { merge } of retyped) merge()
+  }
+
   #mergeStates(
     change: Change,
     pull: PullInitiator,
     states: readonly KeyState[],
     recorded: RecordedMessage,
-  ): Dot[] {
+  ): MergeResult {
     this.#exposePeerWrites(change)
     if (states.length > 0) this.#progress.receivedChanges = true
     const checks = this.#progress.addDotPlausibilityCheck(change, {
@@ -335,7 +363,16 @@ export class PullPhase {
       isPeerCatchingUp: false,
       mayHavePurged: (item) => this.#peerView.mayHavePurged(item),
     })
-    return states.flatMap((state) => this.#progress.mergePeerKeyState(change, state, checks))
+    const retyped: MergeResult['retyped'] = []
+    const merge = (state: KeyState): Dot[] =>
+      this.#progress.mergePeerKeyState(change, state, checks)
+    const undelivered = states.flatMap((state) => {
+      if (!mayHideAnotherType(change, state.items)) return merge(state)
+      if (this.#concurrentTypes.has(typeIdOf(state.key))) return merge(state)
+      retyped.push({ items: state.items, merge: () => void merge(state) })
+      return merge({ ...state, items: [] })
+    })
+    return { undelivered, retyped }
   }
 
   /** Whatever is taken from the peer may be the effect of any of its writes (O6 exact-watermarks). */
@@ -374,7 +411,7 @@ export class PullPhase {
       change.addItemsCheckingMemoryOnce(
         itemsOf(chunks),
         () => peerWatermarks.findSupersededItems(change, limit).items,
-        () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
+        () => this.#applyLastChunks(change, pull, chunks),
       )
       this.#takeDeadDots(change)
       this.hasAllPeerDots = pull.isResponderContextCoveredBy(change)

@@ -17,14 +17,17 @@ import type { RepairProgress } from '../repair-progress.ts'
 import type { KeyContext } from '../pull/key-contexts.ts'
 import type { PeerWatermarks } from '../pull/peer-watermarks.ts'
 import type { PullPhase } from '../pull/pull-phase.ts'
+import { TypeComparison } from './type-comparison.ts'
+import type { RequestedKey } from './type-comparison.ts'
 
 export class KeyReconciliationPhase {
   readonly #channel: RepairChannel
   readonly #peerView: PeerView
   readonly #progress: RepairProgress
   readonly #onDone: () => void
+  readonly #types: TypeComparison
   #pull: PullPhase | undefined
-  #requested: { keys: string[]; dots: Dot[]; asOfPull?: boolean } = { keys: [], dots: [] }
+  #requested: { keys: RequestedKey[]; dots: Dot[]; asOfPull?: boolean } = { keys: [], dots: [] }
 
   constructor(
     channel: RepairChannel,
@@ -36,6 +39,7 @@ export class KeyReconciliationPhase {
     this.#peerView = peerView
     this.#progress = progress
     this.#onDone = onDone
+    this.#types = new TypeComparison(channel.host, peerView)
   }
 
   /**
@@ -49,8 +53,9 @@ export class KeyReconciliationPhase {
     const { id, host } = this.#channel
     const count = host.sizes.candidates
     const asOfPull = pull?.isAnyDotStillMissing === false
-    this.#requested = { keys: [...keys].slice(0, count), dots: dots.slice(0, count), asOfPull }
-    const { keys: named, dots: unknown } = this.#requested
+    const [chosen, unknown] = [this.#types.chooseKeys(keys, count), dots.slice(0, count)]
+    this.#requested = { keys: chosen, dots: unknown, asOfPull }
+    const named = chosen.map(({ key }) => key)
     this.#channel.sendRequest(
       'resolve',
       encodeKeyStateRequest(host.replica, id, named, unknown, asOfPull),
@@ -69,7 +74,8 @@ export class KeyReconciliationPhase {
     const { states, contexts } = response
     this.#requested = { keys: [], dots: [] }
     const { candidates } = this.#progress
-    for (const key of requested.keys.slice(0, wire.answered)) candidates.keys.delete(key)
+    const answered = this.#types.onAnswered(requested.keys.slice(0, wire.answered), states)
+    for (const key of answered) candidates.keys.delete(key)
     const dotsAnswered = Math.max(0, wire.answered - requested.keys.length)
     candidates.dots.splice(0, Math.min(dotsAnswered, requested.dots.length))
     const pull = this.#pull
@@ -86,7 +92,7 @@ export class KeyReconciliationPhase {
           : states.map((one) => this.#excludeItemsOfUnknownPast(one))
     this.#channel.commit(0, (change) => {
       const before = this.#progress.changedItemCount
-      this.#mergeKeyStates(change, accepted, contexts, wire.catchingUp)
+      this.#mergeKeyStates(change, accepted, contexts, wire.catchingUp, answered)
       if (this.#progress.changedItemCount === before) return
       if (peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
       else peerWatermarks.markPeerWritesVisible(change)
@@ -130,6 +136,7 @@ export class KeyReconciliationPhase {
     states: readonly KeyState[],
     contexts: readonly KeyContext[],
     isPeerCatchingUp: boolean,
+    answeredCandidates: ReadonlySet<string>,
   ): void {
     const { keys } = this.#progress.candidates
     const queuedBeforeMerge = new Set(keys)
@@ -149,7 +156,8 @@ export class KeyReconciliationPhase {
         isPeerCatchingUp,
         mayHavePurged: (item) => this.#peerView.mayHavePurged(item),
       })
-      this.#progress.mergePeerKeyState(change, state, checks)
+      const safe = this.#types.withoutUnsafeItems(change, state, answeredCandidates.has(state.key))
+      this.#progress.mergePeerKeyState(change, safe, checks)
     }
     // The merge has queued again the keys that it could not resolve. Drop them from the queue and
     // leave them to the next session, because a retry now would get the same response.

@@ -5,9 +5,7 @@
  */
 import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import type { SubkeyCountIndex } from '../keys/subkey-counts.ts'
-import { isPartTag, PART_TAGS } from '../../../api/data-types.ts'
-import { isNonStringItem, isExpiryRecordSubkey, parseSubkey } from '../keys/subkeys.ts'
+import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem, isTombstone, peersOfItem } from '../counter/item-state.ts'
 import {
   counterFloatPart,
@@ -33,21 +31,6 @@ export function soleCountingPeerOf(item: Item): string | undefined {
  */
 export function isStringValue(item: Item): boolean {
   return item.kind === KIND_REGISTER && !isNonStringItem(item)
-}
-
-/**
- * Whether the replica stores elements under the item's user key that are of another type than the item.
- * The item may hide those, and its end would then uncover them.
- */
-export function hasElementsOfAnotherType(
-  { subkeyCounts }: { subkeyCounts: SubkeyCountIndex },
-  { key }: Item,
-): boolean {
-  if (subkeyCounts.keys === 0) return false
-  const subkey = parseSubkey(key)
-  if (subkey !== undefined && !isPartTag(subkey.tag)) return false
-  const counts = subkeyCounts.of(subkey?.key ?? key)
-  return counts !== undefined && PART_TAGS.some((tag) => tag !== subkey?.tag && counts[tag] > 0)
 }
 
 /**
