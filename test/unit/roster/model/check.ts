@@ -11,34 +11,33 @@ import { isListed } from './facts.ts'
 import type { Fact } from './facts.ts'
 import { History } from './history.ts'
 import { LostHubSteps } from './lost-hub.ts'
+import type { Script } from './script.ts'
 
 /** The second recovery outranks one that a wrong clock has signed, which the first could not know. */
 const RECOVERIES_MAX = 2
 /** A machine that is let in may report more. */
 const REVIEWS_MAX = 8
 
-/** Throws with the seed and its history. */
-export async function checkSeed(seed: number, isBasic = false): Promise<void> {
-  const random = new Seeded(seed, 'roster')
-  const history = new History(random)
-  if (!isBasic) history.extension = new LostHubSteps(history, random)
-  const useRealKeys = useCheapKeys(new Seeded(seed, 'keys'))
+/** Throws with the log of the history, and with its scenario. */
+export async function check(script: Script): Promise<void> {
+  const history = new History(script, (one) => new LostHubSteps(one))
+  const useRealKeys = useCheapKeys(new Seeded(script.scenario.keys, 'keys'))
   try {
-    await history.run(random.int(10, 45), random.chance(0.1))
-    history.log.push('the fleet meets again')
-    await healAndCheck(history, random)
+    for (const step of script.steps())
+      await (step === 'heal' ? healAndCheck(history) : history.perform(step))
   } catch (cause) {
-    const message = `seed ${seed}: ${(cause as Error).message}\n${history.log.join('\n')}`
-    throw new Error(message, { cause })
+    const scenario = JSON.stringify(script.scenario, undefined, 2)
+    throw new Error([(cause as Error).message, ...history.log, scenario].join('\n'), { cause })
   } finally {
     useRealKeys()
   }
 }
 
-async function healAndCheck(history: History, random: Seeded): Promise<void> {
+async function healAndCheck(history: History): Promise<void> {
+  history.log.push('the fleet meets again')
   const wanted = (): ModelDaemon[] => history.daemons.filter(({ peer }) => history.isWanted(peer))
   const members = wanted().filter(({ isLeaf }) => !isLeaf)
-  const hub = members.length > 0 ? random.pick(members) : await history.restore()
+  const hub = history.any('on', members) ?? (await history.restore())
   history.log.push(`the operator is on ${hub.name} ${hub.peer.slice(-4)}`)
   const obeysHub = (one: ModelDaemon): boolean =>
     one.roster.label === hub.roster.label &&
@@ -64,7 +63,7 @@ async function healAndCheck(history: History, random: Seeded): Promise<void> {
   let hasRenewed = false
   let isKeyStolen = history.thieves.size > 0
   for (let reviews = 0; ;) {
-    await meetAll(history, hub, random)
+    await meetAll(history, hub)
     history.giveKey(hub)
     const unnamed = stranded().filter((one) => !isNamed(one))
     if (isKeyStolen || mustRecover() || unnamed.length > 0) {
@@ -145,8 +144,8 @@ function isShown({ kind, subject }: Fact, shown: ReturnType<ModelDaemon['lostCha
 }
 
 /** Every daemon dials the hub, those of the thief too, until nothing changes. */
-async function meetAll(history: History, hub: ModelDaemon, random: Seeded): Promise<void> {
+async function meetAll(history: History, hub: ModelDaemon): Promise<void> {
   const summary = (): string => history.daemons.map(({ version }) => version).join()
   for (let before = ''; before !== (before = summary());)
-    for (const one of random.some(history.daemons, Infinity)) await history.meet(hub, one)
+    for (const one of history.someDaemons('next', Infinity)) await history.meet(hub, one)
 }

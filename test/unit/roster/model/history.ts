@@ -1,5 +1,5 @@
 /**
- * A random history of one fleet. Daemons meet only when a step says so, which gives every partition and every offline leaf. The
+ * A history of one fleet. Daemons meet only when a step says so, which gives every partition and every offline leaf. The
  * operator types on any machine that has the key, also on one that was replaced.
  */
 import assert from 'node:assert/strict'
@@ -23,24 +23,24 @@ import {
   takeOverWithLaterKey,
 } from '../../../../src/roster/take-over.ts'
 import { issueTicket, redeemableTickets } from '../../../../src/roster/tickets.ts'
-import type { Seeded } from '../../../harness/seeded.ts'
 import { newKey } from './cheap-keys.ts'
 import { copyOf, ModelDaemon, newPeerId } from './daemon.ts'
 import * as facts from './facts.ts'
 import type { Fact } from './facts.ts'
+import type { Script } from './script.ts'
 
 const YEAR_MS = 365 * 86_400_000
 const DAEMONS_MAX = 8
 
-/** A step, and its weight. */
-export type Step = [number, () => Promise<unknown>]
-
+/** Further steps and checks, which `lost-hub.ts` has. */
 interface Extension {
-  usual: Step[]
-  accidents: Step[]
+  steps: Record<string, () => Promise<unknown>>
   checkWrites(): void
   beforeAccepting(on: ModelDaemon, id: string): Promise<void>
 }
+
+/** What a step can choose. A scenario refers to a machine or a ticket by its name. */
+type Option = string | number | { peer: string } | { name: string }
 
 interface Ticket {
   id: string
@@ -78,57 +78,52 @@ export class History {
   recoveryFile: string | undefined
   readonly #regranted = new Set<string>()
   readonly #idleMeetings = new Set<string>()
-  readonly #random: Seeded
+  readonly script: Script
+  /** By peer id, the name of each machine in a scenario. */
+  readonly #labels = new Map<string, string>()
   /** By the label of the key. */
   readonly #changes = new Map<string, Change>()
   readonly backups: { state: RosterState; of: NamedPeer }[] = []
   readonly #clockErrors = new Map<ModelDaemon, number>()
-  /** Further steps and checks. Without them, a seed that has once failed draws the same history. */
-  extension: Extension | undefined
+  readonly #extension: Extension
   #time = 50 * YEAR_MS
   #names = 0
 
-  constructor(random: Seeded) {
-    this.#random = random
+  readonly steps = {
+    found: () => this.#found(),
+    makeRecoveryKey: () => this.#makeRecoveryKey(),
+    meet: () => this.#meetAny(),
+    invite: () => this.asOperator((on) => this.invite(on)),
+    join: () => this.#join(),
+    withdraw: () => this.asOperator((on) => this.#withdraw(on)),
+    give: () => this.asOperator((on) => this.#give(on)),
+    changeKey: () => this.asOperator((on) => this.changeKey(on)),
+    backUp: () => this.asOperator((on) => this.backUp(on)),
+    shareKey: () => this.#shareKey(),
+    restore: () => this.restore(),
+    recover: () => this.#recoverAnywhere(),
+    steal: () => this.#steal(),
+    setClock: () => this.#setClock(),
+    review: () => this.asOperator((on) => this.review(on)),
+  }
+
+  constructor(script: Script, extend: (history: History) => Extension) {
+    this.script = script
+    this.#extension = extend(this)
   }
 
   get isFull(): boolean {
     return this.daemons.length >= DAEMONS_MAX
   }
 
-  /** A calm fleet has one admin machine and no accident, so it must never raise an alarm. */
-  async run(steps: number, isCalm: boolean): Promise<void> {
-    await this.#found()
-    const recoveryKeyAt = this.#random.int(0, 8)
-    const usual: Step[] = [
-      [12, () => this.#meetAny()],
-      [3, () => this.asOperator((on) => this.invite(on))],
-      [3, () => this.#join()],
-      [6, () => this.asOperator((on) => this.#withdraw(on))],
-      [3, () => this.asOperator((on) => this.#give(on))],
-      [2, () => this.asOperator((on) => this.changeKey(on))],
-      [1, () => this.asOperator((on) => this.backUp(on))],
-      ...(this.extension?.usual ?? []),
-    ]
-    const accidents: typeof usual = [
-      [2, () => this.#shareKey()],
-      [2, () => this.restore()],
-      [1, () => this.#recoverAnywhere()],
-      [2, () => this.#steal()],
-      [1, () => this.#setClock()],
-      [1, () => this.asOperator((on) => this.review(on))],
-      ...(this.extension?.accidents ?? []),
-    ]
-    const [before, after] = [usual, [...usual, ...accidents]].map((all) =>
-      all.flatMap(([weight, step]) => Array.from({ length: weight }, () => step)),
-    )
-    for (let at = 0; at < steps; at++) {
-      this.#time += 1000
-      if (at === recoveryKeyAt) await this.#makeRecoveryKey()
-      await this.#random.pick(isCalm || at < recoveryKeyAt ? before! : after!)()
-      this.observe()
-      if (isCalm) for (const one of this.daemons) this.#assertNoFalseAlarm(one)
-    }
+  async perform(step: string): Promise<void> {
+    const steps: Extension['steps'] = { ...this.steps, ...this.#extension.steps }
+    assert.ok(step in steps, `there is no step "${step}"`)
+    this.#time += 1000
+    await steps[step]!()
+    this.observe()
+    if (this.script.scenario.isCalm === true)
+      for (const one of this.daemons) this.#assertNoFalseAlarm(one)
   }
 
   /** A removed machine may tell a member of its removal before the record arrives. That member does admit it, so the alarm is true. */
@@ -146,7 +141,7 @@ export class History {
   }
 
   observe(): void {
-    this.extension?.checkWrites()
+    this.#extension.checkWrites()
     for (const fact of this.facts)
       for (const one of this.daemons)
         if (!fact.knownBy.has(one) && fact.isKnownIn(one.roster)) fact.knownBy.add(one)
@@ -215,7 +210,7 @@ export class History {
         const decision = isOwn(change) ? 'accept' : 'dismiss'
         this.log.push(`${on.name}: ${decision} ${change.text}`)
         const decide = () => on.review({ [decision]: [change.id] }, this.now(on))
-        if (decision === 'accept') await this.extension?.beforeAccepting(on, change.id)
+        if (decision === 'accept') await this.#extension.beforeAccepting(on, change.id)
         if (change.peer !== on.peer) await decide()
         else await this.#dismissOwnRemoval(on, decide)
       }
@@ -247,31 +242,30 @@ export class History {
   }
 
   /** Replaces the member that made a backup, with one of the keys that the operator has. The old one may go on running. */
-  async restore(chosen?: History['backups'][number]): Promise<ModelDaemon> {
-    const random = this.#random
-    const { state: saved, of: old } = chosen ?? random.pick(this.backups)
+  async restore(chosen = this.anyBackup()): Promise<ModelDaemon> {
+    const { state: saved, of: old } = chosen
     const backup = copyOf(saved)
     const handover = { old, self: newPeerId(), now: this.now() }
     const own = [...this.#changes.values()].filter(({ by }) => !this.thieves.has(by.peer))
     const later = own.filter(({ lineage }) => lineage.outranks(backup.roster.lineage)).at(-1)
     let key = own.find((one) => one.key.publicKey.equals(backup.roster.admin))?.key
     let state: RosterState
-    const how = random.pick(['its key', 'a later key', 'a recovery'])
-    const isRecovery = how === 'a recovery' || (how === 'its key' ? key : later) === undefined
+    const how = this.pick('with', ['itsKey', 'laterKey', 'recovery'])
+    const isRecovery = how === 'recovery' || (how === 'itsKey' ? key : later) === undefined
     if (isRecovery) {
       const recovery = await prepareRecovery(backup.roster, this.recoveryFile!)
       const thieves = [...this.thieves].filter((peer) => facts.isListed(backup.roster, peer))
       const plan = planRecoveryOf(backup, thieves, handover)
-      const now = handover.now + random.pick([0, 0, -20, 20]) * YEAR_MS
+      const now = handover.now + this.pick('years', [0, 0, -20, 20]) * YEAR_MS
       state = await takeOverByRecovery(backup, plan, recovery, (key = newKey()), now)
-    } else if (how === 'its key') state = await takeOverWithKey(backup, key!, handover)
+    } else if (how === 'itsKey') state = await takeOverWithKey(backup, key!, handover)
     else state = await takeOverWithLaterKey(backup, (key = later!.key), later!.lineage, handover)
-    const isLost = random.chance(0.6)
+    const isLost = this.script.chance('lost', 0.6)
     if (isLost) this.daemons = this.daemons.filter(({ peer }) => peer !== old.peer)
     const hub = this.#add(handover.self, old.name, state)
     hub.key = key
     this.log.push(
-      `${old.name} ${old.peer.slice(-4)} is ${isLost ? 'lost' : 'running'}, and restored as ${hub.peer.slice(-4)} on ${state.roster.label} with ${isRecovery ? 'a recovery' : how}`,
+      `${old.name} ${old.peer.slice(-4)} is ${isLost ? 'lost' : 'running'}, and restored as ${hub.peer.slice(-4)} on ${state.roster.label} with ${isRecovery ? 'recovery' : how}`,
     )
     if (isRecovery) this.noteKey(hub, 'a recovery')
     this.noteRemoval(old.peer)
@@ -286,7 +280,7 @@ export class History {
     const hub = this.#add(peer, 'hub', copyOf({ roster }))
     hub.key = key
     this.noteKey(hub, 'the first key')
-    for (let count = this.#random.int(1, 3); count > 0; count--) {
+    for (let count = this.pick('joins', [1, 2, 3]); count > 0; count--) {
       await this.invite(hub)
       await this.#join(this.tickets.at(-1))
     }
@@ -306,6 +300,10 @@ export class History {
       )
     }
     this.daemons.push(daemon)
+    // The names of a ticket's later users end with a part of their peer id, which depends on the keys.
+    const stem = name.split('-')[0]!
+    const namesakes = [...this.#labels.values()].filter((one) => one.split('#')[0] === stem)
+    this.#labels.set(peer, namesakes.length === 0 ? stem : `${stem}#${namesakes.length + 1}`)
     return daemon
   }
 
@@ -328,8 +326,31 @@ export class History {
     return `${prefix}${++this.#names}`
   }
 
-  any<T>(all: readonly T[]): T | undefined {
-    return all.length === 0 ? undefined : this.#random.pick(all)
+  pick<T extends Option>(choice: string, options: readonly T[]): T {
+    const names = options.map((one: Option) => {
+      if (typeof one !== 'object') return String(one)
+      return 'peer' in one ? this.#labels.get(one.peer)! : one.name
+    })
+    return options[this.script.pick(choice, names)]!
+  }
+
+  any<T extends Option>(choice: string, options: readonly T[]): T | undefined {
+    return options.length === 0 ? undefined : this.pick(choice, options)
+  }
+
+  /** Up to `count` different daemons, in the chosen order. */
+  someDaemons(choice: string, count: number): ModelDaemon[] {
+    const rest = new Set(this.daemons)
+    return Array.from({ length: Math.min(count, rest.size) }, () => {
+      const one = this.pick(choice, [...rest])
+      rest.delete(one)
+      return one
+    })
+  }
+
+  /** A scenario counts the backups from 0. */
+  anyBackup(): History['backups'][number] {
+    return this.backups[this.pick('backup', [...this.backups.keys()])]!
   }
 
   ownMembers(): ModelDaemon[] {
@@ -337,7 +358,10 @@ export class History {
   }
 
   async asOperator(command: (on: ModelDaemon) => Promise<void>): Promise<void> {
-    const on = this.any(this.ownMembers().filter(({ hasKey }) => hasKey))
+    const on = this.any(
+      'on',
+      this.ownMembers().filter(({ hasKey }) => hasKey),
+    )
     if (on === undefined) return
     if (on.state.wasRemoved !== true && on.roster.membershipOf(on.peer) === 'member')
       return command(on)
@@ -345,19 +369,23 @@ export class History {
   }
 
   async #meetAny(): Promise<void> {
-    const [a, b] = this.#random.some(this.daemons, 2)
+    const [a, b] = this.someDaemons('who', 2)
     if (b === undefined) return
     this.log.push(`${a!.name} ${a!.peer.slice(-4)} meets ${b.name} ${b.peer.slice(-4)}`)
     await this.meet(a!, b)
   }
 
-  async invite(on: ModelDaemon, leaf = this.#random.chance(0.65), uses?: number): Promise<void> {
+  async invite(
+    on: ModelDaemon,
+    leaf = this.script.chance('leaf', 0.65),
+    uses?: number,
+  ): Promise<void> {
     const name = this.#name(leaf ? 'leaf' : 'site')
     const request = {
       name,
       leaf,
       ownMap: leaf,
-      uses: uses ?? this.#random.pick([1, 1, 3]),
+      uses: uses ?? this.pick('uses', [1, 1, 3]),
       ttlMs: YEAR_MS,
     }
     const { ticket, secret } = await issueTicket(on.state, on.admin(), request, this.now(on))
@@ -366,9 +394,10 @@ export class History {
   }
 
   /** A revoked ticket is in the hands of a stranger, who tries it too. */
-  async #join(ticket = this.any(this.tickets)): Promise<void> {
+  async #join(ticket = this.any('ticket', this.tickets)): Promise<void> {
     if (ticket === undefined || this.isFull) return
     const on = this.any(
+      'on',
       this.ownMembers().filter(
         (one) =>
           one.hasKey &&
@@ -397,15 +426,18 @@ export class History {
   }
 
   async #give(on: ModelDaemon): Promise<void> {
-    if (this.#random.chance(0.4)) {
+    if (this.script.chance('map', 0.4)) {
       const map = this.#name('map')
       await on.sign([{ type: 'map', map, bytesMax: 2 ** 20 }])
       this.facts.push(facts.createdMap(map))
       return void this.log.push(`${on.name}: create ${map}`)
     }
     // A grant that was undone may be given again, and then the undoing promises nothing.
-    const again = this.#random.chance(0.3)
-      ? this.any([...this.undone].filter((one) => one !== 'thief*'))
+    const again = this.script.chance('again', 0.3)
+      ? this.any(
+          'grant',
+          [...this.undone].filter((one) => one !== 'thief*'),
+        )
       : undefined
     const pattern = again ?? this.#name('shop')
     await on.sign(statementsToGrantAccess(on.roster, { pattern, map: 'default', access: 'read' }))
@@ -418,7 +450,7 @@ export class History {
   async #withdraw(on: ModelDaemon): Promise<void> {
     const { roster } = on
     const now = this.now(on)
-    const kind = this.#random.pick(['machine', 'ticket', 'ticket', 'grant', 'grant', 'map'])
+    const kind = this.pick('kind', ['machine', 'ticket', 'ticket', 'grant', 'grant', 'map'])
     const revoke = async (request: { member: string; ticketsOnly?: true }): Promise<void> => {
       const target = resolveRemovalTarget(roster, [], request, now)
       await signRemoval(on.state, on.admin(), target, request, now)
@@ -431,17 +463,27 @@ export class History {
       this.log.push(`${on.name}: revoke ${kind} ${target.member?.name ?? request.member}`)
     }
     if (kind === 'machine') {
-      const peer = this.any(roster.memberAndLeafNodes().filter((one) => one.peer !== on.peer))?.peer
+      const peer = this.any(
+        'machine',
+        roster.memberAndLeafNodes().filter((one) => one.peer !== on.peer),
+      )?.peer
       if (peer === undefined) return
       await revoke({ member: peer })
       this.noteRemoval(peer)
     } else if (kind === 'ticket') {
-      const name = this.any(redeemableTickets(roster, now))?.name
+      const name = this.any(
+        'ticket',
+        redeemableTickets(roster, now).map((one) => one.name),
+      )
       if (name !== undefined) await revoke({ member: name, ticketsOnly: true })
     } else if (kind === 'grant') {
-      const grant = this.any(roster.maps.grants())
-      if (grant === undefined) return
-      const { pattern } = grant
+      const grants = roster.maps.grants()
+      const pattern = this.any(
+        'grant',
+        grants.map((one) => one.pattern),
+      )
+      if (pattern === undefined) return
+      const grant = grants.find((one) => one.pattern === pattern)!
       await on.sign(statementsToGrantAccess(roster, { ...grant, undo: true }))
       this.undone.add(pattern)
       this.#forget('grant', pattern)
@@ -450,6 +492,7 @@ export class History {
       this.log.push(`${on.name}: undo ${pattern}`)
     } else {
       const map = this.any(
+        'map',
         [...roster.maps.sizeLimitsByMap.keys()].filter((one) => one.startsWith('map')),
       )
       if (map === undefined) return
@@ -468,15 +511,15 @@ export class History {
   }
 
   #shareKey(): Promise<void> {
-    const to = this.any(this.ownMembers())
+    const to = this.any('to', this.ownMembers())
     if (to !== undefined) this.giveKey(to)
     return Promise.resolve()
   }
 
   /** The daemon restarts with a clock that is wrong by decades. */
   #setClock(): Promise<void> {
-    const on = this.#random.pick(this.daemons)
-    this.#clockErrors.set(on, this.#random.pick([-20, 0, 20]) * YEAR_MS)
+    const on = this.pick('on', this.daemons)
+    this.#clockErrors.set(on, this.pick('years', [-20, 0, 20]) * YEAR_MS)
     on.restart()
     return Promise.resolve()
   }
@@ -493,7 +536,10 @@ export class History {
   }
 
   async #recoverAnywhere(): Promise<void> {
-    const on = this.any(this.ownMembers().filter(({ peer }) => this.isWanted(peer)))
+    const on = this.any(
+      'on',
+      this.ownMembers().filter(({ peer }) => this.isWanted(peer)),
+    )
     if (on !== undefined) await this.changeKey(on, this.recoveryFile)
   }
 
@@ -501,7 +547,10 @@ export class History {
   async #steal(): Promise<void> {
     const thief = this.daemons.find(({ peer, hasKey }) => this.thieves.has(peer) && hasKey)
     if (thief === undefined) {
-      const victim = this.any(this.daemons.filter(({ hasKey }) => hasKey))
+      const victim = this.any(
+        'from',
+        this.daemons.filter(({ hasKey }) => hasKey),
+      )
       if (victim === undefined) return
       const [peer, name] = [newPeerId(), this.#name('thief')]
       const state = copyOf({ roster: victim.roster })
@@ -514,11 +563,15 @@ export class History {
     thief.state.wasRemoved = undefined
     const { roster } = thief
     if (roster.membershipOf(thief.peer) !== 'member') return
-    const victim = this.any(roster.memberAndLeafNodes().filter(({ peer }) => peer !== thief.peer))
+    const victim = this.any(
+      'machine',
+      roster.memberAndLeafNodes().filter(({ peer }) => peer !== thief.peer),
+    )
     const map = this.any(
+      'map',
       [...roster.maps.sizeLimitsByMap.keys()].filter((one) => one.startsWith('map')),
     )
-    const deed = this.#random.pick(['remove', 'drop', 'grant', 'change'])
+    const deed = this.pick('deed', ['remove', 'drop', 'grant', 'change'])
     this.log.push(
       `${thief.name}: ${deed} ${deed === 'remove' ? victim?.name : deed === 'drop' ? map : ''}`,
     )
@@ -532,6 +585,6 @@ export class History {
     } else if (deed === 'grant')
       await thief.sign([{ type: 'grant', pattern: 'thief*', map: 'default', access: 'read' }])
     else await this.changeKey(thief)
-    await this.meet(thief, this.#random.pick(this.daemons))
+    await this.meet(thief, this.pick('meets', this.daemons))
   }
 }

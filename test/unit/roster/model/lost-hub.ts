@@ -9,38 +9,33 @@ import { signRemoval } from '../../../../src/roster/removal.ts'
 import { dismissedChangeViews } from '../../../../src/roster/review.ts'
 import { recoverInPlace } from '../../../../src/roster/take-over.ts'
 import { mapsToHost } from '../../../../src/roster/views.ts'
-import type { Seeded } from '../../../harness/seeded.ts'
 import { newKey } from './cheap-keys.ts'
 import { copyOf } from './daemon.ts'
 import type { ModelDaemon } from './daemon.ts'
 import * as facts from './facts.ts'
-import type { History, Step } from './history.ts'
+import type { History } from './history.ts'
 
 const mapsOf = ({ roster }: ModelDaemon): string[] => [...roster.maps.sizeLimitsByMap.keys()]
 
 export class LostHubSteps {
   readonly #history: History
-  readonly #random: Seeded
   /** The leaves, by name, that were given a write grant. */
   readonly #granted = new Set<string>()
   /** The maps that each leaf has held as a writer. */
   readonly #written = new Map<ModelDaemon, Set<string>>()
 
-  readonly usual: Step[] = [
-    [2, () => this.#history.asOperator((on) => this.#resize(on))],
-    [4, () => this.#history.asOperator((on) => this.#grantWriting(on))],
-    [4, () => this.#history.asOperator((on) => this.#bootBoxedDevice(on))],
-  ]
-  readonly accidents: Step[] = [
-    [2, () => this.#history.asOperator((on) => this.#replaceHub(on))],
-    [1, () => this.#history.asOperator((on) => this.#bootBatchInPartition(on))],
-    [1, () => this.#takeOverTwice()],
-    [2, () => this.#undoTheft()],
-  ]
+  readonly steps = {
+    resize: () => this.#history.asOperator((on) => this.#resize(on)),
+    grantWriting: () => this.#history.asOperator((on) => this.#grantWriting(on)),
+    bootBoxedDevice: () => this.#history.asOperator((on) => this.#bootBoxedDevice(on)),
+    replaceHub: () => this.#history.asOperator((on) => this.#replaceHub(on)),
+    bootBatchInPartition: () => this.#history.asOperator((on) => this.#bootBatchInPartition(on)),
+    takeOverTwice: () => this.#takeOverTwice(),
+    undoTheft: () => this.#undoTheft(),
+  }
 
-  constructor(history: History, random: Seeded) {
+  constructor(history: History) {
     this.#history = history
-    this.#random = random
   }
 
   /** A former writer that becomes a reader drops its writes, so the operator must have decided that (A18). */
@@ -60,7 +55,7 @@ export class LostHubSteps {
 
   /** The operator may have dismissed the change by mistake, and the daemon has saved its state since (A19). */
   async beforeAccepting(on: ModelDaemon, id: string): Promise<void> {
-    if (!this.#random.chance(0.3)) return
+    if (!this.#history.script.chance('mistake', 0.3)) return
     await on.review({ dismiss: [id] }, this.#history.now(on))
     on.state.lostChanges = keptChanges(on.state)
     const isListed = dismissedChangeViews(on.state).some((one) => one.id === id)
@@ -68,7 +63,10 @@ export class LostHubSteps {
   }
 
   async #resize(on: ModelDaemon): Promise<void> {
-    const map = this.#history.any(mapsOf(on).filter((one) => one.startsWith('map')))
+    const map = this.#history.any(
+      'map',
+      mapsOf(on).filter((one) => one.startsWith('map')),
+    )
     if (map === undefined) return
     const bytesMax = 2 * on.roster.maps.sizeLimitsByMap.get(map)!
     await on.sign([{ type: 'map', map, bytesMax }])
@@ -80,9 +78,12 @@ export class LostHubSteps {
   /** The backup in between has the leaf as a reader. */
   async #grantWriting(on: ModelDaemon): Promise<void> {
     const history = this.#history
-    const leaves = on.roster.maps.leafNodes().map(({ name }) => name)
-    const leaf = history.any(leaves.filter((name) => !this.#granted.has(name)))
-    const map = history.any(mapsOf(on).filter((one) => one.startsWith('map')))
+    const leaves = on.roster.maps.leafNodes().filter(({ name }) => !this.#granted.has(name))
+    const leaf = history.any('leaf', leaves)?.name
+    const map = history.any(
+      'map',
+      mapsOf(on).filter((one) => one.startsWith('map')),
+    )
     if (leaf === undefined || map === undefined) return
     this.#granted.add(leaf)
     await on.sign(statementsToGrantAccess(on.roster, { pattern: `${leaf}*`, map, access: 'read' }))
@@ -95,7 +96,10 @@ export class LostHubSteps {
   async #bootBoxedDevice(on: ModelDaemon): Promise<void> {
     const history = this.#history
     const { roster } = on
-    const ticket = history.any(history.tickets.filter(({ request }) => request.uses! > 1))
+    const ticket = history.any(
+      'ticket',
+      history.tickets.filter(({ request }) => request.uses! > 1),
+    )
     const state = ticket && roster.tickets.get(ticket.id)
     if (ticket === undefined || state?.invite === undefined || history.isFull) return
     const { uses, expiresAt } = state.invite
@@ -113,7 +117,10 @@ export class LostHubSteps {
   /** Two hubs count the uses of one ticket alone. */
   async #bootBatchInPartition(on: ModelDaemon): Promise<void> {
     const history = this.#history
-    const other = history.any(history.ownMembers().filter((one) => one !== on))
+    const other = history.any(
+      'other',
+      history.ownMembers().filter((one) => one !== on),
+    )
     if (other === undefined || history.isFull) return
     await history.invite(on, true, 2)
     await history.meet(on, other)
@@ -125,7 +132,10 @@ export class LostHubSteps {
   /** "Replace a machine", for a member that is lost. */
   async #replaceHub(on: ModelDaemon): Promise<void> {
     const history = this.#history
-    const old = history.any(on.roster.members().filter(({ peer }) => peer !== on.peer))
+    const old = history.any(
+      'machine',
+      on.roster.members().filter(({ peer }) => peer !== on.peer),
+    )
     if (old === undefined || history.isStranger(old.peer)) return
     const request = { member: old.peer, keepTickets: true }
     await signRemoval(on.state, on.admin(), { member: old, tickets: [] }, request, history.now(on))
@@ -145,8 +155,11 @@ export class LostHubSteps {
   /** The member keeps every map and size, gets back those of the backup, and admits no machine that it has known as removed (A20). */
   async #undoTheft(): Promise<void> {
     const history = this.#history
-    const on = history.any(history.ownMembers().filter(({ peer }) => history.isWanted(peer)))
-    const backup = copyOf(this.#random.pick(history.backups).state)
+    const on = history.any(
+      'on',
+      history.ownMembers().filter(({ peer }) => history.isWanted(peer)),
+    )
+    const backup = copyOf(history.anyBackup().state)
     if (on === undefined) return
     const { roster: live } = on
     const without = [...history.thieves].filter((peer) => facts.isListed(backup.roster, peer))
