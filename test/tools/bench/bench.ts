@@ -23,11 +23,9 @@
  * - Wire bytes: what the loopback device counted, each packet once, with its headers. That is after
  *   compression and encryption. The byte counters of a daemon's status are before both.
  * - "In flight": how many acknowledgements one client waits for at a time, on one connection.
- * - `propagation` has all watches and the writer in one process, so there is only one clock.
- * - `convergence`: copies are copies of gossip payloads, as their receivers counted them.
  * - With `--beside`, a line `WORSE` names each figure that is more than a tenth worse than that of the other build, beyond the
  *   ranges of both. The exit code is then 1, as after a failure.
- * - The header of each workload's file explains the rest.
+ * - The header of each file in `workloads` and `measurements` explains the rest.
  */
 import {
   mkdirSync,
@@ -58,14 +56,10 @@ import { installedRivals } from './systems/rivals.ts'
 import type { System } from './systems/system.ts'
 import { failureText, regressions, tableOf } from './tables.ts'
 import { writesWorkload } from './workloads/writes.ts'
-import { propagationWorkload } from './workloads/propagation.ts'
-import { convergenceWorkload } from './workloads/convergence.ts'
 import { bulkWorkload } from './workloads/bulk.ts'
-import { catchUpWorkload } from './workloads/catch-up.ts'
 import { repairWorkload } from './workloads/repair.ts'
 import { healingWorkload } from './workloads/healing.ts'
 import { sitesWorkload } from './workloads/sites.ts'
-import { sizeWorkload } from './workloads/size.ts'
 import { readsWorkload } from './workloads/reads.ts'
 import { idleWorkload } from './workloads/idle.ts'
 import { overwritesWorkload } from './workloads/overwrites.ts'
@@ -86,11 +80,7 @@ import { fleetWorkload } from './workloads/fleet.ts'
 
 const WORKLOADS: readonly Workload[] = [
   writesWorkload,
-  propagationWorkload,
-  convergenceWorkload,
-  catchUpWorkload,
   repairWorkload,
-  sizeWorkload,
   readsWorkload,
   idleWorkload,
   overwritesWorkload,
@@ -209,7 +199,7 @@ function headText(
       ? 'In a network namespace of its own: wire bytes are exact.'
       : 'No network namespace of its own could be had: wire bytes contain everything on loopback.',
     `${settings.quick ? 'Quick: small counts. ' : ''}Repetitions: ${settings.repetitions}; median (minimum–maximum).`,
-    `The workloads writes and propagation are ${settings.pinned ? 'also pinned to one core' : 'not pinned'}.`,
+    `The workload writes is ${settings.pinned ? 'also pinned to one core' : 'not pinned'}.`,
     '',
     '| system | version | an acknowledged write is |',
     '|---|---|---|',

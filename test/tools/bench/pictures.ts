@@ -7,18 +7,14 @@ import { groupBy } from './bench-run.ts'
 import type { Summary } from './bench-run.ts'
 import { shown } from './tables.ts'
 
-/** The figures in the picture, by workload. Every system has them. */
+/** The figures in the picture, by workload. */
 const PICTURED: readonly (readonly [workload: string, figure: string])[] = [
   ['writes', '64 in flight'],
-  ['propagation', 'p50 to the last'],
-  ['convergence', 'until all have all'],
-  ['convergence', 'CPU of all processes'],
-  ['convergence', 'wire bytes per key per other node'],
-  ['catch-up', 'until it holds all'],
-  ['size', 'memory'],
-  ['size', 'cold start'],
+  ['start', 'memory'],
+  ['start', 'cold start'],
   ['age', 'p50 to the last'],
   ['age', 'until all have all'],
+  ['age', 'wire bytes per key per other node'],
   ['age', 'one in flight'],
   ['age', 'until it holds all'],
 ]

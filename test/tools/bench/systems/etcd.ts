@@ -1,6 +1,6 @@
 /**
  * etcd: a raft group, used over its HTTP/JSON gateway, which costs it more than gRPC would. Writes go to the first node,
- * which passes them to the leader if it is not the leader itself. `convergence` writes to all nodes. Counts are those of the asked
+ * which passes them to the leader if it is not the leader itself. `writeEverywhere` writes to all nodes. Counts are those of the asked
  * node alone (serializable reads).
  */
 import { Agent, request } from 'node:http'

@@ -3,7 +3,7 @@
  *
  * "Just started": each repetition opens new fleets. "After work": one fleet of each system and size is opened, all of them work
  * lightly side by side, and then all repetitions measure these same fleets. Those that wait for their turn use about a tenth of two
- * cores. The workloads that it calls explain the measurements. The goals are ratios of the medians, because ratios depend least on the machine.
+ * cores. `writes.ts` and the files of `measurements` explain the figures. The goals are ratios of the medians, because ratios depend least on the machine.
  *
  * Memory: of each daemon of one fleet, after a rest in which V8 gives back what only a busy moment needed.
  */
@@ -15,9 +15,9 @@ import { hearsay } from '../systems/hearsay.ts'
 import { allHold, fill, newPuts } from '../systems/system.ts'
 import type { Cluster, System } from '../systems/system.ts'
 import { measureWrites } from './writes.ts'
-import { measurePropagation } from './propagation.ts'
-import { measureConvergence } from './convergence.ts'
-import { measureCatchUp } from './catch-up.ts'
+import { measurePropagation } from '../measurements/propagation.ts'
+import { measureConvergence } from '../measurements/convergence.ts'
+import { measureCatchUp } from '../measurements/catch-up.ts'
 
 const YOUNG = 'just started'
 /** Of the fleet whose memory is measured. */

@@ -13,7 +13,7 @@ import { metered, quantile } from '../meter.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import { KEY_BYTES, VALUE_BYTES, allHold, waitFor } from '../systems/system.ts'
 import type { Node } from '../systems/system.ts'
-import { writeEverywhere } from './convergence.ts'
+import { writeEverywhere } from '../measurements/convergence.ts'
 
 const ASK_MS = 250
 

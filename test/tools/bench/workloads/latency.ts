@@ -4,7 +4,7 @@
  *
  * Each system starts one fleet, which is measured once while it is cold. It then works for a while, because V8 optimises only
  * code that has run often. The warm fleets take turns, and the others are idle meanwhile. At the end the warm fleets of five do
- * the work of `convergence`, for their throughput.
+ * the work of `measurements/convergence.ts`, for their throughput.
  */
 import type { Bench, Notes, Turn, Workload } from '../bench-run.ts'
 import { underLoad } from '../load.ts'
@@ -15,7 +15,7 @@ import { withFleets } from '../running-fleets.ts'
 import type { FleetWork, RunningFleets } from '../running-fleets.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import type { Cluster } from '../systems/system.ts'
-import { measureConvergence } from './convergence.ts'
+import { measureConvergence } from '../measurements/convergence.ts'
 
 /**
  * Every fleet gets the burst. Only hearsay has a JIT compiler, so only its fleets get the steady load too. That load must leave

@@ -1,5 +1,5 @@
 /**
- * The figures of `size` for a large map, beside Redis, which reads its append-only file. Then the memory that small keys take after
+ * The figures of `measurements/size.ts` for a large map, beside Redis, which reads its append-only file. Then the memory that small keys take after
  * a restart, above that of an empty daemon: the resident memory as it is, and the heap after a garbage collection.
  */
 import type { Operation } from '../../../../src/api/daemon.ts'
@@ -9,7 +9,7 @@ import { residentMiB } from '../machine.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import type { HearsayNode } from '../systems/hearsay.ts'
 import { allHold, newPuts, value } from '../systems/system.ts'
-import { measureSize, rest } from './size.ts'
+import { measureSize, rest } from '../measurements/size.ts'
 
 const MiB = 1024 * 1024
 const DAY_MS = 86_400_000

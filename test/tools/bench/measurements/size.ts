@@ -3,10 +3,9 @@
  * all keys. "Memory above the value" is the resident memory of a daemon with the full map, minus that of a daemon with an empty
  * map, minus the values.
  */
-import type { Bench, Workload } from '../bench-run.ts'
+import type { Bench } from '../bench-run.ts'
 import { diskBytes, residentMiB } from '../machine.ts'
 import { metered } from '../meter.ts'
-import { hearsay } from '../systems/hearsay.ts'
 import { PAIR_BYTES, VALUE_BYTES, fill, newPuts, waitFor } from '../systems/system.ts'
 import type { Cluster, System } from '../systems/system.ts'
 
@@ -50,7 +49,7 @@ export async function measureSize(
   systems: readonly System[],
   keys: number,
 ): Promise<void> {
-  const startGoal = keys === 100_000 ? '≤ 0.7' : keys === 1_000_000 ? '≤ 4' : undefined
+  const startGoal = keys === 1_000_000 ? '≤ 4' : undefined
   const filled = new Filled(keys)
   try {
     await bench.alternate(`${keys} keys`, systems, async ({ system, note }) => {
@@ -82,10 +81,4 @@ export async function measureSize(
   } finally {
     await filled.close()
   }
-}
-
-export const sizeWorkload: Workload = {
-  id: 'size',
-  title: 'memory, disk and cold start',
-  run: (bench) => measureSize(bench, [hearsay, ...bench.rivals], bench.size(20_000, 100_000)),
 }

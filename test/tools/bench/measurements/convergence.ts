@@ -1,12 +1,14 @@
-/** Five connected nodes. Every node that accepts writes gets some, until every node has every key. */
-import type { Turn, Workload } from '../bench-run.ts'
+/**
+ * Every node that accepts writes gets some, until every node has every key. Copies are copies of gossip payloads, as their
+ * receivers counted them.
+ */
+import type { Turn } from '../bench-run.ts'
 import { metered } from '../meter.ts'
 import { converged } from '../../../harness/daemons.ts'
-import { HearsayNode, hearsay } from '../systems/hearsay.ts'
+import { HearsayNode } from '../systems/hearsay.ts'
 import { allHold, keysOf, newPuts, writeAll } from '../systems/system.ts'
-import type { Cluster, System } from '../systems/system.ts'
+import type { Cluster } from '../systems/system.ts'
 
-const NODES = 5
 const IN_FLIGHT = 64
 
 /** Every node that accepts writes gets its share of new keys. */
@@ -81,22 +83,4 @@ export async function measureConvergence(
   note('commits of all nodes per 1,000 keys', '', (commits / keys) * 1000)
   const itemsPulled = after.itemsPulled - before.itemsPulled
   note('items pulled', 'of deliveries', itemsPulled / deliveries)
-}
-
-export const convergenceWorkload: Workload = {
-  id: 'convergence',
-  title: `convergence throughput, ${NODES} nodes all writing with ${IN_FLIGHT} in flight`,
-  async run(bench) {
-    const systems: System[] = [hearsay, ...bench.rivals]
-    for (const keys of bench.size([10_000], [10_000, 50_000])) {
-      await bench.alternate(`${keys} keys`, systems, async (turn) => {
-        const cluster = await turn.system.open(NODES)
-        try {
-          await measureConvergence(cluster, turn, keys)
-        } finally {
-          await cluster.close()
-        }
-      })
-    }
-  },
 }

@@ -1,11 +1,10 @@
 /** A node has missed writes. Measured from the start of its process until it has all of them. */
-import type { Turn, Workload } from '../bench-run.ts'
+import type { Turn } from '../bench-run.ts'
 import { metered } from '../meter.ts'
-import { HearsayNode, hearsay } from '../systems/hearsay.ts'
+import { HearsayNode } from '../systems/hearsay.ts'
 import { allHold, fill, keysOf, newPuts, waitFor } from '../systems/system.ts'
-import type { Cluster, System } from '../systems/system.ts'
+import type { Cluster } from '../systems/system.ts'
 
-const NODES = 3
 const HELD = 1_000
 
 /** The last node is stopped, misses new keys, and is started again. The others continue to run. */
@@ -47,21 +46,4 @@ export async function measureCatchUp(
   note('bulk transfer, by the receipt', 'keys/s', Math.max(...fastest), '≥ 50,000')
   const items = pulls.reduce((sum, one) => sum + one.itemsReceived, 0)
   note('items received by all sessions', 'of missed', items / missed)
-}
-
-export const catchUpWorkload: Workload = {
-  id: 'catch-up',
-  title: `catch-up of one of ${NODES} nodes, from the start of its process`,
-  async run(bench) {
-    const missed = bench.size(5_000, 20_000)
-    const systems: System[] = [hearsay, ...bench.rivals]
-    await bench.alternate(`${missed} keys missed`, systems, async (turn) => {
-      const cluster = await turn.system.open(NODES)
-      try {
-        await measureCatchUp(cluster, turn, missed)
-      } finally {
-        await cluster.close()
-      }
-    })
-  },
 }

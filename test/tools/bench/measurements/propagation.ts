@@ -1,9 +1,8 @@
 /** Time from a put until the last node of an idle fleet reports it to a watch. One process measures both. */
-import type { Turn, Workload } from '../bench-run.ts'
+import type { Turn } from '../bench-run.ts'
 import { metered, quantile } from '../meter.ts'
-import { hearsay } from '../systems/hearsay.ts'
 import { newPuts } from '../systems/system.ts'
-import type { Cluster, Node, Put, System, Writer } from '../systems/system.ts'
+import type { Cluster, Node, Put, Writer } from '../systems/system.ts'
 
 /** Long enough for the previous put to be finished everywhere. */
 const PAUSE_MS = 20
@@ -88,23 +87,4 @@ export async function measurePropagation(
   note('p99 to the last', 'ms', quantile(result.last, 0.99), five ? '≤ 10' : undefined)
   note('p50 to the acknowledgement', 'ms', quantile(result.acknowledged, 0.5))
   note('CPU of all per put', 'ms', (window.cpuSeconds * 1000) / puts)
-}
-
-export const propagationWorkload: Workload = {
-  id: 'propagation',
-  title: 'propagation on idle fleets, from the put to the watch event at the last node',
-  async run(bench) {
-    const systems: System[] = [hearsay, ...bench.rivals]
-    const puts = bench.size(60, 1_000)
-    for (const count of bench.size([5], [3, 5])) {
-      await bench.alternatePlaced(`${count} nodes`, systems, async (turn) => {
-        const cluster = await turn.system.open(count)
-        try {
-          await measurePropagation(cluster, turn, puts)
-        } finally {
-          await cluster.close()
-        }
-      })
-    }
-  },
 }
