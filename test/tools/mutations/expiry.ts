@@ -289,6 +289,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E12 fixed',
+    test: 'expiry/fixed',
     what: 'watchers are told when a value goes whose fixed TTL has ended',
     file: 'data-types/hooks/subkey-changes.js',
     find: `item.expiry > expiriesNotifiedUntil;`,

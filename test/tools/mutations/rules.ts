@@ -416,7 +416,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R15 since',
-    features: ['flipped bit in memory'],
+    test: 'anti-entropy/corrupt-context',
     what: 'what a peer claims since the two compared is believed',
     file: 'anti-entropy/ranges/key-reconciliation-phase.js',
     find: ` && this.#peerView.wasDotInFetchedContext(dot)`,

@@ -83,6 +83,27 @@ describe('a key with a fixed (unchangeable) TTL', () => {
     assert.deepEqual([world.shows(a, 'f1'), world.shows(a, 'f2')], ['', ''])
   })
 
+  it('is not reported to watchers again if its delete arrives after it has expired (E12)', () => {
+    const world = worldOf(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET f v EX 10')
+    world.fleet.split([b])
+    world.do(a, 'DEL f')
+    const notified: string[] = []
+    world.fleet.observers.push({
+      after: (node, _event, effects) => {
+        for (const effect of effects)
+          if (node === b && effect.type === 'changed') notified.push(...effect.keys)
+      },
+    })
+    world.fleet.pass(12_000)
+    assert.deepEqual([notified, b.live.replica.siblings('f').length], [['f'], 1])
+    world.fleet.heal()
+    assert.ok(world.fleet.until(() => b.live.replica.siblings('f').length === 0, 30_000))
+    world.fleet.pass(1_000)
+    assert.deepEqual(notified, ['f'])
+  })
+
   it('stays on an isolated daemon after expiring, unless that daemon wrote the key and needs the memory', () => {
     const world = worldOf(2)
     const [a, device] = world.nodes
