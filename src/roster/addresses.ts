@@ -1,4 +1,4 @@
-/** The addresses at which other daemons reach this one, for its receipts and its tickets. */
+/** The addresses at which other daemons reach this one. It announces them, and puts them in join tickets. */
 import type { DaemonConfig } from '../config/config.ts'
 import { USUAL_PORT } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'

@@ -1,5 +1,8 @@
 /**
- * The exchange between daemons whose admin keys may differ, and the move to an endorsed successor.
+ * The roster exchange between daemons whose admin keys may differ. A change of the admin key creates a new roster, the
+ * *successor*, and a daemon *adopts* it by replacing its own. The *lineage* is the chain of signed key changes that
+ * leads to a key. A *lost change* is one that the old roster had and the successor lacks, such as a removal. The
+ * *recovery key* is an offline key that can replace a stolen admin key. A key's *label* is its fingerprint.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import * as z from 'zod'
@@ -33,7 +36,6 @@ export interface AdoptionHost {
   self: PeerId
   /** The roster in force, or undefined while the daemon has none. */
   roster(): Roster | undefined
-  /** The saved lost changes. */
   lostChanges(): LostChange[] | undefined
   /** Whether a member has said that this daemon was removed. */
   wasRemoved(): boolean
@@ -41,16 +43,16 @@ export interface AdoptionHost {
   adopt(successor: Roster): void
   /** A peer has reported lost changes to this member. */
   onReport(changes: LostChange[], reporter: PeerId): void
-  /** This member has refused a peer that obeys an earlier admin key and has shown no record that lists it. */
+  /** Called when this member refuses a peer that uses an earlier admin key and shows no record that lists it. */
   onStranger(peer: PeerId): void
 }
 
-/** A later admin key that a peer obeys, and that this daemon cannot adopt. */
+/** A later admin key that a peer uses, and whose roster this daemon cannot adopt. */
 export interface LaterKey {
   shownBy: PeerId
   /**
-   * The removed daemon that has signed the key (A16 removed-cannot-administer). If undefined, the key was not adopted
-   * because its roster does not list this daemon.
+   * The removed daemon that has signed the change to this key (A16 removed-cannot-administer). If undefined, the key
+   * was refused because its roster does not list this daemon.
    */
   removedSigner: PeerId | undefined
 }
@@ -75,8 +77,8 @@ export class RosterExchanger {
   }
 
   /**
-   * For each recovery key, the highest-ranking lineage that a peer has shown since this daemon started
-   * (A14 recovery-file-suffices).
+   * For each recovery key, the highest-ranking lineage that a peer has shown since this daemon started. A change signed
+   * with that recovery key must outrank it (A14 recovery-file-suffices).
    */
   get shownRecoveryKeys(): ReadonlyMap<string, Certified> {
     return this.#shownRecoveryKeys
@@ -136,7 +138,7 @@ export class RosterExchanger {
         return result.roster === this.#host.roster() ? result : { ...result, roster: own, revision }
       }
     }
-    // A peer with another admin key may repeat a removal that a replaced key has signed (A7 old-key-void).
+    // A removal reported under another admin key is ignored, as a replaced key may have signed it (A7 old-key-void).
     if (result.admin !== own.label && own.lineage.length > 0) result.wasRemoved = false
     return result
   }
@@ -191,7 +193,7 @@ export class RosterExchanger {
       (key !== own.recoveryKey || !lineage.outranks(own.lineage))
     )
       return
-    // An honest peer may pass on what a thief has signed, so a bad certificate does not end the link.
+    // An honest peer may relay a certificate that a thief has signed, so an invalid one does not end the link.
     if (!(await isCertified({ lineage, certificate }))) return
     const before = this.#shownRecoveryKeys.get(key)?.lineage
     if (
@@ -201,8 +203,8 @@ export class RosterExchanger {
   }
 
   /**
-   * Reports a refused peer as a lost machine if it proves that another admin key of this fleet has listed it
-   * (A13 no-silent-lockout). Throws PROTOCOL_VIOLATION.
+   * Notes a refused peer as a lost change if it proves that the roster of another admin key of this fleet listed it.
+   * The operator can then let it in (A13 no-silent-lockout). Throws PROTOCOL_VIOLATION.
    */
   async #noteRefusal(peer: PeerId, lineage: Lineage, proof: Signed | undefined): Promise<void> {
     if (proof === undefined) return this.#host.onStranger(peer)
@@ -252,8 +254,9 @@ function withOwnRemoval(
 const isSame = (a: Lineage, b: Lineage): boolean => a.length === b.length && a.continues(b)
 
 /**
- * Whether `offered` has the recovery key of `own` (A2 first-certificate), outranks the lineage of `own`
- * (A4 only-upward), and comes from a peer that may bring it (A5 rivals-from-members). No signature is checked here.
+ * Whether `offered` has the recovery key of `own` (A2 first-certificate) and outranks its lineage (A4 only-upward). A
+ * lineage that diverges from that of `own` must also come from a member, unless the recovery key has signed the
+ * divergence (A5 rivals-from-members). No signature is checked here.
  */
 function mayAdopt(own: Roster, offered: Lineage, peer: PeerId): boolean {
   const { lineage, recoveryKey } = own
@@ -264,9 +267,9 @@ function mayAdopt(own: Roster, offered: Lineage, peer: PeerId): boolean {
 }
 
 /**
- * Finds a daemon that is removed in `own`, has signed one of the new planned changes, and is still a member in the
- * successor (A16 removed-cannot-administer). A daemon that the successor leaves out gets none of its records, so every
- * signer counts as a member of an incomplete successor.
+ * Finds a daemon that is removed in `own`, has since signed a key change with the admin key, and is still a member in
+ * the successor (A16 removed-cannot-administer). A daemon that the successor leaves out gets none of its records, so
+ * every signer counts as a member of an incomplete successor.
  */
 function removedSignerOf(own: Roster, lineage: Lineage, successor: Roster): PeerId | undefined {
   if (!lineage.hasSameRecovery(own.lineage)) return undefined

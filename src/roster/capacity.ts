@@ -1,6 +1,6 @@
 /**
- * Checks that the roster has room for new records. Each admin machine checks only its own copy, so a merge may exceed a
- * limit.
+ * Checks that the roster, the fleet's signed membership list, has room for new records. Each machine with the admin key
+ * checks only its own copy, so a merge may exceed a limit.
  */
 import { HearsayError } from '../errors.ts'
 import { GRANTS_MAX, LEAVES_MAX, MAP_LINKS_MAX, MEMBERS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
@@ -45,8 +45,8 @@ export function assertRecordsFitRoster(roster: Roster, statements: readonly Stat
 }
 
 /**
- * Throws ROSTER_FULL at the higher size limit of removals, revocations and key changes, which so still fit when
- * additions are refused.
+ * Checks the room for a removal, a revocation or a key change. These have a higher size limit, so that they still fit
+ * when additions are refused. Throws ROSTER_FULL.
  */
 export function assertRemovalFitsRoster(roster: Roster): void {
   assertRosterBytesBelow(roster, ROSTER_BYTES_MAX.remove)

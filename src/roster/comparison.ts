@@ -1,6 +1,7 @@
 /**
- * Compares a roster with its successor to find every lost change (A8 report-losses). Each type of record has one
- * comparison. A comparison may yield more than is lost, because `lost-changes.ts` filters out what the successor has.
+ * Compares a roster with its *successor*, the roster of the next admin key, to find the *lost changes*: what the old
+ * roster had and the successor lacks (A8 report-losses). Each type of record has one comparison. It may yield more than
+ * is lost, because `lost-changes.ts` filters out what the successor has.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import type { Grant } from '../api/roster.ts'
@@ -16,8 +17,8 @@ export const hasGrant = ({ maps }: Roster, grant: Grant): boolean =>
   [...maps.grantRecords.values()].some((one) => isSameGrant(one, grant))
 
 /**
- * The peers that have used a revoked ticket and that only the successor lists. A roster with the revocation has every
- * earlier use of the ticket, so these peers have joined despite the revocation.
+ * The peers that have joined with a revoked ticket and that only the successor lists. A roster with the revocation has
+ * every earlier use of the ticket, so these peers have joined despite the revocation.
  */
 export function lateJoinsOf(ticket: string, roster: Roster, successor: Roster): Loss[] {
   return [...(successor.tickets.get(ticket)?.usedBy ?? [])]
@@ -72,7 +73,7 @@ const COMPARISONS: Record<Statement['type'], Comparison> = {
   },
 
   *map({ maps }, successor) {
-    // The own map of a leaf is not reported separately, because accepting the lost leaf restores that map.
+    // A map that belongs to one leaf (a restricted daemon) is not reported, because restoring the leaf restores it.
     const own = new Set(
       maps
         .leafNodes()
@@ -87,7 +88,7 @@ const COMPARISONS: Record<Statement['type'], Comparison> = {
   },
 
   *grant(roster, successor) {
-    // A successor signed by 0.7.0 does not say which grants were undone, so a missing grant need not be a lost one.
+    // Release 0.7.0 does not copy revoked access grants into a successor, so a missing grant need not be a lost one.
     if (!successor.lineage.namesSignersSince(roster.lineage)) return
     for (const [id, grant] of roster.maps.grantsById()) yield { kind: 'grant', id, ...grant }
   },
@@ -97,14 +98,15 @@ const COMPARISONS: Record<Statement['type'], Comparison> = {
   invite: nothing,
   inviteLeaf: nothing,
   handover: nothing,
-  // A lost resync needs no report here: a reader that has missed one reports its divergence (L8 reader-divergence).
+  // A lost order to resync a map needs no report: a read-only replica that has missed one detects and reports its
+  // divergence itself (L8 reader-divergence).
   resync: nothing,
-  // A daemon keeps the changes that these records have settled. Under a successor without the records, the changes are
-  // open again.
+  // These records mark lost changes as decided. A daemon keeps those changes, so they are reported again if the
+  // successor lacks the records.
   dismiss: nothing,
   retired: nothing,
-  // These records need no comparison: a daemon adopts only a higher-ranking lineage with the same recovery key
-  // (A2 first-certificate, A4 only-upward).
+  // These records hold the history of the admin key, which cannot be lost: a daemon adopts only a history that outranks
+  // its own and has the same recovery key (A2 first-certificate, A4 only-upward).
   endorsement: nothing,
   recovery: nothing,
 }

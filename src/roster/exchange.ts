@@ -1,13 +1,16 @@
 /**
- * Two daemons bring their rosters up to date (F4). Both run the same code: in each round both send one message, and
- * then read one. The exchange ends when the digests are equal, or when neither side had anything to send.
+ * Two daemons bring their rosters up to date (F4 roster-first). Both run the same code: in each round both send one
+ * message, and then read one. The exchange ends when the digests are equal, or when neither side had anything to send.
  *
- * Records are sent only to members and leaves, but are accepted from anybody. So a new member can send its own listing
- * to a member that was offline, and gets that member's records in the next round. If neither daemon lists the other,
- * each first shows the record that lists itself (F9). A member also shows that record to a removed daemon that does not
- * list the member, because a daemon believes only a member's word that it was removed.
+ * Records are sent only to listed peers: *members*, and the *leaves* that hold only some maps. They are accepted from
+ * anybody, so a new member can send its own listing to a member that was offline, and gets that member's records in the
+ * next round. If neither daemon lists the other, each first shows the record that lists itself (F9 mutual-proof). A
+ * member also shows that record to a removed daemon that does not list the member, because a daemon believes only a
+ * member's word that it was removed.
  *
- * Receipts are sent to leaves too, because they hold the members' addresses. They are accepted only from members.
+ * A *receipt* is a member's signed statement of its addresses and of the removals that it has saved. Leaves get
+ * receipts for the addresses, but only members may send them. A *lost change* is what a new admin key's roster lacks.
+ * Rules: docs/internals/protocol.md#the-roster and docs/internals/admin-key.md
  */
 import * as z from 'zod'
 import type { PeerId } from '../net/transport.ts'
@@ -19,9 +22,9 @@ import type { Roster, MembershipState } from './roster.ts'
 import { Hash, parseJson, Signed, sizeOf, protocolViolationError } from './signed.ts'
 
 const Message = z.object({
-  /** Label of the admin key. */
+  /** The fingerprint of the sender's admin key. */
   admin: z.string().max(64),
-  /** Label of the first key in the sender's lineage. Releases up to 0.6.0, which cannot adopt, omit it. */
+  /** The fingerprint of the fleet's first admin key. Releases up to 0.6.0, which cannot change keys, omit it. */
   origin: z.string().max(64).optional(),
   digests: z.tuple([Hash, Hash]),
   /** The receiver's membership according to the sender's roster. The field explains a refusal, and admits nobody. */
@@ -33,13 +36,13 @@ const Message = z.object({
   /** The record that lists the sender. Version 0.3.0 ignores it. */
   proof: Signed.optional(),
   /**
-   * The certificate of the recovery key. It is sent to an unlisted peer, which gets no records but may be a restored
-   * hub (A14 recovery-file-suffices).
+   * The certificate of the offline key that can replace the admin key. An unlisted peer gets it instead of records,
+   * because that peer may be a member restored from an older backup (A14 recovery-file-suffices).
    */
   certificate: Certificate.optional(),
   /**
-   * The sender's open lost changes, sent only to members (A8 report-losses). The receiver skips a kind of change that a
-   * later release has added.
+   * The lost changes that await the operator's decision, sent only to members (A8 report-losses). The receiver skips a
+   * kind of change that a later release has added.
    */
   lost: z.array(LostChange.optional().catch(undefined)).max(LOST_CHANGES_MAX.reported).optional(),
 })
@@ -47,7 +50,7 @@ type Message = z.infer<typeof Message>
 type RosterDelta = Pick<Message, 'records' | 'receipts' | 'proof'>
 
 export interface Exchanged {
-  /** The label of the peer's admin key. */
+  /** The fingerprint of the peer's admin key. */
   admin: string
   origin: string | undefined
   /** This daemon's membership according to the peer's roster. */
@@ -58,7 +61,7 @@ export interface Exchanged {
    */
   wasRemoved: boolean
   /**
-   * A member or leaf was offered all records and receipts up to this revision of the local roster. It is 0 if
+   * The peer, if it is listed, was offered all records and receipts up to this revision of the local roster. It is 0 if
    * receipts were left out and the digests still differ.
    */
   revision: number

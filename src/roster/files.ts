@@ -1,12 +1,15 @@
 /**
- * The files of a roster in the data directory. Only their owner may read them.
+ * The files of the *roster*, the fleet's signed list of machines and maps. Only their owner may read them.
  *
- * | name          | what                                                                             |
- * |---------------|----------------------------------------------------------------------------------|
- * | `roster.json` | admin public key, records, receipts, and the secrets of this daemon's tickets    |
- * | `network.key` | the key file, unless the setting `networkKey` names another                      |
- * | `leaf.key`    | on a leaf, instead of that: the key file without its secrets                     |
- * | `admin.key`   | the admin key, on admin machines. It is read for each change, so it may be absent |
+ * | name          | content                                                                                          |
+ * |---------------|--------------------------------------------------------------------------------------------------|
+ * | `roster.json` | the roster, the public admin key that verifies it, and the secrets of this daemon's join tickets |
+ * | `network.key` | the cluster id and the secrets that members share, unless the setting `networkKey` names a file  |
+ * | `leaf.key`    | the same without the secrets, on a *leaf*: a daemon that holds only some maps                    |
+ * | `admin.key`   | the private key that signs the roster. It is optional, and is read again for each change         |
+ *
+ * A new admin key gets a new roster, the *successor*. The key's *lineage* is the chain of signed key changes before it.
+ * Rules: docs/internals/admin-key.md
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { readFile, rename, rm, stat } from 'node:fs/promises'
@@ -44,7 +47,7 @@ const Content = z.object({
   admin: z.hex().length(64),
   /**
    * The network key was created with this roster, so the next start must take the existing store into the new cluster,
-   * as the setting `adopt` does. This is unrelated to the adoption of a successor.
+   * as the setting `adopt` does. This is unrelated to a change of the admin key.
    */
   adopts: z.boolean(),
   /**
@@ -75,27 +78,27 @@ export interface RosterState {
   joinedWith: string[]
   /** The addresses in the tickets of `joinedWith`, the latest first. The daemon can always look for its fleet there. */
   ticketAddresses?: string[] | undefined
-  /** A ticket of `joinedWith` whose inviter did not answer. It is tried again at the next start. */
+  /** A ticket of `joinedWith` whose issuer did not answer. It is tried again at the next start. */
   pendingTicket?: string | undefined
   /** A member has said that this daemon was removed. A join or a new roster clears the flag. */
   wasRemoved?: true | undefined
   /** When this member first saved each member, leaf and grant. A leaf keeps no such times. */
   firstSeen?: FirstSeen | undefined
   /**
-   * The changes that this daemon or a reporting peer knew, and that the roster lacks (A8 report-losses). The roster may
-   * have gained or dismissed some of them since.
+   * The changes, such as removals, that this daemon or a reporting peer knew and that the roster lacks
+   * (A8 report-losses). The operator may have restored or dismissed some of them since.
    */
   lostChanges?: LostChange[] | undefined
-  /** The roster was begun with a key file that did not say whether the key has a lineage (A15 tolerant-key-files). */
+  /** The roster was created from an `admin.key` that did not say whether it has a lineage (A15 tolerant-key-files). */
   lacksLineage?: true | undefined
-  /** The losses of the latest adoption, as this member's receipt reports them. */
+  /** What this member lost when it last switched to a successor. It announces this to the other members. */
   losses?: Losses | undefined
   /**
-   * The peers that the roster lists although this daemon knew them as removed. `keptOutPeers` filters out those that
-   * the operator has decided on.
+   * The peers that this daemon refuses although the roster lists them, because an earlier roster had removed them.
+   * `keptOutPeers` filters out those that the operator has decided on.
    */
   keptOut?: PeerId[] | undefined
-  /** The secrets of the tickets that this daemon has made or taken over, by ticket id, the oldest first. */
+  /** The secrets of the join tickets that this daemon has issued or become responsible for, by id, the oldest first. */
   secrets: Map<string, string>
 }
 
@@ -122,7 +125,7 @@ export class RosterFiles {
       // The cause is omitted, because a parser's message may quote the file, which has secrets.
       throw this.unusableRosterError(`cannot be read (${errorCodeOf(cause) ?? 'it is damaged'})`)
     })
-    // A file of an older release has no `firstSeen`. Everything in it was known by its modification time.
+    // A file of an older release has no `firstSeen`, so its entries are dated by the file's modification time.
     if (state !== undefined && state.firstSeen === undefined)
       this.#noteNewFacts(state, Math.floor((await stat(this.#roster.path)).mtimeMs))
     return state
@@ -144,8 +147,8 @@ export class RosterFiles {
   /** Saves the state as of this call, or a later one. Throws STORE_FAILED. */
   async write(state: RosterState): Promise<void> {
     try {
-      // The data format is raised first, so that 0.3.0 never runs on a roster with leaves or maps
-      // (L3 leaf-prerequisites).
+      // The version of the data directory is raised first, so that release 0.3.0, which knows no leaves or named maps,
+      // refuses to start on a roster that has them.
       if (state.roster.maps.isUsed) await upgradeFormatForRoster(this.#directory, true)
       this.#noteNewFacts(state, Date.now())
       await this.#roster.write(state)
@@ -167,7 +170,7 @@ export class RosterFiles {
     return writeSecretKeyFile(this.networkKey, text)
   }
 
-  /** Writes the key file unless one exists. Throws BAD_KEY_FILE if the existing file cannot be used. */
+  /** Writes `network.key` unless it exists. Throws BAD_KEY_FILE if the existing file cannot be used. */
   async createNetworkKey(key: NetworkKey): Promise<void> {
     if (existsSync(this.networkKey)) readKeyFile(this.networkKey)
     else await this.writeNetworkKey(formatNetworkKey(key))
@@ -273,8 +276,8 @@ function holdsKeyOf(file: string, { admin }: Roster): boolean {
 }
 
 /**
- * The text of a roster file for a backup. It omits the ticket secrets, and the state that a daemon which takes over
- * does not need.
+ * The text of a roster file for a backup. It omits the ticket secrets, and the state that a daemon restored from the
+ * backup does not need.
  */
 export function formatRosterCopy({
   roster,

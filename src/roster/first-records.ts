@@ -1,4 +1,8 @@
-/** The records with which `--init` and `hearsay fleet init` start a roster, or take over a restored one. */
+/**
+ * The records with which `--init` and `hearsay fleet init` start a roster, or add this daemon to a restored one. The
+ * *lineage* of an admin key is the chain of signed key changes (*endorsements*) that leads to it.
+ * Rules: docs/internals/admin-key.md and docs/internals/maps.md
+ */
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { NAME } from '../api/maps.ts'
@@ -33,7 +37,7 @@ export async function assertNoPeerHasRoster(
   )
 }
 
-/** `holder`: a connected peer that has a roster. */
+/** @param holder a connected peer that has a roster, if there is one */
 export function noRosterError(holder: NamedPeer | undefined, ownName: string): HearsayError {
   if (holder === undefined) return new HearsayError('NO_ROSTER', NO_ROSTER_ADVICE)
   return new HearsayError('NO_ROSTER', `this daemon ${describeNotJoined(holder.name, ownName)}`)
@@ -120,8 +124,8 @@ export async function withLineageFirst(roster: Roster): Promise<Roster | undefin
 }
 
 /**
- * Lists `self` in a roster that was copied from another machine, and makes `self` the redeemer of that machine's
- * tickets. Returns the number of those tickets.
+ * Lists `self` in a roster that was copied from another machine, and makes `self` the member that accepts that
+ * machine's join tickets. Returns the number of those tickets.
  */
 export async function addSelf(
   state: RosterState,
@@ -139,8 +143,8 @@ export async function addSelf(
 }
 
 /**
- * Lists maps that were restored from a backup. The fleet met L3 leaf-prerequisites and N1 map-creation when it created
- * them, so neither is checked again. If the fleet has dropped a map since, the drop wins.
+ * Lists maps that were restored from a backup. The preconditions of a new map (L3 leaf-prerequisites, N1 map-creation)
+ * were checked when the fleet created them. If the fleet has dropped a map since, the drop wins.
  */
 export async function addRestoredMaps(
   roster: Roster,

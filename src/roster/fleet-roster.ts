@@ -1,6 +1,7 @@
 /**
- * The roster as part of a running daemon, with the operations behind `hearsay fleet`. The class is idle until
- * `fleet init` or `--join` gives the daemon a roster.
+ * The *roster*, the fleet's signed list of machines and maps, in a running daemon, with the operations behind
+ * `hearsay fleet`. A *member* holds every map, and a *leaf* only those that a *grant* lets it read or write. The class
+ * is idle until `fleet init` or `--join` gives the daemon a roster.
  */
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -177,7 +178,7 @@ export class FleetRoster implements RosterAdmin {
     return state?.keptOut?.includes(peer) === true && keptOutPeers(state).includes(peer)
   }
 
-  /** @param admin the label of the key that the leaf obeyed when a member last saw it */
+  /** @param admin the fingerprint of the admin key that the leaf used when a member last saw it */
   obeysOldKey({ joined }: RosterLeaf, admin: string | undefined): boolean {
     const { label, lineage } = this.#maintainer.state!.roster
     return !joined || (admin === undefined ? lineage.length > 0 : admin !== label)
@@ -245,7 +246,7 @@ export class FleetRoster implements RosterAdmin {
     return this.#activeRoster()?.maps.droppedMaps ?? new Set()
   }
 
-  /** The name of this leaf's own map. */
+  /** The name of the map that was created for this leaf alone, if there is one. */
   mapOwnedByThisLeaf(): string | undefined {
     const leaf = this.#activeRoster()?.maps.leaf(this.#maintainer.self)
     return leaf?.ownMap === true ? leaf.name : undefined
@@ -512,7 +513,7 @@ export class FleetRoster implements RosterAdmin {
     this.#host.log.info({ admin: roster.label, members: roster.members().length }, 'roster made')
   }
 
-  /** Lists this daemon in a roster that was copied from another machine, and takes over that machine's tickets. */
+  /** Lists this daemon in a roster that was copied from another machine, and lets it accept that machine's tickets. */
   async #addSelfToRoster(state: RosterState): Promise<void> {
     const { roster } = state
     const maps = await this.#fleet.restoredMaps?.()

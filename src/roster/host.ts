@@ -1,4 +1,4 @@
-/** What the roster needs of the daemon in which it runs. */
+/** What the roster, the fleet's signed list of machines and maps, needs of the daemon in which it runs. */
 import type { Member } from '../api/membership.ts'
 import type { KeyStanding, RosterLeaf, RosterMap } from '../api/roster.ts'
 import type { Log } from '../log.ts'
@@ -27,11 +27,11 @@ export interface RosterFleet {
   /** Resolves when the daemon holds the maps that the roster gives it now. */
   applied?(): Promise<void>
   /**
-   * Throws NEEDS_UPGRADE unless every member can serve leaves and named maps
-   * (L3 leaf-prerequisites).
+   * Throws NEEDS_UPGRADE unless every member runs a release that supports maps other than `default`, and *leaves*:
+   * daemons that hold only some maps (L3 leaf-prerequisites).
    */
   assertMapsOffered?(): void
-  /** The leaves that were connected since the start. */
+  /** The leaves that have been connected since this daemon started. */
   leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'> & KeyStanding>
   /** The last known release of members and leaves. */
   releases?(): ReadonlyMap<PeerId, string>

@@ -1,4 +1,4 @@
-/** The side of a running member that redeems tickets (F6). */
+/** The member's side of a join: it checks a device's ticket, and lists the device in the roster (F6 one-redeemer). */
 import { formatLeafKey, formatNetworkKey, readKeyFile } from '../config/key-file.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
@@ -43,7 +43,7 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
 
   return {
     /**
-     * A removed daemon must refuse explicitly: it gets no records, so its own roster still names it as the redeemer.
+     * A removed daemon must refuse explicitly: it gets no updates, so its own roster still lets it accept the ticket.
      */
     async secretOf(ticket) {
       const { state, self } = maintainer

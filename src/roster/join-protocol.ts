@@ -1,15 +1,16 @@
 /**
- * The protocol that redeems a ticket (F6). It is registered with libp2p as a connection encrypter, but never yields a
- * connection, so no muxer and no stream exist on it.
+ * The protocol by which a new daemon joins with a *ticket*, a secret that a member (the *inviter*) has issued. The
+ * *redeemer* is the one member that may accept the ticket now (F6 one-redeemer). The protocol is registered with libp2p
+ * as a connection encrypter, but never yields a connection, so no muxer and no stream exist on it.
  *
  * 1. The new daemon names its ticket by the public id. The inviter says whether it knows the ticket.
  * 2. Both run Noise with the ticket's secret as prologue (`net/admission/admission.ts` explains why that is a proof).
- * 3. The inviter sends a refusal, or the key file and the admin public key. A leaf gets a key file without secrets.
- *    Then both exchange rosters (`exchange.ts`), compressed if both offer that. The exchange resumes where an earlier
- *    attempt broke off (`partial-roster.ts`).
+ * 3. The inviter sends a refusal, or the network key file and the admin public key. A leaf, which holds only some maps,
+ *    gets a key file without secrets. Then both exchange rosters (`exchange.ts`), compressed if both offer that. The
+ *    exchange resumes where an earlier attempt broke off (`partial-roster.ts`).
  * 4. Every device that shares a ticket knows its secret, and could pose as the inviter. So the new daemon accepts the
- *    answer only if the roster belongs to the ticket's admin key or to a successor, names the other side as a
- *    redeemer, and lists the new daemon.
+ *    answer only if the roster belongs to the ticket's admin key or to one that has replaced it, names the other side
+ *    as a redeemer, and lists the new daemon.
  */
 import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
@@ -45,14 +46,14 @@ const FINAL_CODES: readonly ErrorCode[] = ['TICKET_REFUSED', 'BAD_ARGUMENT']
 
 const Request = z.object({
   ticket: TicketId,
-  /** The joining daemon accepts the roster of a successor of the ticket's admin key. Absent up to 0.6.0. */
+  /** The joining daemon accepts the roster of a later admin key than the ticket's. Releases up to 0.6.0 omit this. */
   adopts: z.boolean().optional(),
-  /** The daemon offers a compressed exchange. Absent up to 0.8.0, like the same field of the answer. */
+  /** The daemon offers a compressed exchange. Releases up to 0.8.0 omit this, in the answer too. */
   compresses: z.boolean().optional(),
 })
 const Known = z.object({ isKnown: z.boolean() })
 const Answer = z.union([
-  /** `isTransient`: the cause is in the inviter, not in the ticket. Absent up to 0.4.0. */
+  /** `isTransient` says that the fault is the inviter's, so the ticket may work later. Releases up to 0.4.0 omit it. */
   z.object({ refusal: z.string().max(1024), isTransient: z.boolean().optional() }),
   z.object({
     keyFile: z.string().max(4096),
@@ -72,7 +73,7 @@ export interface Welcome {
 }
 
 export interface Joined extends Welcome {
-  /** The member that has answered: the inviter, or a member that has taken the ticket over. */
+  /** The member that has answered: the inviter, or a member that has replaced it as the redeemer. */
   redeemer: PeerId
 }
 
@@ -249,8 +250,8 @@ export async function requestJoin(
 }
 
 /**
- * The error for a join that no redeemer has answered. It is transient, because a hub that is being replaced may learn
- * of the ticket later.
+ * The error for a join that no redeemer has answered. It is transient, because a member that is being restored from a
+ * backup may learn of the ticket later.
  */
 function joinFailedError({ addresses }: Ticket, error: unknown): TransientJoinError {
   const all = errorMessagesOf(error).join()

@@ -1,4 +1,7 @@
-/** What `fleet recovery-key` and `fleet rotate-key` do in the daemon. Call each function inside `runExclusively`. */
+/**
+ * What `fleet recovery-key` and `fleet rotate-key` do in the daemon. The *recovery key* is an offline key that can
+ * replace a lost or stolen admin key. Call each function inside `runExclusively`.
+ */
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { KeyChangeRequest } from '../api/requests.ts'
 import type { KeyChanged, NamedPeer } from '../api/roster.ts'
@@ -14,8 +17,8 @@ import { KeyText, keyToText, labelOf } from './signed.ts'
 import { planSuccessor, signSuccessor, stateAfterSigning } from './successor.ts'
 
 /**
- * A change of the key starts over if the roster changes while the successor is signed and saved. This bounds the
- * attempts. A receipt causes no new attempt, because it alters nothing that the operator was shown.
+ * A change of the admin key starts over if records arrive while the new key's roster is signed and saved, because that
+ * roster would lack them. This bounds the attempts.
  */
 const ATTEMPTS_MAX = 5
 
@@ -58,7 +61,7 @@ export async function changeAdminKey(
   throw changedMeanwhileError()
 }
 
-/** Undefined if the roster has changed while its successor was signed and saved. */
+/** Returns undefined if the current roster has changed while that of the new key was signed and saved. */
 async function tryToChangeAdminKey(
   maintainer: RosterMaintainer,
   fleet: RosterFleet,
@@ -92,7 +95,7 @@ async function tryToChangeAdminKey(
     await files.write(maintainer.state!)
     return undefined
   }
-  // The state is derived again, so that records and reports which arrived during a recovery become lost changes.
+  // The state is derived again, so that what has arrived meanwhile, and is not in the new roster, is reported as lost.
   const latest = stateAfterSigning(maintainer.state!, roster)
   await Promise.all([maintainer.replaceRoster(latest), files.settleAdminKey(roster)])
   return { admin: roster.label, ...described }

@@ -1,4 +1,8 @@
-/** Views of the admin key: what a change of the key keeps, and the conflicts and losses that a change has caused. */
+/**
+ * What status and `fleet rotate-key` show of a change of the admin key. Such a change creates a new roster, and a *lost
+ * change* is what the old one had and the new one lacks. A *recovery* is a key change signed by the offline recovery
+ * key. A key's *lineage* is the chain of signed changes that leads to it.
+ */
 import type { Member } from '../api/membership.ts'
 import type {
   KeyChanged,
@@ -41,7 +45,7 @@ export function keysViewOf(roster: Roster): KeysView {
   }
 }
 
-/** What this daemon knows that its roster does not say: lost changes, a key that it cannot adopt, a missing lineage. */
+/** What this daemon knows and its roster does not say: lost changes, a later key that it refuses, a missing lineage. */
 export function lossesViewOf(
   state: RosterState,
   laterKey: LaterKey | undefined,
@@ -50,8 +54,8 @@ export function lossesViewOf(
   const lostChanges = lostChangeViews(state)
   const nameOf = (peer: PeerId): string => roster.nameOf(peer) ?? peer
   const signer = laterKey?.removedSigner
-  // A second record without predecessors comes from the key's original roster. That roster began without endorsements,
-  // so the key is the fleet's first and has no lineage to lack.
+  // A second root in the graph of records comes from the key's original roster. That roster began without a lineage, so
+  // the key is the fleet's first and no lineage is missing.
   const isFirstKey = (): boolean =>
     roster.recordsMissingFrom([]).filter(({ parents }) => parents.length === 0).length > 1
   return {
@@ -63,9 +67,9 @@ export function lossesViewOf(
 }
 
 /**
- * After a recovery, the machines that may know of unreported lost changes: those too old to report, and the leaves last
- * seen with an old key. The next planned change empties both lists. After a take-over without a recovery, the leaves of
- * which no member has a record.
+ * The machines that may know of lost changes and have not reported them. After a recovery, these are the daemons too
+ * old to report, and the leaves (restricted daemons) last seen with an old key. After the only member was restored from
+ * a backup without a recovery, they are the leaves that no member remembers seeing.
  */
 export function silentMachinesOf(
   roster: Roster,
@@ -88,7 +92,7 @@ export function silentMachinesOf(
   }
 }
 
-/** A take-over lists the new hub under the name of the one that it removes. */
+/** Whether the only member has replaced another by `restore --take-over`, which gives it the removed one's name. */
 function isSoleMemberByTakeOver(roster: Roster): boolean {
   const [hub, other] = roster.members()
   if (hub === undefined || other !== undefined) return false
@@ -97,9 +101,8 @@ function isSoleMemberByTakeOver(roster: Roster): boolean {
 }
 
 /**
- * What a member has lost by adopting the current roster, according to its signed receipt: a competing admin key,
- * removals of peers, and drops of maps. A removal or drop is left out once the operator has repeated or dismissed
- * it.
+ * What a member says it lost when it switched to the current roster: a competing admin key, removals of peers, and
+ * drops of maps. A removal or drop is left out once the operator has repeated or dismissed it.
  */
 function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
   const losses = roster.removalReceiptOf(member.peer)?.losses
@@ -118,8 +121,8 @@ function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
 }
 
 /**
- * Marks the members that still obey an old admin key. A member signs a receipt as soon as it has saved a successor, so
- * a member without a receipt counts as not having adopted.
+ * Marks the members that still use an old admin key. A member signs a receipt (`joined`) as soon as it has saved the
+ * new roster, so one without a receipt counts as not having switched.
  */
 export function withKeyStanding(
   { lineage }: Roster,
@@ -160,7 +163,7 @@ export function describePlan(
     },
     tooOld: [...members, ...leaves].filter(({ peer }) => cannotAdopt(known.releases.get(peer))),
     unheard: members.filter(({ peer }) => !reached.has(peer)),
-    // The digest ignores maps. A successor keeps all of them anyway, and a thief could stall a recovery by creating
+    // The digest ignores maps. The new roster keeps all of them anyway, and a thief could stall a recovery by creating
     // some.
     digest: hashOf(JSON.stringify({ ...kept, maps: [] })),
   }

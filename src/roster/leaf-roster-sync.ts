@@ -1,6 +1,6 @@
 /**
- * Synchronises the roster on the link between a leaf and its member. Both exchange rosters in the handshake (F4).
- * Afterwards only the member begins an exchange, so a leaf cannot keep the member busy with exchanges.
+ * Synchronises the roster between a *leaf*, a daemon with a single link, and the *member* that serves it. After the
+ * handshake (F4 roster-first) only the member begins an exchange, so a leaf cannot keep it busy.
  */
 import type { MessageStream } from '@libp2p/interface'
 import { setPauseAwareTimeout } from '../net/deadlines.ts'
@@ -30,12 +30,12 @@ export interface LeafRosterSyncHost extends Pick<
   removed(member: PeerId): void
 }
 
-/** What was last sent to a peer. The revisions refer to `roster`, and are void once that roster is replaced. */
+/** What was last sent to a peer. The revisions refer to `roster`, and mean nothing once that roster is replaced. */
 interface Sent {
-  /** The label of the peer's admin key. */
+  /** The fingerprint of the peer's admin key. */
   admin: string
   roster: Roster
-  /** The revision that the peer was offered, or 0 if the peer may lack receipts. */
+  /** The revision that the peer was offered, or 0 if it may lack receipts, the signed states of the members. */
   revision: number
   /** `Roster.revisionForLeaves` when the exchange began. */
   revisionForLeaves: number
@@ -70,12 +70,12 @@ export class LeafRosterSync implements LeafRosterPort {
     return this.#host.memberAddresses()
   }
 
-  /** The label of the admin key that a connected leaf obeys. */
+  /** The fingerprint of the admin key that a connected leaf uses. */
   adminOf(leaf: PeerId): string | undefined {
     return this.#links.get(leaf)?.admin
   }
 
-  /** On a leaf, the connected member and the label of that member's admin key. Empty on a member. */
+  /** On a leaf, the connected member and the fingerprint of that member's admin key. Empty on a member. */
   adminOfUpstream(): [PeerId, string][] {
     if (this.#leaves.size > 0) return []
     return [...this.#links].flatMap(([peer, { admin }]) => (admin ? [[peer, admin]] : []))

@@ -1,11 +1,14 @@
-/** The limits on the roster's content, and on its exchange. */
+/**
+ * The limits on the roster, the fleet's signed membership list, and on its exchange. A *receipt* is a member's signed
+ * statement of what it has saved. A *lost change* is a record's effect that a change of the admin key has dropped.
+ */
 
 const KiB = 1024
 const MiB = 1024 * KiB
 
 /** Length of the text of one record or receipt. */
 export const BODY_LENGTH_MAX = 16 * KiB
-/** The predecessors that one record may name. A record has several only after admin machines were partitioned. */
+/** The predecessors that one record may name. A record has several only after machines have signed concurrently. */
 export const PARENTS_MAX = 128
 /** A roster has at most as many members as the member list holds. */
 export const MEMBERS_MAX = 4096
@@ -18,7 +21,7 @@ export const GRANTS_MAX = 4096
 export const MAP_LINKS_MAX = 4000
 export const ADDRESSES_MAX = 8
 export const ADDRESS_LENGTH_MAX = 200
-/** The ticket addresses that a daemon keeps. The addresses of the oldest ticket are dropped first. */
+/** A daemon keeps this many addresses from the tickets that it has joined with. The oldest are dropped first. */
 export const TICKET_ADDRESSES_MAX = 4 * ADDRESSES_MAX
 
 /**
@@ -28,14 +31,14 @@ export const TICKET_ADDRESSES_MAX = 4 * ADDRESSES_MAX
 export const ROSTER_BYTES_MAX = { invite: 4 * MiB, remove: 6 * MiB, merge: 8 * MiB }
 
 /**
- * The endorsements of a lineage, and the length of each. A full lineage fits one message, even with every character
- * escaped.
+ * The length of the chain of signed admin key changes, and of each entry. A full chain fits one message, even with
+ * every character escaped.
  */
 export const ENDORSEMENTS_MAX = 64
 export const ENDORSEMENT_LENGTH_MAX = 640
 /**
- * A successor lists this many of the latest removals, and as many revoked tickets, undone grants and dismissals. Of
- * older ones it keeps at most an id, in a `retired` record.
+ * The roster of a new admin key copies this many of the latest removals, and as many revoked tickets, revoked grants
+ * and dismissed lost changes. Of older ones it keeps at most an id, in a `retired` record.
  */
 export const TOMBSTONES_MAX = 1000
 /** This many ids fit the body of one `retired` record. */
@@ -50,7 +53,7 @@ export const LOST_CHANGES_MAX = { kept: 8192, reported: 64 }
  * was shown.
  */
 export const REFUSALS_MAX = 16
-/** The lost removals that one receipt may name, and likewise the lost drops. */
+/** One receipt names at most this many lost removals of peers, and as many lost drops of maps. */
 export const LOSSES_MAX = 16
 
 /** The size of one message, and the budget for its records and receipts. The last item may exceed the budget. */
@@ -60,18 +63,19 @@ export const OFFER_BYTES_MAX = 32 * KiB
 export const ROUNDS_MAX = 512
 /**
  * The timeout of one message. After the handshake an exchange has no overall deadline, because a slow link may take
- * long. A peer that may be no member gets no further than the handshake, whose deadline also applies.
+ * long. An unlisted peer gets no further than the handshake, whose deadline also applies.
  */
 export const MESSAGE_MS = 60_000
 
 /**
- * A device that repeats its join consumes no use of its ticket, but may cause a handover record. So that such records
- * cannot fill the roster, a repeat causes a handover only below the epoch `atFirst + perUse * uses so far`.
+ * A `handover` record moves a ticket to the member that a device has contacted, and raises the ticket's epoch. A
+ * repeated join consumes no use of the ticket, so it could fill the roster with such records. Therefore it causes one
+ * only below the epoch `atFirst + perUse * uses so far`.
  */
 export const HANDOVERS_MAX = { atFirst: 16, perUse: 2 }
 
 /** The ticket secrets that a daemon keeps. Those of tickets that can no longer be redeemed are dropped to make room. */
 export const TICKETS_MAX = 1024
 
-/** The same limit as for the setting `name`. */
+/** The name of a machine or map has the same limit as the setting `name`. */
 export const NAME_LENGTH_MAX = 64

@@ -1,5 +1,7 @@
 /**
- * The endorsements that lead from the first admin key of a fleet to a later one, and the ranking of two lineages.
+ * A *lineage* is the chain of *endorsements*, the signed key changes that lead from a fleet's first admin key to a
+ * later one. A *planned* change is signed by the previous admin key. A *recovery* is signed by the offline recovery
+ * key, which an admin key has named in a *certificate*. Each change begins a roster. A *label* is a key's fingerprint.
  * Rules: docs/internals/admin-key.md#the-lineage
  */
 import type { PrivateKey } from '@libp2p/interface'
@@ -27,15 +29,15 @@ const Count = z.int().nonnegative()
 const Body = z.object({
   from: KeyText,
   admin: KeyText,
-  /** How many records the new roster begins with. */
+  /** How many records the new key's roster begins with, so that a receiver knows when it has all of them. */
   records: Count,
-  /** The peer id of the daemon that signed (A16 removed-cannot-administer). Absent in 0.7.0. */
+  /** The peer id of the daemon that signed (A16 removed-cannot-administer). Release 0.7.0 omits it. */
   by: z.string().optional(),
   /** The certificate of the recovery key, signed by `from`. */
   certificate: Certificate.optional(),
   /**
    * Present if the recovery key has signed. `serial` counts this recovery and the earlier ones that its signer knew. It
-   * distinguishes a later recovery from a rival, and does not affect the rank.
+   * distinguishes a later recovery from a concurrent one, and does not affect the order of lineages.
    */
   recovery: z.object({ at: Count, serial: Count }).optional(),
 })
@@ -89,7 +91,7 @@ export class Lineage {
     return this.#steps.length
   }
 
-  /** How many records the last roster begins with. */
+  /** How many records the roster of the last key begins with. */
   get records(): number {
     return this.#steps.at(-1)?.records ?? 0
   }
@@ -117,8 +119,8 @@ export class Lineage {
   }
 
   /**
-   * Whether every endorsement since `other` names its signer. Then no successor since `other` was signed by 0.7.0,
-   * which drops the ids of grants (A9 successor-content).
+   * Whether every endorsement since `other` names its signer. Then none was signed by release 0.7.0, whose new rosters
+   * drop the ids of access grants (A9 successor-content).
    */
   namesSignersSince(other: Lineage): boolean {
     return !this.signersSince(other).includes(undefined)
@@ -182,7 +184,7 @@ export class Lineage {
     return this.#recoveryText === other.#recoveryText
   }
 
-  /** Whether this lineage is above `other` in the total order of one origin (A4 only-upward). */
+  /** Whether this lineage is above `other` in the total order of lineages with the same first key (A4 only-upward). */
   outranks(other: Lineage): boolean {
     const [own, theirs] = [this.#rank(), other.#rank()]
     const at = own.findIndex((part, place) => part !== theirs[place])
@@ -200,7 +202,7 @@ export class Lineage {
   }
 
   /**
-   * Returns the lineage of a successor whose initial records are that lineage and `next.statements` further records.
+   * Returns the lineage of the key `next.admin`, whose roster begins with it and `next.statements` more records.
    * @param signer the last admin key, or the recovery key if `recoveredAt` is given
    * @param certificate the roster's certificate of the recovery key, which this lineage may not contain yet
    */
@@ -211,7 +213,8 @@ export class Lineage {
     recoveredAt: number | undefined,
   ): Promise<Lineage> {
     const certified = this.#stepWithCertificate
-    // A recovery takes the place of the endorsement with the certificate (A3 recovery-truncates).
+    // A recovery replaces the endorsement with the certificate and all later ones, so that a thief of the admin key
+    // cannot fill the lineage (A3 recovery-truncates).
     const replaced = recoveredAt === undefined ? undefined : certified
     const kept = this.endorsements.slice(0, replaced && this.#steps.indexOf(replaced))
     const body: z.infer<typeof Body> = {

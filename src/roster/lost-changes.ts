@@ -1,8 +1,11 @@
 /**
- * Lost changes: what some daemon knew, and the roster in force lacks (A8 report-losses). A change is *settled* when the
- * roster has it, or has dismissed it. An unsettled change is *open* if it makes a difference now. Only open changes are
- * reported and shown. The other unsettled changes are kept, because a later roster may bring back what they withdraw.
- * Dismissed changes are kept too, because they can still be accepted.
+ * A *lost change* is one that some daemon knew and the current roster lacks, as after a restore or a change of the
+ * admin key (A8 report-losses). The operator *accepts* it, which signs it again, or *dismisses* it. A *withdrawal*
+ * takes rights away: it removes a machine, revokes a join ticket or a grant of access to a map, or drops a map.
+ *
+ * A change is *settled* when the roster has it, or has dismissed it. An unsettled change is *open* if it makes a
+ * difference now, and only open ones are reported. The others are *kept* too: a later roster may bring back what they
+ * withdraw, and a dismissed change can still be accepted.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import { hash } from 'node:crypto'
@@ -19,7 +22,7 @@ interface Known {
   lostChanges?: LostChange[] | undefined
 }
 
-/** Stands in for the roster label in `from`, for a change whose dismissal must outlast a change of the admin key. */
+/** Replaces the admin key's fingerprint in `from`, for a change whose dismissal must outlast a change of that key. */
 const ANY_ROSTER = '0'.repeat(16)
 
 export const isWithdrawal = ({ kind }: Loss): boolean => !['machine', 'map', 'grant'].includes(kind)
@@ -49,8 +52,8 @@ export function subjectOf(loss: Loss): string {
 export const shortIdOf = (text: string): string => hash('sha256', text).slice(0, 16)
 
 /**
- * The id by which a `dismiss` record names a change. A withdrawal can be signed again under a later key, so its id
- * includes the label of the roster that had it, and an old dismissal does not silence the new loss.
+ * The id by which a `dismiss` record names a change. A withdrawal can be signed again under a later admin key, so its
+ * id includes the key of the roster that had it, and an old dismissal does not hide the new loss.
  */
 export function idOf(change: Loss & Pick<LostChange, 'from'>): string {
   const isRepeatable = ['removal', 'revocation', 'ungrant', 'drop'].includes(change.kind)
@@ -90,7 +93,7 @@ function lacksOwnMap({ maps }: Roster, loss: Extract<Loss, { kind: 'machine' }>)
   return expectsOwnMap && leaf?.name === loss.name && !leaf.ownMap
 }
 
-/** The id by which a `retired` record names a removed machine or an undone grant. */
+/** The id that stays in the roster (`retired`) when the record of an old removal or grant revocation is pruned. */
 export const retiredIdOf = (kind: 'machine' | 'grant', peerOrId: string): string =>
   shortIdOf(`retired ${kind} ${peerOrId}`)
 
@@ -143,7 +146,7 @@ export function keptChanges({ roster, lostChanges = [] }: Known): LostChange[] {
 export const unsettledChanges = (known: Known): LostChange[] =>
   keptChanges(known).filter((change) => !isDismissed(known.roster, change))
 
-/** The dismissed changes that would make a difference (A19 dismissal-silences). */
+/** The dismissed changes that would make a difference if the operator accepted them now (A19 dismissal-silences). */
 export const dismissedChanges = (known: Known): LostChange[] =>
   keptChanges(known).filter(
     (change) => isDismissed(known.roster, change) && makesDifference(known.roster, change),
@@ -162,10 +165,10 @@ function* derivedChanges(roster: Roster, saved: readonly LostChange[]): Generato
   for (const peer of late) if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer) }
   for (const peer of roster.surplusJoins())
     if (roster.lists(peer)) yield { kind: 'lateJoin', ...named(peer), isSurplus: true }
-  // A grant that was accepted after a loss has two records, and its undoing may have named only one of them.
+  // A grant that was lost and then accepted has two records, and its revocation may have named only one of them.
   for (const id of roster.maps.undoneGrants.keys())
     if (roster.maps.grantsById().has(id)) yield { kind: 'ungrant', id, from: ANY_ROSTER }
-  // A member that runs 0.7.0 reports lost changes only in its receipt.
+  // A member that runs 0.7.0 reports lost changes only in its receipt, the signed state that it publishes.
   for (const receipt of roster.receiptsWithLosses()) {
     const { removed, dropped } = receipt.losses!
     const knownBy = roster.nameOf(receipt.peer)
@@ -175,7 +178,7 @@ function* derivedChanges(roster: Roster, saved: readonly LostChange[]): Generato
   }
 }
 
-/** The kept changes of the daemon `self`, once `successor` has replaced its roster. */
+/** The lost changes that the daemon `self` keeps once `successor`, the roster of a new admin key, replaces its own. */
 export function changesLostTo(known: Known, successor: Roster, self: PeerId): LostChange[] {
   const { roster } = known
   const source = { from: roster.label, knownBy: roster.nameOf(self) }
@@ -199,8 +202,8 @@ export function ownRemoval(roster: Roster, self: PeerId): LostChange[] {
 }
 
 /**
- * A member's kept changes with those of a report added, or undefined if the report has nothing new. Each leaf has a
- * quota, so that its reports cannot displace those of others.
+ * A member's kept changes with those of a report added, or undefined if the report has nothing new. Each leaf (a
+ * restricted daemon) has a quota, so that its reports cannot displace those of others.
  */
 export function withReport(
   known: Known,

@@ -1,6 +1,7 @@
 /**
- * What the roster says of leaves, grants and maps (L1 new-record-types, N1 map-creation). Like the roster, the table
- * depends only on the set of records, not on their order.
+ * What the roster says of maps and access. A *leaf* is a daemon that holds only some maps: its *own map*, which has its
+ * name, and those that a *grant* lets it read or write. A *named map* is any but `default`. Like the roster, the table
+ * depends only on the set of records, not on their order (L1 new-record-types).
  * Rules: docs/internals/maps.md#the-roster
  */
 import { DEFAULT_MAP, matchesMapPattern } from '../api/maps.ts'
@@ -13,7 +14,7 @@ interface Leaf {
   name: string
   hasOwnMap: boolean
   /**
-   * Whether the leaf has used a ticket of this roster. False for a leaf that `fleet init --new-key` has only copied.
+   * Whether the leaf has joined this roster with a ticket. False if `fleet init --new-key` has only copied its entry.
    */
   joined: boolean
 }
@@ -34,7 +35,7 @@ export class MapAccessTable {
   /** The grants in force, by the hash of their records. */
   readonly #grants = new Map<string, Grant>()
   readonly #undone = new Set<string>()
-  /** The id of each grant record, which outlasts a change of the admin key. */
+  /** The id of each grant, by the hash of its record. Unlike the hash, the id outlasts a change of the admin key. */
   readonly #grantIds = new Map<string, string>()
   readonly #undoneById = new Map<string, Grant | undefined>()
   /** The next three fields are caches, which each applied record clears. */
@@ -42,7 +43,7 @@ export class MapAccessTable {
   #grantsById: Map<string, Grant> | undefined
   #writers: Map<string, NamedPeer[]> | undefined
 
-  /** The size of each named map, bytes. */
+  /** The size limit of each named map, in bytes. */
   get sizeLimitsByMap(): ReadonlyMap<string, number> {
     return this.#sizes
   }
@@ -51,12 +52,12 @@ export class MapAccessTable {
     return this.#dropped
   }
 
-  /** The grants in force, by the hash of their records. A grant appears twice if two admin machines have signed it. */
+  /** The grants in force, by the hash of their records. A grant appears twice if two machines have signed it. */
   get grantRecords(): ReadonlyMap<string, Grant> {
     return this.#grants
   }
 
-  /** The undone grants by their ids. The terms of those from an earlier roster are unknown. */
+  /** The revoked grants by their ids. The value is undefined for one that was revoked under an earlier admin key. */
   get undoneGrants(): ReadonlyMap<string, Grant | undefined> {
     return this.#undoneById
   }
@@ -154,7 +155,7 @@ export class MapAccessTable {
       yield { type: 'map', map, bytesMax, ...(this.#ownMaps.has(map) && { wasOwn: true }) }
     for (const map of this.#dropped) yield { type: 'drop', map }
     for (const grant of this.grants()) yield { type: 'grant', ...grant }
-    // Every resync is repeated, because a reader compares their count with the number that it has obeyed.
+    // Every order to resync is repeated, because a read-only leaf compares their count with the number it has run.
     for (const [map, times] of this.#resyncs)
       for (let time = 0; time < times; time++) yield { type: 'resync', map }
   }
@@ -199,8 +200,8 @@ export class MapAccessTable {
   #addLeaf({ peer, name, ticket, ownMapBytes }: StatementOf<'leaf'>): void {
     if (ownMapBytes !== undefined) this.#addMap(name, ownMapBytes, true)
     const leaf = this.#leaves.get(peer) ?? { name, hasOwnMap: false, joined: false }
-    // Two admin machines may have named the peer concurrently. The smaller name wins, and the leaf owns only the map of
-    // that name.
+    // Two machines with the admin key may have named the peer concurrently. The smaller name wins, and the leaf owns
+    // only the map of that name.
     if (name < leaf.name) Object.assign(leaf, { name, hasOwnMap: false })
     leaf.hasOwnMap ||= name === leaf.name && ownMapBytes !== undefined
     leaf.joined ||= ticket !== undefined

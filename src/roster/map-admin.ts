@@ -40,8 +40,8 @@ export class MapAdmin {
   async createMap(request: MapRequest): Promise<MapChanged> {
     const { name } = request
     if (name.endsWith('*')) return this.#resizeMaps(request)
-    // The store is created even if the map exists, because the map's creator may have died before any peer had a copy
-    // (N1 map-creation).
+    // The store is created even if the roster has the map, because its creator may have died before any peer had a
+    // copy, and new replicas wait for a first sync (N1 map-creation).
     const create = (): Promise<void> => this.#host.createStore(name)
     const changed = await this.#host.signAndCommit(
       (roster) => planMapCreation(roster, request),
@@ -50,7 +50,7 @@ export class MapAdmin {
     return this.#buildMapChangeResult(name, changed)
   }
 
-  /** All maps are resized in one commit, so that each leaf gets one update of the roster. */
+  /** All maps are resized in one commit, so that each connected daemon gets one update of the roster. */
   async #resizeMaps(request: MapRequest): Promise<MapChanged> {
     let resized = 0
     const changed = await this.#host.signAndCommit((roster) => {

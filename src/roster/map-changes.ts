@@ -1,5 +1,6 @@
 /**
- * Plans the records for `fleet grant` and `hearsay map`. A plan is empty if the roster already has the requested state.
+ * Plans the roster records for `hearsay map` and `fleet grant`. A *grant* gives *leaves*, the daemons that hold only
+ * some maps, access to a map. A plan is empty if the roster already has the requested state.
  */
 import { MAP_BYTES } from '../api/limits.ts'
 import { DEFAULT_MAP, isMapName, isMapPattern, matchesMapPattern, OWN_MAP } from '../api/maps.ts'
@@ -126,7 +127,7 @@ export function statementsToGrantAccess(roster: Roster, request: GrantRequest): 
   return [{ type: 'grant', pattern, map, access }]
 }
 
-/** What a grant, or its undoing, means for the leaves. */
+/** Counts the leaves that match the pattern and those that have the access, and lists the grants that give it. */
 export function summariseMapAccess(
   { maps }: Roster,
   request: GrantRequest,

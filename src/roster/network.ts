@@ -1,7 +1,7 @@
 /**
- * The roster on the network. Two daemons exchange their rosters right after the Noise handshake, before a muxer
- * exists, so no stream can open earlier (F4). Later changes travel on streams of their own. An idle fleet sends
- * nothing.
+ * The roster, the fleet's signed membership list, on the network. Two daemons exchange their rosters right after the
+ * Noise handshake, before a muxer exists, so no stream can open earlier (F4 roster-first). Later changes travel on
+ * streams of their own. An idle fleet sends nothing.
  */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { Connection, ConnectionEncrypter, MessageStream } from '@libp2p/interface'
@@ -25,7 +25,7 @@ export const ROSTER_PROTOCOL = '/hearsay/roster/1'
  * rate to 100 exchanges a second.
  */
 const SPREAD_DELAY_MS = { least: 50, perLink: 10 }
-/** How long a frozen peer may delay `fleet init`. */
+/** An unresponsive peer delays `fleet init` by at most this time. */
 const PROTOCOL_QUERY_MS = 5000
 
 export interface NetworkHost extends AdoptionHost {
@@ -40,9 +40,9 @@ export class RosterNetwork implements RosterPort {
   readonly leaves: LeafRosterSync
   readonly #host: NetworkHost
   readonly exchanger: RosterExchanger
-  /** Up to which revision each connected member was updated. */
+  /** For each connected member, the revision of the local roster that it was last sent. */
   readonly #sentRevision = new Map<PeerId, number>()
-  /** The label of the admin key of each connected member that has a roster. */
+  /** The fingerprint of the admin key of each connected member that has a roster. */
   readonly #adminOf = new Map<PeerId, string>()
   /** The connected peers that list the roster protocol in identify. */
   readonly #advertising = new Set<PeerId>()
@@ -140,8 +140,8 @@ export class RosterNetwork implements RosterPort {
 
   async attach(node: RosterNode): Promise<void> {
     this.#node = node
-    // A new connection needs another exchange: the handshake carries no receipts, and the roster may have changed
-    // since.
+    // A new connection needs another exchange: the handshake omits the members' receipts (their addresses and confirmed
+    // removals), and the roster may have changed since.
     node.addEventListener('connection:open', () => this.broadcastUpdates())
     node.addEventListener('peer:identify', ({ detail: { peerId, protocols, connection } }) => {
       if (protocols.includes(ROSTER_PROTOCOL) && connection.status === 'open')
@@ -170,8 +170,8 @@ export class RosterNetwork implements RosterPort {
   }
 
   /**
-   * Compares rosters on every link that has not had the latest change (F10). A failed comparison is repeated at the
-   * next call.
+   * Compares rosters on every link that has not had the latest change (F10 compare-every-link). A failed comparison is
+   * repeated at the next call.
    */
   broadcastUpdates(): void {
     this.leaves.broadcastUpdates()

@@ -1,6 +1,8 @@
 /**
- * Opens the roster before the daemon loads the map: reads the saved roster, obtains one with a ticket (F7), or creates
- * the fleet's first.
+ * Opens the roster, the fleet's signed membership list, before the daemon loads the map: reads the saved one, creates
+ * the fleet's first, or joins with a *ticket* (F7 explicit-trust). The member that accepts the ticket is its *inviter*
+ * or *redeemer*. The roster lists this daemon as a *member*, or as a *leaf*, which holds only some maps.
+ * Rules: docs/internals/protocol.md#the-roster and docs/internals/maps.md
  */
 import { existsSync } from 'node:fs'
 import type { PrivateKey } from '@libp2p/interface'
@@ -35,11 +37,11 @@ const TRANSIENT_CODES: readonly string[] = ['CONNECT_FAILED', 'STORE_FAILED', 'D
 export interface OpenedRoster {
   files: RosterFiles
   state: RosterState | undefined
-  /** The settings, with the name and the key file that the roster gives. */
+  /** The settings, with the daemon's name from the roster and the path of the network key file. */
   config: DaemonConfig
   /** Present if the daemon is a leaf. Then `config` names no key file, and no address to listen on. */
   leafKey?: LeafKey
-  /** Present if the daemon has joined just now. */
+  /** The member that has accepted the ticket. It is present only if the daemon has joined just now. */
   inviter?: Pick<Ticket, 'peer' | 'addresses'>
 }
 
@@ -241,7 +243,7 @@ async function rejoinWithNewTicket(
     before.pendingTicket === ticket.id ||
     own === undefined
   ) {
-    // If the daemon has the key of this cluster, its store belongs to the cluster too, so the slow check is skipped.
+    // If the daemon has this cluster's network key, its store belongs to the cluster too, so the slow check is skipped.
     const hasKeyOfCluster = own !== undefined && toHex(own.clusterId) === ticket.cluster
     try {
       const repaired = await joinFleetWithTicket(
@@ -324,8 +326,8 @@ async function joinFleetWithTicket(
 
 /**
  * Requests the join, under a new peer id if the daemon was removed or is a clone: a removal is permanent, and a clone
- * shares its peer id with the original. The stores are kept, and peers accept the writes made under the old peer id
- * like those of any actor (F8).
+ * shares its peer id with the original. The stores are kept, because peers check who sends a write, and not who made it
+ * (F8 admit-the-sender).
  */
 async function requestJoinWithUsablePeerId(
   { ticket, data, tls, isDuplicate = false }: JoinOptions,

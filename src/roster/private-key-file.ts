@@ -1,6 +1,7 @@
 /**
- * The file of an admin key or a recovery key: a comment, the private key, and the lineage of the key. All data is
- * hexadecimal and outside comments, so it survives a password manager (A15 tolerant-key-files).
+ * The file of an admin key, or of the offline *recovery key* that can replace it: a comment, the private key, and the
+ * *lineage*, the chain of signed key changes (*endorsements*) up to the admin key. All data is hexadecimal and outside
+ * comments, so it survives a password manager (A15 tolerant-key-files).
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import { privateKeyFromRaw } from '@libp2p/crypto/keys'
@@ -43,7 +44,7 @@ function privateKeyDigits(file: string): string {
 const formatKey = (key: PrivateKey, comment: string): string =>
   `# ${comment}\n${Buffer.from(key.raw).toString('hex')}\n`
 
-/** The line that follows the key. Only the file of a recovery key has a certificate. */
+/** Formats the line after the key. Only a recovery key's file has a certificate, in which an admin key names it. */
 export function formatLineage({
   lineage: { admin, endorsements },
   certificate,
@@ -96,7 +97,7 @@ export async function parseAdminLineage(
   try {
     const comment = LINEAGE_COMMENT.exec(text)?.[1]
     const content = parseContent(text)
-    // Without this check, a recovery key that the first admin key has certified would pass for a first admin key.
+    // The lineage must end with this key. Otherwise a recovery key's file could pass for that of the first admin key.
     if (content !== undefined && content.admin !== admin) return 'damaged'
     const endorsements =
       content?.endorsements ??

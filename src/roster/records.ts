@@ -1,4 +1,9 @@
-/** The records of a roster, and the receipts with which members confirm removals. */
+/**
+ * The schemas of the roster's signed records, and of the *receipts* with which members confirm removals. A *leaf* is a
+ * daemon that holds only the maps that *grants* give it. A machine joins with a *ticket* at that ticket's *redeemer*, a
+ * member. A new admin key begins a new roster, the *successor*; what that lacks of the old one is a *lost change*.
+ * Rules: docs/internals/protocol.md#the-roster and docs/internals/admin-key.md
+ */
 import * as z from 'zod'
 import { DEFAULT_MAP, isMapName, isMapPattern, NAME } from '../api/maps.ts'
 import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX, LOSSES_MAX, PARENTS_MAX } from './limits.ts'
@@ -26,7 +31,7 @@ const Invite = z.object({
   expiresAt: Count,
   /** Whether the ticket is only for the peer that has this name already. */
   forListed: z.boolean(),
-  /** The first redeemer. Absent up to 0.4.0, whose secrets are not derived from the admin key. */
+  /** The first redeemer. Releases up to 0.4.0 omit it, and do not derive their ticket secrets from the admin key. */
   inviter: Peer.optional(),
   /**
    * For a ticket of an earlier admin key: the ticket's secret XOR the secret that this key derives
@@ -55,7 +60,7 @@ const MapStatement = z.discriminatedUnion('type', [
   Listing.extend({ type: z.literal('leaf'), ownMapBytes: Count.optional() }).refine(
     ({ name, ownMapBytes }) => ownMapBytes === undefined || isMapName(name),
   ),
-  /** `id` is the hash of the grant's first record, if that record is in an earlier roster (A9 successor-content). */
+  /** `id` is the hash of the grant's first record, if that was signed by an earlier key (A9 successor-content). */
   Grant.extend({ type: z.literal('grant'), id: Hash.optional() }).refine(isGrantable),
   /**
    * Undoes one grant record, so a concurrent grant that the signer has not seen stays in force. In a successor, `grant`
@@ -92,16 +97,16 @@ export const Statement = z.discriminatedUnion('type', [
   }),
   Invite.extend({ type: z.literal('invite') }),
   z.object({ type: z.literal('revoke'), ticket: TicketId }),
-  /** Makes `peer` the redeemer of a ticket. The highest epoch wins, and the inviter has epoch 0 (F6). */
+  /** Makes `peer` the redeemer of a ticket. The highest epoch wins, and the inviter has epoch 0 (F6 one-redeemer). */
   z.object({ type: z.literal('handover'), ticket: TicketId, peer: Peer, epoch: Count }),
-  /** The operator has decided against a lost change (A8 report-losses). */
+  /** The operator has decided not to restore a lost change (A8 report-losses). */
   z.object({ type: z.literal('dismiss'), change: Label }),
   /**
-   * The concatenated ids of the withdrawals and dismissals that are too old for a successor to list as records
-   * (A9 successor-content).
+   * The concatenated ids of the removals, undone grants and dismissals that are too old for a successor to copy as
+   * records (A9 successor-content).
    */
   z.object({ type: z.literal('retired'), ids: z.string().regex(/^(?:[0-9a-f]{16})+$/) }),
-  /** An endorsement counts only among the first records (A1 lineage-first). */
+  /** A signed change of the admin key. It counts only at the very start of a roster (A1 lineage-first). */
   z.object({ type: z.literal('endorsement'), endorsement: Endorsement }),
   z.object({ type: z.literal('recovery'), certificate: Certificate }),
   ...MapStatement.options,
@@ -128,13 +133,13 @@ export function parseRecord(signed: Signed): RosterRecord {
 
 const Loss = z.discriminatedUnion('kind', [
   z.object({
-    /** `lateJoin`: the machine has joined with a ticket that was revoked elsewhere. */
+    /** `lateJoin` is a machine that has joined with a ticket which another member had revoked. */
     kind: z.enum(['removal', 'lateJoin']),
     peer: Peer,
     name: Name,
     /** Marks a late join whose ticket was not revoked, but used up at another member. */
     isSurplus: z.boolean().optional(),
-    /** Marks the removal of a member after which the tickets that the member redeems admit nobody (F6). */
+    /** Marks the removal of a member that may be stolen, so that the tickets which it redeems admit nobody. */
     endsTickets: z.boolean().optional(),
   }),
   z.object({ kind: z.literal('revocation'), ticket: TicketId }),
@@ -160,8 +165,8 @@ const Loss = z.discriminatedUnion('kind', [
 export type Loss = z.infer<typeof Loss>
 
 /**
- * A change that the roster with the label `from` had (A8 report-losses). It is an unsigned claim of the daemon
- * `knownBy`.
+ * A lost change, as an unsigned claim of the daemon `knownBy` (A8 report-losses). `from` is the fingerprint of the
+ * admin key whose roster had the change.
  */
 export const LostChange = z.intersection(Loss, z.object({ from: Label, knownBy: Name.optional() }))
 export type LostChange = z.infer<typeof LostChange>
@@ -171,7 +176,7 @@ export type LostChange = z.infer<typeof LostChange>
  * (A8 report-losses).
  */
 export const Losses = z.object({
-  /** The label of the member's previous admin key, if that key was a rival of the adopted one. */
+  /** The fingerprint of the member's previous admin key, if the current one competed with it and did not follow it. */
   rival: Label.optional(),
   removed: z.array(Peer).max(LOSSES_MAX),
   dropped: z.array(NamedMap).max(LOSSES_MAX),
@@ -182,7 +187,7 @@ const ReceiptBody = z.object({
   peer: Peer,
   /**
    * How many removals the member has saved, and the hashes of the latest. All other saved removals are predecessors of
-   * those (F5).
+   * those (F5 predecessors-first).
    */
   removals: Count,
   latest: z.array(Hash).max(PARENTS_MAX),

@@ -1,5 +1,6 @@
 /**
- * Prepares the recovery key to sign, and chooses the lineage that the recovery continues (A14 recovery-file-suffices).
+ * Prepares a *recovery*: the offline recovery key replaces a lost or stolen admin key. It chooses the *lineage*, the
+ * chain of signed key changes, that the recovery continues (A14 recovery-file-suffices).
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import { HearsayError } from '../errors.ts'

@@ -1,7 +1,7 @@
 /**
- * The refusals of devices that have proved nothing: a peer of an earlier admin key that showed no record, or a ticket
- * that this member cannot redeem (A13 no-silent-lockout). Anybody can cause an entry, so the list is short and is kept
- * only in memory.
+ * The devices that this member has refused, so that the operator can let them in (A13 no-silent-lockout): peers of an
+ * earlier admin key that showed no proof of membership, and join tickets that this member cannot accept. Anybody can
+ * cause an entry, so the list is short and is kept only in memory.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import type { InviteRequest } from '../api/requests.ts'
@@ -17,7 +17,7 @@ import type { Ticket } from './ticket.ts'
 import { admitPeerWithTicket, issueTicket, redeemableTickets, renewTicket } from './tickets.ts'
 
 interface Entry extends Pick<Refusal, 'kind' | 'id'> {
-  /** Why this member has not redeemed a ticket that it knows. */
+  /** Why this member has refused a ticket that it knows. */
   reason?: string | undefined
   /** How many peers had used the ticket at the time of the refusal. */
   used?: number | undefined
@@ -105,15 +105,15 @@ const isOpen = (roster: Roster, id: string): boolean =>
   redeemableTickets(roster, Date.now()).some(({ ticket }) => ticket === id)
 
 /**
- * Whether an open ticket was refused, and nobody has used it since. A later use clears the entry, because the device
+ * Whether a valid ticket was refused, and nobody has used it since. A later use clears the entry, because the device
  * may have joined at another member. A device that has not joined asks again.
  */
 const isRefusedThoughOpen = (roster: Roster, { id, reason, used }: Entry): boolean =>
   reason !== undefined && roster.tickets.get(id)?.usedBy.size === used && isOpen(roster, id)
 
 /**
- * Whether the roster lacks the peer, the invitation, or a redeemer for the ticket. A revoked ticket and a removed peer
- * do not count, because they are refused on purpose.
+ * Whether the roster lacks the peer, the ticket's record, or a member that may accept the ticket. A revoked ticket and
+ * a removed peer do not count, because they are refused on purpose.
  */
 function isMissingFromRoster(roster: Roster, { kind, id }: Entry): boolean {
   if (kind === 'peer') return roster.membershipOf(id) === 'unlisted'

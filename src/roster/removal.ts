@@ -1,4 +1,4 @@
-/** `hearsay remove --revoke`: resolves the given name to a peer or to tickets, and signs the records. */
+/** `hearsay remove --revoke`: resolves the given name to a peer or to join tickets, and signs the records. */
 import type { RemoveRequest } from '../api/requests.ts'
 import type { NamedPeer, Removal, Removed } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
@@ -16,9 +16,9 @@ import type { Admin, OpenTicket } from './tickets.ts'
 import { findPeerByNameOrId, matchesNameOrId } from './views.ts'
 
 interface Target {
-  /** A member or a leaf. */
+  /** The peer to remove. Despite the name, it may have either role: member or leaf. */
   member?: NamedPeer
-  /** A peer that was removed before: the command is repeated to wait for the receipts. */
+  /** A peer that was removed before. The command is then repeated only to wait until all members confirm that. */
   earlier?: NamedPeer
   /** The tickets to revoke. */
   tickets: OpenTicket[]
@@ -79,8 +79,8 @@ export async function signRemoval(
   const { peer, name } = removed
   const terms = { peer, name, at: now, ...(keepTickets && { keepsTicket: true }) }
   if (member !== undefined) await roster.append(admin.key, { type: 'remove', ...terms })
-  // The removed machine may be stolen, and knows the secrets of the tickets that it once redeemed. Handing those
-  // tickets back to it disables them, like the tickets that it still redeems.
+  // The removed machine may be stolen, and knows the secrets of the tickets that it was once responsible for. A ticket
+  // assigned to such a machine admits nobody, so these are assigned back to it.
   if (member !== undefined && !keepTickets)
     for (const { ticket } of ticketsTakenFrom(roster, peer, now))
       await roster.append(admin.key, handoverTo(roster, peer, ticket))
@@ -95,7 +95,7 @@ export async function signRemoval(
   }
 }
 
-/** The open tickets that the machine may possess, and with which it could join again. */
+/** The valid tickets that the machine may possess, and with which it could join again. */
 function ticketsHeldBy(
   member: NamedPeer,
   roster: Roster,

@@ -1,5 +1,7 @@
 /**
- * `hearsay fleet review`: the lost changes as the operator sees them, and the records that decide them.
+ * `hearsay fleet review`. A *lost change* is one that some daemon knew and the roster lacks, as after a restore. It is
+ * *open* until the operator *accepts* it, which signs it again, or *dismisses* it. A *withdrawal* is a change that
+ * takes rights away, such as a removal. A *leaf* is a daemon that holds only the maps that *grants* give it.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import type { ReviewRequest } from '../api/requests.ts'
@@ -83,7 +85,7 @@ function describe(roster: Roster, loss: Loss): Pick<LostChangeView, 'name' | 'te
     case 'drop':
       return { name: loss.map, text: `the drop of the map ${loss.map}` }
     case 'machine': {
-      // A lost hub has the same name as the hub that replaced it, so the text includes the peer id.
+      // A member restored from a backup has the name of the one that it replaced, so the text includes the peer id.
       if (
         !loss.isLeaf &&
         roster.members().some(({ name, peer }) => name === loss.name && peer !== loss.peer)
@@ -104,7 +106,7 @@ function describe(roster: Roster, loss: Loss): Pick<LostChangeView, 'name' | 'te
 }
 
 export interface Reviewer extends Admin {
-  /** Commits a complete store for a new map (N1 map-creation). */
+  /** Durably creates the first replica of a new map, which needs no initial sync (N1 map-creation). */
   createMap(name: string): Promise<void>
 }
 
@@ -120,7 +122,8 @@ export async function decideLostChanges(
   now: number,
 ): Promise<void> {
   const { roster } = state
-  // Derived changes are saved first, because they must outlast the decision on the change that they derive from.
+  // Some lost changes are computed from others, such as a join with a ticket whose revocation was lost. They are saved
+  // first, so that they outlast the decision on their source.
   const kept = (state.lostChanges = keptChanges(state))
   const listed = new Set([...openChanges(state), ...dismissedChanges(state)].map(viewIdOf))
   const unknown = [...accept, ...dismiss].find((id) => !listed.has(id))
@@ -155,9 +158,9 @@ export async function decideLostChanges(
 }
 
 /**
- * A removed daemon must not dismiss its own removal (A16 removed-cannot-administer). There are two exceptions. After a
- * recovery, the removal may be a thief's. And a sole member has no other member to decide, but must be able to dismiss
- * the report of a leaf that lies.
+ * A removed daemon must not dismiss its own removal (A16 removed-cannot-administer). There are two exceptions. After
+ * the recovery key has replaced the admin key, the removal may be a thief's. And a sole member has no other member to
+ * decide, but must be able to dismiss the report of a leaf that lies.
  */
 function assertMayDismiss(roster: Roster, self: PeerId, changes: readonly Loss[]): void {
   if (roster.lineage.endsWithRecovery || roster.members().length === 1) return
@@ -192,7 +195,7 @@ async function statementsToAccept(
       const { peer } = loss
       if (peer === reviewer.peer)
         throw badArgumentError('this daemon cannot remove itself: accept that on another member')
-      // The ticket is kept by default: if the original removal revoked it, that revocation is a separate lost change.
+      // The peer's join ticket stays valid by default: if the removal revoked it, that is a separate lost change.
       const keepsTicket = loss.endsTickets !== true
       return [{ type: 'remove', peer, name: describe(roster, loss).name, at, keepsTicket }]
     }
@@ -246,8 +249,8 @@ async function statementsToList(
   const listing: Statement = isLeaf
     ? { type: 'leaf', peer, name, ticket, ownMapBytes }
     : { type: 'member', peer, name, ticket }
-  // The machine's ticket may have been revoked since. The operator has accepted the machine, so its late join is
-  // dismissed in advance.
+  // The machine's ticket may have been revoked since, which would report the machine as a `lateJoin`. The operator has
+  // just accepted it, so that report is dismissed in advance.
   const change = idOf({ kind: 'lateJoin', peer, name, from: roster.label })
   return ticket === undefined ? [listing] : [{ type: 'dismiss', change }, listing]
 }

@@ -1,6 +1,7 @@
 /**
- * Maintains the roster of a running daemon: each change is enforced at once, saved, confirmed by a receipt, and passed
- * on.
+ * Maintains the roster of a running daemon: each change is enforced at once, saved, confirmed, and passed on. A member
+ * confirms with a *receipt*, its signed statement of its addresses and of the removals that it has saved. A *successor*
+ * is the roster of a new admin key.
  */
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
@@ -22,7 +23,7 @@ const SAVE_INTERVAL_MS = 5_000
 export interface RosterMaintainerHost {
   /** Called after new records, to close the connections that they forbid. */
   disconnectUnlistedPeers(): void
-  /** Called when peers may lack records, receipts or reports. */
+  /** Called when peers may lack records, receipts, or this daemon's report of changes that the roster has lost. */
   broadcastUpdates(): void
   /** Called when new records are on disk. */
   onRecordsSaved(): void
@@ -85,7 +86,7 @@ export class RosterMaintainer {
     await this.applyAndSave()
   }
 
-  /** Puts a successor in force at once, like a record that has arrived. */
+  /** Puts a successor in force at once and saves it afterwards, as is done with a record from a peer. */
   adopt(successor: Roster): void {
     const before = this.#state!.roster
     const state = stateAfterAdoption(this.#state!, successor, this.self)
@@ -109,7 +110,7 @@ export class RosterMaintainer {
     return this.files.readAdminKey(this.#state!.roster)
   }
 
-  /** Saves the lost changes that are new in a report, and passes them on to the other members. */
+  /** Saves a peer's report of changes that the roster lacks, and passes the new ones on to the other members. */
   noteReport(report: readonly LostChange[], reporter: PeerId): void {
     const state = this.#state!
     const lostChanges = withReport(state, report, reporter)
@@ -137,7 +138,7 @@ export class RosterMaintainer {
     // A receipt promises that a removal survives a crash, so it names only what this write has.
     const saved = { removals: roster.removals.size, latest: roster.headsOfRemovalRecords() }
     if (revision !== this.#saved.revision) await this.files.write(state)
-    // If a successor was adopted during the write, the adoption has scheduled its own save.
+    // If `adopt` has replaced the roster during the write, it has scheduled its own save.
     if (roster !== this.#state?.roster) return
     const hasNewRecords = size !== this.#saved.size
     this.#saved = { size, revision }

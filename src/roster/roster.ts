@@ -1,7 +1,9 @@
 /**
- * The roster in memory: a grow-only set (a CRDT) of records that the admin key has signed, and the latest receipt of
- * each member. Membership depends only on the set, never on the order of arrival.
- * Rules: docs/internals/protocol.md#the-roster
+ * The roster in memory: a grow-only set (a CRDT) of records that the admin key has signed. Membership depends only on
+ * the set, never on the order of arrival. A *member* holds every map, and a *leaf* only some. A machine joins with a
+ * *ticket* at that ticket's *redeemer*, a member; a *handover* record names another redeemer. The roster also has the
+ * latest *receipt* of each member: its signed statement of its addresses and of the removals that it has saved.
+ * Rules: docs/internals/protocol.md#the-roster and docs/internals/admin-key.md
  */
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
@@ -32,9 +34,9 @@ export interface TicketState {
   usedSinceChangeBy: Set<PeerId>
   /** The most uses that any invitation record of the ticket allows. A renewal may allow fewer than the original. */
   usesMax: number
-  /** The member that redeems the ticket now. Undefined for a ticket of 0.4.0 without a handover. */
+  /** The member that redeems the ticket now. Undefined if release 0.4.0 issued the ticket and no handover followed. */
   redeemer: { peer: PeerId; epoch: number } | undefined
-  /** The inviter, and every member that has taken the ticket over. Each of them knows the ticket's secret. */
+  /** The ticket's issuer, and every member that a handover has named. Each of them knows the ticket's secret. */
   redeemers: Set<PeerId>
 }
 
@@ -78,7 +80,7 @@ export class Roster {
   readonly #names = new Map<PeerId, string>()
   /** The peers that a record lists as a leaf, also the removed ones. */
   readonly #leaves = new Set<PeerId>()
-  /** A record that lists each peer. */
+  /** For each peer, a record that lists it. The peer shows this record to prove its membership. */
   readonly #proofs = new Map<PeerId, Signed>()
   readonly #removed = new Set<PeerId>()
   /** The removed peers whose removal also revokes the ticket with which they joined. */
@@ -87,17 +89,17 @@ export class Roster {
   readonly #tickets = new Map<string, TicketState>()
   /**
    * For each peer and each ticket that it has used, the hashes of the records that list the peer with that ticket.
-   * There can be several, because a restored hub may list the peer again.
+   * There can be several, because a member restored from a backup may list the peer again.
    */
   readonly #uses = new Map<PeerId, Map<string, string[]>>()
   readonly #lateJoins = new Set<PeerId>()
   readonly #dismissed = new Set<string>()
   readonly #retired = new Set<string>()
   readonly #receipts = new Map<PeerId, RemovalReceipt & { revision: number }>()
-  /** The addresses that members had in the previous roster. */
+  /** The addresses that members had in the roster of the previous admin key. */
   readonly #formerAddresses = new Map<PeerId, string[]>()
   readonly #endorsements: Signed[] = []
-  /** The certificates of `recovery` records, in the order of their arrival. */
+  /** The certificates that name a recovery key, the offline key that can replace the admin key, in order of arrival. */
   readonly #certificates: Signed[] = []
   #lineage: Lineage | undefined
   #digests: (Digests & { revision: number }) | undefined
@@ -115,8 +117,8 @@ export class Roster {
   }
 
   /**
-   * The first certificate that this daemon has learnt (A2 first-certificate). Unlike membership, the result can depend
-   * on the order of arrival.
+   * The first certificate of a recovery key that this daemon has learnt. It is final, so that a thief of the admin key
+   * cannot name another (A2 first-certificate). Unlike membership, the result can depend on the order of arrival.
    */
   get certificate(): Signed | undefined {
     return this.lineage.certificate ?? this.#certificates[0]
@@ -131,7 +133,7 @@ export class Roster {
     return this.#certificates.some(({ body }) => body !== this.certificate!.body)
   }
 
-  /** A removal is permanent (F1), and only listed peers are members (F3). */
+  /** A removal is permanent (F1 grow-only-roster), and only listed peers are members (F3 listed-only). */
   membershipOf(peer: PeerId): MembershipState {
     if (this.#removed.has(peer)) return 'removed'
     if (this.#leaves.has(peer)) return 'leaf'
@@ -177,7 +179,7 @@ export class Roster {
   }
 
   /**
-   * The peers that have used a ticket which another admin machine has revoked without knowing of that use
+   * The peers that have used a ticket which another machine has revoked without knowing of that use
    * (A12 withdrawals-survive).
    */
   get lateJoins(): ReadonlySet<PeerId> {
@@ -186,7 +188,7 @@ export class Roster {
 
   /**
    * The peers that have used a ticket beyond its count, at members that were partitioned from each other. The uses with
-   * the highest Lamport clocks are the surplus (F6).
+   * the highest Lamport clocks are the surplus (F6 one-redeemer).
    */
   surplusJoins(): PeerId[] {
     return [...this.#tickets].flatMap(([ticket, { invite, usedBy, usesMax }]) => {
@@ -204,19 +206,19 @@ export class Roster {
     return this.#distrusted.has(peer)
   }
 
-  /** The ids of the lost changes that the operator has decided against. */
+  /** The ids of the changes that the roster has lost and that the operator has decided not to restore. */
   get dismissed(): ReadonlySet<string> {
     return this.#dismissed
   }
 
-  /** The ids of the withdrawals and dismissals of earlier rosters that this roster no longer lists as records. */
+  /** The ids of the removals, revoked grants and dismissals whose records were pruned at a change of the admin key. */
   get retired(): ReadonlySet<string> {
     return this.#retired
   }
 
   /**
-   * The first peer that a record has listed. In a successor this is the daemon that signed it, which an endorsement of
-   * 0.7.0 does not name.
+   * The first peer that a record has listed. After a change of the admin key this is the daemon that signed the change,
+   * which release 0.7.0 records nowhere else.
    */
   get firstMember(): PeerId | undefined {
     return this.#proofs.keys().next().value
@@ -232,7 +234,7 @@ export class Roster {
 
   /**
    * Whether the peer is a member and the ticket's redeemer. If no record names a redeemer, any member passes, and only
-   * the one that has the secret can redeem (F6).
+   * the one that has the secret can redeem (F6 one-redeemer).
    */
   mayRedeem(peer: PeerId, ticket: string): boolean {
     const redeemer = this.#tickets.get(ticket)?.redeemer?.peer ?? peer
@@ -240,8 +242,8 @@ export class Roster {
   }
 
   /**
-   * The check that a joining daemon applies to the member that answered (F6). A former redeemer passes too, because
-   * another member may have taken the ticket over during the join.
+   * The check that a joining daemon applies to the member that answered (F6 one-redeemer). A former redeemer passes
+   * too, because a handover may have happened during the join.
    */
   isOrWasRedeemer(peer: PeerId, ticket: string): boolean {
     const wasRedeemer = this.#tickets.get(ticket)?.redeemers.has(peer) === true
@@ -252,7 +254,7 @@ export class Roster {
     return this.#records.size
   }
 
-  /** The receipts in which a member names lost changes. */
+  /** The receipts in which a member names what it lost at a change of the admin key. */
   receiptsWithLosses(): RemovalReceipt[] {
     return [...this.#receipts.values()].filter(({ losses }) => losses !== undefined)
   }
@@ -271,7 +273,10 @@ export class Roster {
     this.#add(parseRecord(await sign(key, 'record', { ...statement, parents })))
   }
 
-  /** Takes a record of the admin key (F2), but not before its predecessors (F5). Throws PROTOCOL_VIOLATION. */
+  /**
+   * Merges a record that the admin key has signed (F2 admin-signs), but not before its predecessors
+   * (F5 predecessors-first). Throws PROTOCOL_VIOLATION.
+   */
   async mergeRecord(signed: Signed): Promise<void> {
     if (this.#records.has(hashOf(signed.body))) return
     await verify(this.admin, 'record', signed)
@@ -290,7 +295,7 @@ export class Roster {
 
   /**
    * Checks that the record lists the peer and has the admin key's signature, and returns the peer's role. The record is
-   * not merged (F9). Throws PROTOCOL_VIOLATION.
+   * not merged (F9 mutual-proof). Throws PROTOCOL_VIOLATION.
    */
   async verifyMembershipRecord(peer: PeerId, signed: Signed): Promise<'member' | 'leaf'> {
     await verify(this.admin, 'record', signed)
@@ -346,7 +351,7 @@ export class Roster {
     return [...this.#records.values()].filter(({ hash }) => !covered.has(hash))
   }
 
-  /** @param peerBucketDigests the receipts of a bucket are left out if its digest is the same here */
+  /** @param peerBucketDigests the peer's digests. The receipts of each bucket with an equal digest are left out. */
   removalReceiptsSince(revision: number, peerBucketDigests: readonly string[] = []): Signed[] {
     const same = new Set(
       this.digests()
@@ -405,14 +410,14 @@ export class Roster {
         if (addresses !== undefined) this.#formerAddresses.set(peer, addresses)
         if (ticket !== undefined) this.#noteUse(hash, peer, ticket)
         if (this.#leaves.has(peer)) return
-        // Two admin machines may have named the peer concurrently. The smaller name wins.
+        // Two machines with the admin key may have named the peer concurrently. The smaller name wins.
         if (name <= (this.#names.get(peer) ?? name)) this.#names.set(peer, name)
         return
       }
       case 'leaf': {
         const { peer, ticket } = statement
         if (ticket !== undefined) this.#noteUse(hash, peer, ticket)
-        // If another admin machine has listed the peer as a member, the role with fewer rights wins.
+        // If another machine has concurrently listed the peer as a member, the role with fewer rights wins.
         this.#leaves.add(peer)
         this.#names.delete(peer)
         this.#receipts.delete(peer)
@@ -431,8 +436,8 @@ export class Roster {
       case 'inviteLeaf': {
         const { ticket, inviter } = statement
         const state = this.#getOrCreateTicket(ticket)
-        // The later expiry wins, because a ticket's original record may arrive after a restored hub has renewed the
-        // ticket.
+        // The later expiry wins, because a ticket's original record may arrive after a member restored from a backup
+        // has renewed the ticket.
         if (statement.expiresAt >= (state.invite?.expiresAt ?? 0)) state.invite = statement
         state.usesMax = Math.max(state.usesMax, statement.uses)
         if (inviter !== undefined)
@@ -480,7 +485,7 @@ export class Roster {
     if (this.size > this.lineage.records) state.usedSinceChangeBy.add(peer)
   }
 
-  /** Notes as late joins the uses of `tickets` that are not ancestors of the revoking record `hash`. */
+  /** Adds to `lateJoins` the peers whose use of one of `tickets` is not an ancestor of the revoking record `hash`. */
   #noteLateJoins(hash: string, tickets: readonly string[]): void {
     // Usually the new record is the only head. Then every use is its ancestor, and the history need not be walked.
     if (this.#heads.size === 1 || tickets.length === 0) return
@@ -510,10 +515,10 @@ export class Roster {
   }
 
   /**
-   * Whether leaves need the record soon. They need no invitation, and no listing of another leaf unless that leaf may
-   * write a shared map. They need a revocation at once, because a leaf may have to report it to a restored hub
-   * (A12 withdrawals-survive). They need a handover too, because it may renew a ticket that only a leaf knows as
-   * revoked.
+   * Whether leaves need the record soon. They need no new ticket, and no listing of another leaf unless that leaf may
+   * write a shared map. They need a revocation at once, because they may have to report it to a member restored from an
+   * older backup (A12 withdrawals-survive). They need a handover too, because it may renew a ticket that only a leaf
+   * knows as revoked.
    */
   #affectsLeafNodes(statement: Statement | undefined): boolean {
     if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)

@@ -1,5 +1,6 @@
 /**
- * What a daemon refuses although its roster allows it, because the daemon knows of its own removal or of lost changes.
+ * What a daemon refuses although its roster allows it, because it knows of its own removal or of *lost changes*: those
+ * that a restore or a new admin key has dropped from the roster, and that await the operator's decision.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import { matchesMapPattern } from '../api/maps.ts'
@@ -29,8 +30,8 @@ export function keptOutPeers(state: RosterState): PeerId[] {
 }
 
 /**
- * The maps that a leaf could write under a lost change which awaits a decision. The leaf must not open them as a
- * reader, because the resync of a former writer drops its writes (A18 writes-await-decision).
+ * The maps that a leaf (a restricted daemon) could write before a lost change. It must not open them read-only
+ * meanwhile, because that would discard its unsent writes (A18 writes-await-decision).
  */
 export function mapsAwaitingDecision(state: RosterState, leaf: PeerId): Set<string> {
   const name = state.roster.nameOf(leaf) ?? ''
@@ -45,7 +46,7 @@ export function mapsAwaitingDecision(state: RosterState, leaf: PeerId): Set<stri
 }
 
 /**
- * A ticket that some machine knows as revoked admits nobody, until the operator decides (A12 withdrawals-survive).
+ * A join ticket whose revocation was lost admits nobody until the operator decides (A12 withdrawals-survive).
  * Throws NOT_READY.
  */
 export function assertNotSuspended(state: RosterState, ticket: string): void {

@@ -1,5 +1,8 @@
 /**
- * Plans and signs a successor: the roster of a new admin key.
+ * Plans and signs a *successor*: the roster of a new admin key, with the current state and without its history. The old
+ * admin key signs a *planned* change, and the offline recovery key a *recovery*. The *lineage* is the chain of these
+ * signatures (*endorsements*). A *lost change* is what a daemon knew and the successor lacks. A *tombstone* here is the
+ * record of a removal, of a revoked ticket or access grant, or of a lost change that the operator has dismissed.
  * Rules: docs/internals/admin-key.md#the-successor
  */
 import type { PrivateKey } from '@libp2p/interface'
@@ -46,7 +49,7 @@ export function planSuccessor(
   const { roster, firstSeen } = state
   const isPlanned = recoveryKey === undefined
   if (isPlanned) assertNotRemoved(state, self.peer)
-  // The last endorsement of a lineage is reserved for a recovery.
+  // The last place in a lineage is reserved, so that a recovery always fits.
   if (isPlanned && roster.lineage.length + 1 >= ENDORSEMENTS_MAX) {
     const message = `the admin key has had ${roster.lineage.length} planned changes, and can have no more. A change with the recovery key drops those since that key was made`
     throw new HearsayError('ROSTER_FULL', message)
@@ -100,7 +103,7 @@ export interface Endorser {
   base: Certified | Pick<Roster, 'lineage' | 'certificate'>
 }
 
-/** `key`: the new admin key. Throws ROSTER_FULL. */
+/** Signs the planned roster with the new admin key `key`. Throws ROSTER_FULL. */
 export async function signSuccessor(
   before: Roster,
   plan: SuccessorPlan,
@@ -171,8 +174,8 @@ function* listingsAndMaps(before: Roster, plan: SuccessorPlan): Generator<Statem
 }
 
 /**
- * The tickets with which a successor lists a peer. It names each open ticket that the peer has used, so that a later
- * removal revokes those (F6). Without an open ticket it names a closed one, which shows that the peer has joined.
+ * The join tickets with which a successor lists a peer. It names each valid ticket that the peer has used, so that a
+ * later removal revokes those. If there is none, it names a spent one, which shows that the peer has joined.
  */
 function ticketsByUser(before: Roster, open: readonly OpenTicket[]) {
   return (peer: PeerId): (string | undefined)[] => {
@@ -188,8 +191,8 @@ function removals(before: Roster, { members, leftOut }: SuccessorPlan, at: numbe
 }
 
 /**
- * The revoked tickets, undone grants and dismissals. They let an adopting daemon distinguish what the signer has
- * withdrawn from what the signer never knew (A8 report-losses).
+ * The tombstones other than removals. They let a daemon that switches to the successor distinguish what the signer has
+ * revoked from what the signer never knew (A8 report-losses).
  */
 function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): Statement[][] {
   const revoked = [...before.tickets].flatMap(([id, one]) => (before.isRevoked(one) ? [id] : []))
@@ -202,7 +205,8 @@ function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): S
     ),
   ]
   const dismissed = [...before.dismissed]
-  // A recovery voids the removal of its signer. The plan has shown that to the operator, so the loss is dismissed.
+  // A recovery lists its signer even if that was removed. The operator has seen this in the plan, so the lost removal
+  // is dismissed.
   if (before.membershipOf(members[0]!.peer) === 'removed')
     dismissed.push(idOf({ kind: 'removal', ...members[0]!, from: before.label }))
   return [
@@ -225,7 +229,7 @@ function latestTombstones(before: Roster, lists: readonly Statement[][]): Statem
   return statements
 }
 
-/** A revoked ticket needs no id, because a ticket without its invitation admits nobody. */
+/** A revoked ticket needs no id, because the successor lacks the record that issued it, so it admits nobody. */
 function retiredIdsOf(tombstone: Statement): string[] {
   if (tombstone.type === 'remove') return [retiredIdOf('machine', tombstone.peer)]
   if (tombstone.type === 'ungrant') return [retiredIdOf('grant', tombstone.grant)]
@@ -233,8 +237,8 @@ function retiredIdsOf(tombstone: Statement): string[] {
 }
 
 /**
- * The records that carry an open ticket into a successor. The successor does not list the uses of removed machines, so
- * `uses` is reduced by their number.
+ * The records that carry a valid join ticket into a successor. The successor does not list the uses of removed
+ * machines, so `uses` is reduced by their number.
  */
 function ticketStatements(
   before: Roster,

@@ -1,5 +1,7 @@
 /**
- * The roster with which a new daemon takes the place of the member that made a backup.
+ * Builds the roster for a *take-over*: a new daemon replaces the member that made a backup. In a *recovery*, the
+ * offline recovery key also replaces the admin key. A *lost change* is one that the new roster lacks, and that is kept
+ * for the operator to review. A *grant* gives restricted daemons access to a map.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import type { PrivateKey } from '@libp2p/interface'
@@ -19,7 +21,7 @@ import type { Endorser, SuccessorPlan } from './successor.ts'
 export interface Handover {
   /** The member that made the backup. The new daemon gets its name. */
   old: NamedPeer
-  /** Equal to `old.peer` if the identity was restored too. */
+  /** The new daemon's peer id. It equals `old.peer` if the identity was restored too. */
   self: PeerId
   now: number
 }
@@ -51,9 +53,9 @@ export async function takeOverWithKey(
 
 /**
  * Takes over with an admin key that was made after the backup. The peers have that key's records, which will merge with
- * the ones signed here. A removal or a drop among them wins, because it names the peer or the map. An undoing names one
- * grant record, and would miss a grant signed here. So the backup's grants are lost changes until the peers' records
- * arrive.
+ * the ones signed here. Their removal of a peer or a map wins, because it names its subject. But their revocation of a
+ * grant names one record, and would miss a copy signed here. So the backup's grants are not copied, and are lost
+ * changes until the peers' records arrive.
  */
 export async function takeOverWithLaterKey(
   backup: RosterState,
@@ -77,8 +79,8 @@ export async function takeOverWithLaterKey(
     if (one.type === 'leaf') await roster.append(key, { ...one, ticket: before.ticketOf(one.peer) })
     else if (one.type === 'map') await roster.append(key, one)
   }
-  // The roster is padded: a peer adopts it only with `lineage.records` records (A6 atomic-adoption), and possibly no
-  // other peer has the original ones.
+  // The roster is padded with repeated records. A peer switches to it only once it has `lineage.records` records
+  // (A6 atomic-adoption), and possibly no other peer has the original ones.
   while (roster.size < lineage.records) await roster.append(key, own)
   const lostChanges = changesLostTo(backup, roster, handover.old.peer)
   const state = { ...backup, roster, lostChanges, losses: undefined, keptOut: undefined }
@@ -97,7 +99,7 @@ export async function stateOfBareBackup(
   return { roster, adopts: false, joinedWith: [], secrets: new Map() }
 }
 
-/** What a recovery keeps of a backup. Throws UNKNOWN_PEER, BAD_ARGUMENT. */
+/** Plans which machines and grants of a backup a recovery keeps. Throws UNKNOWN_PEER, BAD_ARGUMENT. */
 export function planRecoveryOf(
   backup: RosterState,
   without: readonly string[],
@@ -168,7 +170,7 @@ export async function recoverInPlace(
     .filter(([map, bytesMax]) => bytesMax > (before.maps.sizeLimitsByMap.get(map) ?? -1))
     .map(([map, bytesMax]) => ({ name: map, bytesMax }))
   const plan = { ...planSuccessor(backup, { peer: self, name }, request, now), laterMaps }
-  // The new lineage must outrank a recovery that this member has adopted since the backup.
+  // The new key must outrank that of any recovery which this member has accepted since the backup.
   const { lineage, certificate } = roster
   const shown = new Map(certificate && [[roster.recoveryKey!, { lineage, certificate }]])
   const recovery = await prepareRecovery(before, recoveryKey, shown)

@@ -1,6 +1,8 @@
 /**
- * Making, handing over and redeeming tickets (F6). The roster counts their uses and names their redeemers, but never
- * contains a ticket's secret.
+ * A *ticket* is a secret with which a machine joins, as a *member* or as a *leaf* that holds only some maps. One member
+ * at a time, the *redeemer*, accepts it (F6 one-redeemer): first its *inviter*, who issued it, and then the member
+ * named by the *handover* record with the highest epoch. The roster counts its uses, but never has its secret.
+ * Rules: docs/internals/protocol.md#the-roster and docs/internals/admin-key.md
  */
 import { hkdfSync, randomBytes } from 'node:crypto'
 import type { PrivateKey } from '@libp2p/interface'
@@ -35,16 +37,15 @@ export function redeemableTickets(roster: Roster, now: number): OpenTicket[] {
 }
 
 /**
- * Whether a ticket is shared: it has several uses, so any member with the admin key may accept it from a device, and
- * replace the member that is responsible for it, its redeemer (F6). That ends once the redeemer is removed as
- * possibly stolen, because a thief would know the secret.
+ * Whether a ticket is shared: it has several uses, so any member with the admin key may make itself the redeemer. That
+ * ends once the redeemer is removed as possibly stolen, because a thief would know the secret.
  */
 function isShared(roster: Roster, ticket: string): boolean {
   const { invite, redeemer } = roster.tickets.get(ticket) ?? {}
   return invite?.inviter !== undefined && invite.uses > 1 && !roster.distrusts(redeemer!.peer)
 }
 
-/** The valid tickets whose redeemer was `peer` before another member took them over. */
+/** The valid tickets whose redeemer was `peer` before a handover to another member. */
 export function ticketsTakenFrom(roster: Roster, peer: PeerId, now: number): OpenTicket[] {
   return validTickets(roster, now).filter(
     ({ ticket }) =>
@@ -98,8 +99,8 @@ function deriveSecret({ raw }: PrivateKey, ticket: string, mask = ''): string {
 }
 
 /**
- * The mask with which the key `to` derives the same secret as the key `from` (A11 masked-tickets). Undefined for a
- * ticket of 0.4.0, whose secret is not derived.
+ * The XOR mask with which the admin key `to` derives the same secret as the key `from` (A11 masked-tickets). Undefined
+ * for a ticket of release 0.4.0, whose secret is not derived.
  */
 export function maskForKey(
   { ticket, inviter, mask }: Invite,
@@ -204,7 +205,8 @@ export async function renewTicket(
       `the ticket has no use left: ${used} have joined with it. A shared ticket needs its --uses`,
     )
   const open = known ?? (await issueTicket(state, admin, request, now, id))
-  // With the mask, every later redeemer derives the secret too (A11 masked-tickets).
+  // The admin key derives another secret for this ticket, so the roster gets the XOR of the two. With that mask every
+  // later redeemer derives the right one (A11 masked-tickets).
   if (open.inviter !== undefined && secret !== deriveSecret(admin.key, id, open.mask)) {
     const mask = deriveSecret(admin.key, id, secret)
     await roster.append(admin.key, { ...roster.tickets.get(id)!.invite!, mask })
@@ -266,7 +268,7 @@ export interface JoinRequest {
 
 export interface InviterHost {
   adminKey(): Promise<PrivateKey>
-  /** Commits a complete store for a new map (N1 map-creation). */
+  /** Durably creates the first replica of a new map, which needs no initial sync (N1 map-creation). */
   createMap(name: string): Promise<void>
 }
 
@@ -301,7 +303,7 @@ function assertMayTakeOver(roster: Roster, self: PeerId, { ticket, name }: Invit
 
 /**
  * Lists the peer with `admitPeerWithTicket`, and makes `self` the ticket's redeemer, because the device checks that
- * (F6). Throws NOT_READY, and the errors of `admitPeerWithTicket`.
+ * (F6 one-redeemer). Throws NOT_READY, and the errors of `admitPeerWithTicket`.
  */
 export async function redeemTicket(
   state: RosterState,
@@ -367,7 +369,7 @@ export async function admitPeerWithTicket(
       `the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${NEW_TICKET_ADVICE}`,
     )
   }
-  // A peer that has joined before needs only the key file, so it consumes no use of a ticket that has several.
+  // A peer that has joined before needs only the network key file, so it consumes no use of a ticket that has several.
   const hasJoined =
     roster.removalReceiptOf(peer) !== undefined || roster.maps.leaf(peer)?.joined === true
   if (invite.uses > 1 && hasJoined) return
@@ -398,8 +400,8 @@ function chooseName(roster: Roster, { name, uses, forListed }: Invite, peer: Pee
   if (listed !== undefined) return listed
   if (uses === 1 && namesake === undefined) return name
   const derived = withPeerIdSuffix(name, peer)
-  // A device can choose its peer id, and so its suffix. With another leaf's name it would get that leaf's grants and
-  // map.
+  // A device can choose its peer id, and so its suffix. Access to maps goes by name, so with another leaf's name it
+  // would get that leaf's rights.
   if (findPeerByName(roster, derived) === undefined && !roster.maps.has(derived)) return derived
   throw ticketRefusedError(`the name ${derived} is taken. ${NEW_TICKET_ADVICE}`)
 }

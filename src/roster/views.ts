@@ -1,5 +1,6 @@
 /**
- * Views of the roster: who is a member, invited or removed, who has not confirmed a removal, and which maps to hold.
+ * Views of the roster: who is a member, invited or removed, who has not confirmed a removal, and which maps to hold. A
+ * member confirms removals in a signed *receipt*. A *leaf* is a daemon that holds only the maps that it is granted.
  */
 import { DEFAULT_MAP } from '../api/maps.ts'
 import type { MapRole } from '../api/maps.ts'
@@ -143,7 +144,7 @@ export interface WantedMap {
   /** The size limit of the map. Undefined for `default`. */
   bytesMax: number | undefined
   role: MapRole
-  /** How often the admin key has told the readers to resync. */
+  /** How often the operator has ordered the map's read-only replicas to resync. */
   resyncs: number
 }
 
