@@ -1,6 +1,6 @@
 /**
- * The backoff of addresses that have answered without leading to a link: a closed port, a captive portal, a web server
- * without its hub. Probes and dials share it, because a firewall counts both.
+ * The backoff of addresses that have answered without leading to a link with a peer: a closed port, a captive portal, a
+ * reverse proxy whose daemon is down. Dials share it with *probes* (bare TCP connects), because a firewall counts both.
  *
  * An address stays here until a link works or the machine changes its network. Silence does not remove it: a firewall
  * that has banned this machine may drop its packets.
@@ -18,8 +18,8 @@ const LONGEST_PAUSE = 18
 const WINDOW = 61
 const WINDOW_SYNS_MAX = 5
 /**
- * The pause between probes is at least this share of the outage, which matters after ten minutes. Devices behind one
- * NAT then fall below a firewall's limit together.
+ * The pause between probes is at least this share of the outage, so it grows after ten minutes. The probes of several
+ * devices behind one NAT then add up to less than a firewall's limit.
  */
 const PROBE_PAUSE_SHARE = 1 / 70
 /** This bound exceeds the number of peers in a full address book. */
@@ -82,13 +82,16 @@ export class AnswerBackoff {
     backoff.synTimes = times.slice(0, WINDOW_SYNS_MAX)
   }
 
-  /** Only a closed port holds up dials. Where the port is open nothing is probed, and the backoff of the dials is enough. */
+  /**
+   * Dials are delayed only if the address has refused a connect. An open port is not probed, so the ordinary backoff of
+   * dials suffices there.
+   */
   dialDueAt(path: string): number {
     const backoff = this.#byPath.get(path)
     return backoff?.hasRefused === true ? this.#dueAt(backoff, 1) : -Infinity
   }
 
-  /** A probe leaves room in the window for the dial that follows its answer. */
+  /** When the address may be probed next. The rate limit keeps one SYN free for the dial that follows an answer. */
   probeDueAt(path: string): number {
     const backoff = this.#byPath.get(path)
     if (backoff === undefined) return -Infinity
@@ -97,7 +100,7 @@ export class AnswerBackoff {
     return Math.max(agedAt, this.#dueAt(backoff, 2))
   }
 
-  /** When the pause has passed, and the window has room for `syns`. */
+  /** When the pause has passed, and `syns` more SYNs stay within `WINDOW_SYNS_MAX`. */
   #dueAt({ connects, synTimes }: Backoff, syns: number): number {
     const { dialBackoffMinMs, dialBackoffMaxMs } = this.#tuning
     const lastAt = synTimes[0]!

@@ -1,7 +1,8 @@
 /**
- * The budget of a daemon that hears no peer: one leaky bucket for its probes and its failed dials, at all addresses.
+ * Limits the traffic of a daemon that hears from no peer: one leaky bucket for its failed dials and its *probes* (bare
+ * TCP connects), at all addresses.
  *
- * Probes take three quarters of it at most (`paths.ts`). Dials get the rest, and wait while it is overdrawn.
+ * Probes take at most three quarters of its rate (`paths.ts`). Dials get the rest, and wait while it is over its limit.
  */
 import type { BackoffTuning } from './targets.ts'
 
@@ -10,9 +11,12 @@ const SYN_BYTES = 94
 /** The bucket drains this many SYNs in each `dialBackoffMinMs`, which is four a second by default. */
 const SYNS_PER_BACKOFF_MIN = 2
 const BURST_SYNS = 20
-/** The first handshakes are free, so that only their backoff delays the link with a hub that restarts behind a web server. */
+/**
+ * The first failed handshakes are not charged, so that the budget does not delay the link with a peer that restarts
+ * behind a reverse proxy.
+ */
 const FREE_HANDSHAKE_BYTES = 200_000
-/** The budget delays a dial by at most this time, even after parallel dials to many addresses have overdrawn it. */
+/** The budget delays a dial by at most this time, even after parallel dials to many addresses have exceeded it. */
 const PAUSE_MS_MAX = 60_000
 
 export class Budget {
@@ -60,7 +64,7 @@ export class Budget {
     const costSyns = syns + (handshakeBytes - freeBytes) / SYN_BYTES
     if (costSyns === 0) return
     this.spend(costSyns, now)
-    // A probe cannot tell when handshakes work again, so after a failed one the pause is at most the configured
+    // A probe cannot tell when handshakes work again, so after a failed handshake the pause is at most the configured
     // backoff.
     this.#pauseEndsBy =
       now + Math.min(PAUSE_MS_MAX, handshakeBytes > 0 ? this.#backoffMaxMs : Infinity)

@@ -1,11 +1,14 @@
 /**
- * When a daemon pings, probes, dials, and replaces a link. Members and leaves share it; `Targets` says whom each wants.
- * It has no I/O: events go in, and `step` returns what to do. `dial/dialler.ts` carries that out.
+ * Decides when a daemon pings, probes, dials, and replaces a link; `Targets` says which peers it wants. It has no I/O:
+ * events go in, and `step` returns what to do. `dial/dialler.ts` carries that out.
  *
- * A probe costs one SYN and a dial a handshake, so silence is probed quickly (`paths.ts`) while dials back off. **When a path
- * that was down answers, the peer behind it is dialled at once**, also if a stalled link with it is still open (`link-watch.ts`):
- * that link waits for TCP's retransmission timer, which has doubled throughout the outage. The policy ends no link. The dial
- * does, when it has a connection that takes the place of the stalled one.
+ * A *path* is the route to one address, and a *probe* is a bare TCP connect that tests it. A link is *stalled* while a
+ * ping on it is overdue (`link-watch.ts`). A daemon is *cut off* while it has no link that works.
+ *
+ * A probe costs one SYN and a dial a handshake, so silent paths are probed often (`paths.ts`) while dials back off.
+ * **When a path that was down answers, the peer behind it is dialled at once**, even if a stalled link with it is still
+ * open: that link waits for TCP's retransmission timer, which has doubled throughout the outage. The policy ends no
+ * link. The dial does, when it has a connection that takes the place of the stalled one.
  *
  * An address that answers without leading to a link backs off (`answer-backoff.ts`), and all attempts share `budget.ts`.
  *
@@ -53,11 +56,11 @@ const REPLACE_GRACE_MS = 50
  * link with a shorter silence recovers sooner than it could be replaced.
  */
 const DIAL_ROUND_TRIPS = 8
-/** A metered daemon probes only for this long after a change of its own network. A route may follow its address by seconds. */
+/** A metered daemon probes only for this long after its network changes, since a new route can take seconds. */
 const METERED_PROBING_MS = 5_000
 /**
- * The machine was suspended if two samples of it are further apart than this, and the process used little CPU time
- * between them.
+ * The machine counts as having been suspended if two `MachineSample`s are further apart than this, and the process used
+ * little CPU time between them.
  */
 const SLEEP_MS = 2_000
 const SLEEP_CPU_SHARE = 1 / 10
@@ -84,7 +87,7 @@ export type Action =
 
 export interface MachineSample {
   addresses: ReadonlySet<string>
-  /** The monotonic clock of Linux stops during a suspend. */
+  /** This is the wall clock, because the monotonic clock of Linux stops during a suspend. */
   wallMs: number
   /** The CPU time of this process. */
   cpuMs: number
@@ -122,8 +125,8 @@ export class DialPolicy {
   #dialsDueAt = -Infinity
   #missingDueAt = -Infinity
   /**
-   * When the last message arrived on any link. Failed dials are charged by this time, because `#isCutOff` notices an
-   * outage late.
+   * When the last message arrived on any link. A failed dial is charged to the budget only if none has arrived since it
+   * began. `#isCutOff` would not do for that, because it notices an outage late.
    */
   #heardAt = -Infinity
   /** The times of the first and the last local write since the previous step. */
@@ -231,7 +234,7 @@ export class DialPolicy {
       const answer = record.answers.get(path)
       if (answer === undefined) this.#paths.onDialUnanswered(path)
       if (answer === undefined && path !== record.triggerPath) continue
-      // A leaf that reaches its own member again, by the address of its ticket, ends that dial itself.
+      // A dial that has only reached an already linked peer again is closed by this daemon, and causes no backoff.
       if (answer !== 'refused' && this.#watchAt(path) !== undefined) continue
       this.#onAnswerWithoutLink(path, answer === 'refused', record.beganAt)
       if (path === record.triggerPath && answer === 'refused') this.#backoff.onBanned(path, now)
@@ -294,8 +297,8 @@ export class DialPolicy {
       this.#heardAt = Math.max(this.#heardAt, link.receivedAt)
     }
     this.#writes = []
-    // The budget cannot probe all links quickly. So the daemon counts as cut off if all links are stalled and one path
-    // is known to be down.
+    // The rate limit does not allow probing all links quickly. So the daemon counts as cut off if all links are stalled
+    // and one path is known to be down.
     const watches = [...this.#links.values()].filter(({ isReplacing }) => !isReplacing)
     const isDown =
       watches.length < Math.max(1, links.length) ||
@@ -321,7 +324,8 @@ export class DialPolicy {
       this.#replaced.add(peer)
       return
     }
-    // The link has recovered. A dial that has connected goes on, because the peer may have given the link up for it.
+    // The link has recovered, so its replacement dial is cancelled. One that has connected goes on, because the peer
+    // may already have closed the old link for it.
     for (const [dial, { paths, answers }] of this.#dials)
       if (paths.includes(address) && answers.size === 0) this.#cancel(dial)
     this.onTargetsChanged()
@@ -362,7 +366,10 @@ export class DialPolicy {
     return this.#missing.find((one) => this.#isJustLost(one)) ?? this.#missing[0]
   }
 
-  /** A peer that was missing before the latest outage is probably gone, and must not slow down the probes of the others. */
+  /**
+   * Whether the peer was lost in the latest outage. One that was missing before is probably gone, and must not slow
+   * down the probes of the others.
+   */
   #isJustLost({ peer = '', isNeeded }: MissingPeer): boolean {
     return isNeeded && (this.#losses.get(peer)?.at ?? -Infinity) >= this.#failedAt - ONE_OUTAGE_MS
   }
@@ -499,13 +506,13 @@ export class DialPolicy {
     const state = dial && this.#dials.get(dial)
     if (dial !== undefined && state !== undefined) {
       if (this.#now() < state.freshUntil && state.paths.includes(missing.address)) return
-      // A handshake keeps the dial alive only at a probed address. Another address of the peer, such as that of a
-      // container, may lead to a different machine.
+      // A dial that is in a handshake is spared only if that is at a probed address. Another address of the peer, such
+      // as that of a container, may lead to a different machine.
       const awaited = [missing, ...this.#missing].map(({ address }) => state.answers.get(address))
       if (awaited.includes('handshake')) return
       this.#cancel(dial)
     }
-    // A WebSocket with TLS has connected after three round trips.
+    // `freshUntil` allows for three round trips, because a WebSocket with TLS needs that many to connect.
     const { roundTripMs = 0 } = this.#losses.get(missing.peer ?? '') ?? {}
     const { address } = missing
     const record = this.#begin(missing.dialNow(address, !this.#backoff.has(address)))

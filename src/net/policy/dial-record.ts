@@ -1,6 +1,6 @@
 /**
  * Records how the addresses of one dial have answered, and the traffic that this has cost. A DNS name has a socket for
- * each of its IP addresses.
+ * each of its IP addresses. A *path* is an address without its peer id, and a *probe* is a bare TCP connect to it.
  */
 import { isWebSocket } from '../../text/addresses.ts'
 import { synsWithin } from './paths.ts'
@@ -37,7 +37,7 @@ export class DialRecord {
     if (step === 'accepted')
       this.handshakeBytes += HANDSHAKE_BYTES[isWebSocket(address) ? 'webSocket' : 'tcp']
     const path = pathOf(address)
-    // Of the IP addresses of a name, one that accepts counts for more than one that refuses.
+    // If one IP address of a DNS name has accepted, a refusal by another does not overwrite that.
     const isAccepted = (this.answers.get(path) ?? 'refused') !== 'refused'
     if (step === 'refused' ? !isAccepted : step !== 'failed' || isAccepted)
       this.answers.set(path, step)

@@ -1,6 +1,7 @@
 /**
- * Whom a leaf dials. It has one link (L4 single-uplink), and *searches* for a member when it has none that works, when its
- * member is impaired, and once a day. A search dials some candidates, one after the other, until one of them is adopted.
+ * Chooses whom a *leaf* dials: a daemon that keeps a single link, to a full *member* of the fleet (L4 single-uplink).
+ * It *searches* for a member when it has none that works, once a day, and when its member is *impaired*: unable to
+ * store a map, far behind, or isolated. A search dials some candidates in turn, until the leaf takes one as its member.
  */
 import type { PeerId } from '../transport.ts'
 import { backoffMs, isFailure, pathOf } from './targets.ts'
@@ -41,7 +42,7 @@ export class LeafTargets implements Targets {
   #lost: string[] | undefined
   /** The addresses of the member whose stalled link awaits a replacement. */
   #stalled: string[] | undefined
-  /** Searches since a link was last stable. */
+  /** Counts the searches since a link was last stable, which sets their backoff. */
   #searches = 0
   #dueAt = -Infinity
   /** Whether the leaf has no link that works, so that even an impaired member is better. */
@@ -51,7 +52,7 @@ export class LeafTargets implements Targets {
     this.#deps = deps
   }
 
-  /** A search ends when the old link works again. A member that answers after that is not adopted. */
+  /** A search ends when the old link works again. The leaf does not move to a member that answers after that. */
   get isSearching(): boolean {
     return this.#untried !== undefined
   }
@@ -63,7 +64,7 @@ export class LeafTargets implements Targets {
   onUplinkChanged(wasStable: boolean, lost?: string[]): void {
     if (wasStable) this.#searches = 0
     this.#lost = lost
-    // A search that began while the link was up does not include its member, so that is added.
+    // A search that began while the link was up does not include the member just lost, so that one is added.
     if (lost !== undefined) this.#untried?.unshift(lost)
     if (this.#untried === undefined) this.#scheduleSearch()
     this.#deps.changed()
@@ -81,7 +82,7 @@ export class LeafTargets implements Targets {
   ): { dials: Dial[]; nextAt: number } {
     const { now, candidates, uplink } = this.#deps
     if (isCutOff !== this.isCutOff && uplink() !== undefined) {
-      // The path to its member has failed, or has returned.
+      // The path to the leaf's member has just failed or returned, which begins or ends a search.
       if (isCutOff) this.#dueAt = -Infinity
       else this.#endSearch(isCutOff)
     }

@@ -1,12 +1,14 @@
 /**
- * Whether one link makes progress. It is *stalled* while no data streams in, and the answer to a ping is later than a slow
- * line explains.
+ * Tracks whether one link makes progress. It is *stalled* while no data streams in, and the answer to a ping is later
+ * than a slow line explains.
  *
- * That alone is no reason to end it: its peer may be busy. `DialPolicy` replaces it only if its path was down, too.
+ * That alone is no reason to end it: its peer may be busy. `DialPolicy` replaces it only if its *path*, the route to
+ * the peer's address, was down too, or if the machine has changed networks. A *probe*, a bare TCP connect, tests a
+ * path.
  */
 import type { PeerId } from '../transport.ts'
 
-/** A link is pinged if nothing has arrived for this long after a write, or in a feed. TCP's own retries cover a shorter outage. */
+/** A link is pinged after this much silence following a write or steady traffic. TCP covers a shorter outage. */
 export const SILENCE_MS = 1_250
 /**
  * A *feed* is a series of messages that has lasted this long without a gap of `SILENCE_MS`. When it stops, the link is
@@ -30,12 +32,12 @@ export interface LinkSample {
   upAt: number
   /**
    * The address at which a probe or a dial reaches the peer, without a peer id. It is absent if this daemon cannot dial
-   * the peer, or if the peer is metered or answers no pings.
+   * the peer, or if the peer pays for its traffic or answers no pings.
    */
   address: string | undefined
-  /** The IP address of its socket on this machine. */
+  /** The local IP address of the link's socket. */
   localAddress: string | undefined
-  /** Bytes that its socket has read. */
+  /** The bytes that the link's socket has read. */
   receivedBytes: number
   /** When a whole message last arrived. */
   receivedAt: number
@@ -75,7 +77,7 @@ export class LinkWatch {
   sample: LinkSample
   /** The time of the first local write since the last message from the peer. */
   wroteAt: number | undefined
-  /** Its local address has disappeared, so nothing that is queued can arrive. */
+  /** The link's local IP address has disappeared, so nothing that is queued can arrive. */
   hasLostAddress = false
   /**
    * The link has lost its local address, and the machine has gained another one, so the lost one is unlikely to return.
@@ -85,7 +87,7 @@ export class LinkWatch {
   isReplacing = false
   /** The addresses that the machine had when the link came up. */
   readonly firstAddresses: ReadonlySet<string>
-  /** The machine has slept for this long since the last answer, so a queue has had that time to drain. */
+  /** The time in suspend since the last answer. It shortens `patienceMs`, because queues have drained meanwhile. */
   sleptMs = 0
   /** What is known of the current stall. */
   stall:

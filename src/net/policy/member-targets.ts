@@ -1,16 +1,17 @@
 /**
- * Whom a member dials: bootstrap addresses, peers of the address book, and addresses that were discovered on the network.
- * Each has its own backoff.
+ * Chooses whom a member dials: configured (*bootstrap*) addresses, peers of the address book, and addresses that were
+ * discovered on the network. Each has its own backoff.
  *
- * `neighbourhood.ts` decides whom to dial: peers on the ring always; others and bootstrap addresses only while links are
- * missing, and after that occasionally a random one. Enough links do not end the search for members that no path reaches
- * (`search.ts`).
+ * `neighbourhood.ts` ranks them: neighbours on a hash ring are always dialled; others and bootstrap addresses only
+ * while links are missing, and after that occasionally a random one. A daemon with too many links *prunes* some. Even
+ * with enough links, the *search* dials members that no chain of links reaches (`search.ts`).
  *
  * A discovered address cannot be trusted: anybody on the network can announce anything. So only a few are kept, for a short
  * time, and outside of the address book. A peer that answers there and is admitted goes into the book like any other.
  *
- * With a roster, membership does not depend on addresses. So a peer that answers in place of another is discovered there, as
- * a hub with a new disk is, and the addresses of `dial/fallback.ts` are tried, too.
+ * With a *roster*, a signed list of members, membership does not depend on addresses. So a peer that answers in place
+ * of another, as a machine with a new disk does, counts as discovered there. The *fallback* addresses, which come from
+ * the roster and from join tickets (`dial/fallback.ts`), are tried too.
  */
 import type { AddressBook } from '../address/address-book.ts'
 import { addressWithoutPeerId, parseAddress } from '../address/addresses.ts'
@@ -80,16 +81,16 @@ const CUT_OFF_REASONS_MAX = 8
 const RECONSIDER_MS = 60_000
 
 interface Target {
-  /** A configured address, or one of a configured name; absent for a peer of the address book. */
+  /** A configured address, or one that a configured DNS name resolves to. Absent for a peer of the address book. */
   bootstrap: string | undefined
   hasAnswered?: boolean
   /** Whether the peer has had a link with this daemon, or has answered at the address of another peer. */
   isProven?: boolean
   searchedAt?: number
-  /** The peer that answered there, or that must answer. */
+  /** The peer that last answered at the address, or that is expected there. */
   peer: PeerId | undefined
   failures: number
-  /** Counts the failures since the last link, except those right after a stable link ended (`BLIP_MS`). */
+  /** Counts the failures since the last link, except those within `BLIP_MS` of the end of a stable link. */
   reportableFailures?: number
   dueAt: number
   dial?: Dial | undefined
@@ -129,7 +130,7 @@ export interface MemberTargetsDeps extends Environment {
 export class MemberTargets implements Targets {
   readonly #deps: MemberTargetsDeps
   #bootstrap: Target[] = []
-  /** Bootstrap targets, also those that are no longer listed; the latest last. */
+  /** The bootstrap targets by address, including those that DNS no longer lists. The most recently listed is last. */
   readonly #byAddress = new Map<string, Target>()
   readonly #byPeer = new Map<PeerId, Target>()
   /** Peers that must not be dialled before a given time. */
@@ -303,8 +304,8 @@ export class MemberTargets implements Targets {
   }
 
   /**
-   * Returns the former neighbours and bootstrap addresses with which a link is wanted. A daemon that is cut off wants a
-   * link with any known peer.
+   * Returns the former neighbours and bootstrap addresses with which a link is wanted. A daemon without a working link
+   * wants a link with any known peer.
    */
   missingPeers(isCutOff: boolean): MissingPeer[] {
     const { isReachable, isOwn, allows, isGone, book, tuning } = this.#deps
@@ -317,7 +318,7 @@ export class MemberTargets implements Targets {
       const name = peer ?? bootstrap ?? ''
       if (missing.has(name) || links.has(name) || this.#paused.has(name)) continue
       if (peer !== undefined && (!allows(peer) || isGone?.(peer) === true)) continue
-      // The member list still counts a stalled link as a path.
+      // `isReachable` still counts a stalled link as a path, so it is not asked about a peer that may depend on one.
       const mayHavePath = peer !== undefined && !isCutOff && !this.#replacing.has(peer)
       const hasPath = mayHavePath && isReachable?.(peer) === true
       if (hasPath && (links.size >= tuning.linksWanted || this.#pruned.has(name))) continue
@@ -492,7 +493,7 @@ export class MemberTargets implements Targets {
     if (target.dial !== undefined || this.#deps.isOwn(target.bootstrap ?? '')) return false
     const { peer, bootstrap = '' } = target
     if (peer === undefined) return true
-    // The successor of a removed member may answer, unless the address names the peer.
+    // A removed member's replacement may answer at its address, unless the address includes the old peer id.
     const isVacant = this.#deps.roster?.isRemoved(peer) === true && !bootstrap.includes('/p2p/')
     return isVacant || (!busy.has(peer) && this.#deps.allows(peer))
   }
@@ -554,8 +555,8 @@ export class MemberTargets implements Targets {
   }
 
   /**
-   * The address that has `answered` a probe comes first. Only a bootstrap address precedes it, because failures are
-   * recorded under the first address.
+   * The address that has `answered` a probe (a bare TCP connect) comes first. Only a bootstrap address precedes it,
+   * because failures are recorded under the first address.
    */
   #addressesOf({ bootstrap, peer = '', failures }: Target, answered?: string): string[] {
     const first = answered === undefined || peer === '' ? [] : [`${answered}/p2p/${peer}`]
@@ -583,14 +584,15 @@ export class MemberTargets implements Targets {
       const isNews = !this.#discovered.has(peer)
       this.#addDiscoveredPeer(peer, addresses.map(addressWithoutPeerId))
       if (!isNews || !this.#discovered.has(peer)) continue
-      // The peer that answered may have replaced the hub of this site, so the search treats it like a former neighbour.
+      // The peer that answered may have replaced this site's only contact with the rest of the fleet, so the search
+      // treats it like a former neighbour.
       this.#targetFromAddressBook(peer).isProven = true
       this.#searchSoon()
     }
   }
 
   /**
-   * The first failure of a bootstrap address is logged, and then each one after the longest backoff. A member of a roster
+   * The first failure of a bootstrap address is logged, and then one in `LOGGED_FAILURE_EVERY`. A member of a roster
    * may have no such address, so it logs each reason once while it has no link.
    */
   #logFailure(target: Attempts, addresses: string[], reason: string): void {

@@ -22,11 +22,11 @@
 import { createHash } from 'node:crypto'
 import type { PeerId } from '../transport.ts'
 
-/** Links with ring neighbours, on either side. */
+/** A peer links with this many ring neighbours on each side. */
 const RING_LINKS_PER_SIDE = 2
 /**
- * How many links are pruned at a time. The numbers that others reported may be outdated, and several peers may prune
- * the same one.
+ * How many links are pruned at a time. The link counts that peers have reported may be outdated, and several peers may
+ * prune their links with the same one.
  */
 const PRUNED_AT_ONCE_MAX = 2
 /** A peer with at most this share of the wanted links is not pruned. */
@@ -90,11 +90,11 @@ export function selectPeersToDial(
 
 export interface LinkView {
   peer: PeerId
-  /** Monotonic time. */
+  /** When the link came up, by the monotonic clock. */
   upAt: number
   /** How many links the peer has, by its last report; absent without a report. */
   links: number | undefined
-  /** Whether the member list names the link. Such a link is pruned last. */
+  /** Whether the link is advertised to the fleet, which computes reachability from it. Such a link is pruned last. */
   isAdvertised?: boolean
 }
 

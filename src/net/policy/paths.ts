@@ -1,10 +1,11 @@
 /**
- * Whether packets reach an address, found by probes. A *probe* is a TCP connect that is reset at once: it costs one SYN
- * while nothing answers, and no handshake when something does.
+ * Tracks whether packets reach an address: the state of its *path*. A *probe* is a TCP connect that is reset at once:
+ * it costs one SYN while nothing answers, and no handshake when something does.
  *
- * A path is probed until it answers, and all probes of a daemon share one budget. Only a change from `down` to `up` triggers
- * a dial. An address that answers from the start says nothing about the peer behind it, which may be stalled or refuse.
- * Only silence is probed quickly: an address that has answered without leading to a link backs off (`answer-backoff.ts`).
+ * A path is probed until it answers. All probes share one rate limit, in which *urgent* paths, such as those of links
+ * that just failed, come first. Only a change from `down` to `up` triggers a dial: an address that answers from the
+ * start says nothing about the peer behind it, which may hang or refuse. An address that has answered without leading
+ * to a link is probed with backoff (`answer-backoff.ts`).
  */
 import type { AnswerBackoff } from './answer-backoff.ts'
 
@@ -160,7 +161,6 @@ export class Paths {
     return { address: next.address, beganAt: now, timeoutMs }
   }
 
-  /** Returns when the next probe is due. */
   nextProbeAt(): number {
     let dueAt = Infinity
     for (const path of this.#paths.values()) dueAt = Math.min(dueAt, this.#dueAtOf(path))

@@ -1,9 +1,9 @@
 /**
- * The search for members that no path reaches, by a daemon that has enough links. The members of a site
- * can have enough among themselves, and would otherwise never dial their hub again.
+ * The search for members that no chain of links reaches, by a daemon that has enough links. The members of one site can
+ * have enough among themselves, and would otherwise never reconnect to the rest of the fleet.
  *
- * It runs in rounds, with backoff since the last link was lost. So a daemon that has lost none has its
- * rounds at random times, and a large fleet does not rush at a member that restarts.
+ * It runs in rounds, with backoff since the last link was lost. So a daemon that has lost none has its rounds at random
+ * times, and a member that restarts is not dialled by a large fleet all at once.
  */
 import { shuffled } from './neighbourhood.ts'
 
@@ -14,7 +14,7 @@ import { shuffled } from './neighbourhood.ts'
 const SEARCH_DIALS_MAX = 8
 
 export interface Unreached {
-  /** Whether the peer is configured or has had a link. The addresses of other peers may be private to another site. */
+  /** A peer is *proven* if it is configured or has had a link. Other peers' addresses may be private to a site. */
   isProven: boolean
   /** Monotonic time of the latest dial by the search. */
   searchedAt: number
@@ -31,8 +31,7 @@ export function selectForSearch<T extends Unreached>(
 ): T[] {
   const unproven = unreached.filter(({ isProven }) => !isProven)
   const proven = unreached.filter(({ isProven }) => isProven)
-  // Dials to unproven peers often time out, so they begin only while half of the slots are free for proven ones, such
-  // as a hub.
+  // Dials to unproven peers often time out, so they begin only while half of the slots are free for proven ones.
   const oneUnproven = dialling < SEARCH_DIALS_MAX / 2 ? shuffled(unproven, random).slice(0, 1) : []
   const inTurn = proven.sort((a, b) => a.searchedAt - b.searchedAt)
   return [...oneUnproven, ...inTurn].slice(0, SEARCH_DIALS_MAX - dialling)

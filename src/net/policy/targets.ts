@@ -1,12 +1,12 @@
-/** What `DialPolicy` needs to know of the peers that a member or a leaf wants links with. */
+/** What `DialPolicy` needs to know of the peers that a daemon wants links with. A *probe* is a bare TCP connect. */
 import type { PeerId } from '../transport.ts'
 
 /** If a link lasted this long, the next backoff begins from the shortest wait. */
 export const LINK_STABLE_MS = 10_000
 
 /**
- * A *blip* is this time after a stable link has ended. Failed dials in it are not logged as warnings, because a hub may
- * be restarting, or a new address may still lack its route.
+ * For this time after a stable link has ended, failed dials are not logged as warnings, because the peer may be
+ * restarting, or a new address may still lack its route.
  */
 export const BLIP_MS = 10_000
 
@@ -81,7 +81,7 @@ export interface Targets {
     isCutOff: boolean,
   ): { dials: Dial[]; nextAt: number }
   missingPeers(isCutOff: boolean): MissingPeer[]
-  /** While its stalled link awaits a replacement, a peer is missing and is dialled like one without a link. */
+  /** While its unresponsive link awaits a replacement, a peer is missing and is dialled like one without a link. */
   setReplacing(peer: PeerId, isReplacing: boolean): void
 }
 
