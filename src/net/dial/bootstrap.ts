@@ -18,7 +18,7 @@ import type { PeerId } from '../transport.ts'
 
 /** At most this many addresses of one DNS name are used. */
 const ADDRESSES_MAX = 1024
-/** While a new fleet is forming, its names are resolved at least this often. */
+/** While `isUrgent` holds, as when a new fleet is forming, DNS names are resolved at least this often. */
 const URGENT_MS = 2_000
 
 export interface Endpoint {
@@ -135,7 +135,7 @@ export class Bootstrap {
       this.#results.set(address, { failure: timestampedFailure(error) })
   }
 
-  /** Resolves the name of a lost peer again soon, because its successor may have another address. */
+  /** Resolves the DNS name of a lost peer again soon, because its replacement may have another address. */
   linkDown(peer: PeerId): void {
     for (const source of this.#sources) {
       if (source.timer === undefined) continue

@@ -8,7 +8,7 @@ import { classifyDialError, HANDSHAKE_STALLED } from '../connect/connect-errors.
 import type { FailureCause, FailureKind } from '../connect/connect-errors.ts'
 import type { PeerId } from '../transport.ts'
 
-/** Why there is no link: a dial or a greeting failed, or one of the two had enough links. */
+/** Why there is no link: a dial or the hello after it failed, or one of the two daemons had enough links. */
 export interface Failure extends Omit<FailureCause, 'kind'> {
   /** The peer that was there, or should have been; absent if only the address is known. */
   peer?: PeerId
@@ -58,8 +58,8 @@ export class DialFailures {
   }
 
   /**
-   * Awaits a step of a handshake with a peer that has proved its identity. A peer refuses at once. So a failure after `stallMs`
-   * is a stall, although it looks like a refusal if the peer gives up first and closes the connection.
+   * Awaits a step of a handshake with a peer that has proved its identity. A refusal comes at once, so a failure after
+   * `stallMs` is recorded as a stalled handshake, even if the peer has given up first and closed the connection.
    */
   async detectHandshakeStall(
     peer: PeerId,
@@ -82,7 +82,7 @@ export class DialFailures {
     this.#record(peer, { peer, kind: 'refused', reason })
   }
 
-  /** The link was pruned, or will be. Both daemons are healthy. */
+  /** The link was closed, or will be, because one side has too many. Both daemons are healthy. */
   recordSurplusLinkClosed(peer: PeerId): void {
     this.#record(peer, { peer, kind: 'pruned', reason: 'there are enough links' })
   }

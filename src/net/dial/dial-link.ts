@@ -21,8 +21,8 @@ interface Parts {
 }
 
 /**
- * Dials the addresses of one peer, waits for the link, and notes the address that worked. A stalled link with that peer ends
- * only when both daemons have accepted the new connection.
+ * Dials the addresses of one peer, waits for the link, and notes the address that worked. An unresponsive (*stalled*)
+ * link with that peer ends only when both daemons have accepted the new connection.
  */
 export async function dialLink(
   parts: Parts,
@@ -49,7 +49,7 @@ export async function dialLink(
   await parts.detectHandshakeStall(peer, links.whenUp(peer))
   const carrier = links.connectionTo(peer)
   if (carrier !== undefined && carrier !== connection) {
-    // The address did not name the peer. It was linked already, or it dialled us in the meantime.
+    // This connection is a duplicate: the address had no peer id and led to a linked peer, or the peer dialled first.
     connection.close().catch((error: Error) => connection.abort(error))
   }
   return peer

@@ -1,4 +1,7 @@
-/** Gives `DialPolicy` its clock, its timer and its sockets, and carries out what it decides. Members and leaves share it. */
+/**
+ * Gives `DialPolicy` its clock, its timer and its sockets, and carries out the dials, pings and *probes* (bare TCP
+ * connects) that it decides on. A link is *stalled* while a ping on it is overdue.
+ */
 import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
 import { classifyDialError, mismatchedPeerIdsOf } from '../connect/connect-errors.ts'

@@ -1,6 +1,7 @@
 /**
- * Addresses for a daemon whose address book has lost its fleet, as after a long partition: those of its tickets, and those
- * in the receipts of the roster. The dial loop tries a few of them in each round.
+ * Last-resort addresses for a daemon whose address book no longer leads to its fleet, as after a long partition: those
+ * in the tickets that it joined with, and those that members have published in the *roster*, the fleet's signed
+ * membership list. The dial loop tries a few of them in each round.
  */
 import type { AddressBook } from '../address/address-book.ts'
 import { isLoopback, isDialable } from '../address/addresses.ts'

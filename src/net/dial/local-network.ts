@@ -31,7 +31,7 @@ function localAddresses(): ReadonlySet<string> {
     const all = Object.values(networkInterfaces()).flatMap((ofInterface = []) => ofInterface)
     addresses = new Set(all.flatMap(({ address, scopeid }) => (scopeid ? [] : [address])))
   } catch {
-    // A sandbox may forbid the listing. Probes then find a new network a little later.
+    // A sandbox may forbid the listing. A new network is then noticed a little later, when a peer's address answers.
   }
   const tookMs = performance.now() - now
   const freshMs = Math.min(Math.max(LISTING_FRESH_MS, tookMs / LISTING_SHARE), 2_000)
@@ -40,8 +40,8 @@ function localAddresses(): ReadonlySet<string> {
 }
 
 /**
- * Whether the kernel has repeated a segment several times without an acknowledgement. The kernel of a stalled peer
- * acknowledges, so this tells a lost path from a busy process. Always false where there is no /proc/net/tcp.
+ * Whether the kernel has repeated a segment several times without an acknowledgement. The kernel of a busy peer still
+ * acknowledges, so this tells a network outage from a busy process. Always false where there is no /proc/net/tcp.
  */
 export async function isRetransmitting({ localPort, remotePort }: Socket): Promise<boolean> {
   if (performance.now() - table.readAt > TABLE_FRESH_MS) {

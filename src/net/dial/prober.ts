@@ -1,4 +1,7 @@
-/** Sends probes: TCP connects to the first hop of an address, which are reset at once. `policy/paths.ts` says when. */
+/**
+ * Sends *probes*: TCP connects that test whether an address, or the proxy before it, is reachable, and that are reset
+ * at once. `policy/paths.ts` says when.
+ */
 import { connect, isIP } from 'node:net'
 import type { Socket } from 'node:net'
 import { errorCodeOf } from '../../store/durable-files.ts'
@@ -16,8 +19,8 @@ const ENDPOINTS_MAX = 2_048
 const LOOKUP_RETRY_MS = 5_000
 const LOOKUP_FRESH_MS = 60_000
 /**
- * The probes of a path reuse their source ports, because a NAT keeps an entry for each port for minutes. They take new ones
- * after this time, in case such an entry leads to an uplink that has failed.
+ * The probes of an address reuse their source ports, because a NAT keeps an entry for each port for minutes. They take
+ * new ones after this time, in case such an entry leads to an uplink that has failed.
  */
 const SOURCE_PORT_MS = 120_000
 
@@ -31,7 +34,7 @@ interface SourcePort {
 }
 
 interface Endpoint {
-  /** IP addresses. */
+  /** The IP addresses to which the endpoint's host name resolves. */
   hosts: Promise<string[]>
   port: number
   /**
@@ -41,7 +44,7 @@ interface Endpoint {
   freshUntil: number
   /** The next probe goes to the host at this index, modulo their number. */
   turn: number
-  /** The source ports that no probe is using. Probes of one path overlap, so a path needs several. */
+  /** The source ports that no probe is using. Probes of one address overlap, so it needs several. */
   freePorts: SourcePort[]
 }
 
