@@ -1,7 +1,8 @@
 /**
- * Does the I/O for `disk-policy.ts`. It measures the disk and the stores of all maps, and carries out what the policy
- * decides: it limits maps, stalls commits, and flushes, compacts and reopens stores. It also maintains the reserve file
- * and the value file.
+ * Does the I/O for `disk-policy.ts`. It measures the disk and the LevelDB stores of all maps, and carries out what the
+ * policy decides: it limits maps, stalls commits, and flushes, compacts and reopens stores. It also maintains the
+ * *reserve file*, which holds space for a start on a full disk, and the *value file*, which holds values evicted from
+ * memory. A *manual compaction* is one that the daemon starts, of a whole store.
  *
  * Rules: docs/internals/store.md#the-disk
  */
@@ -21,7 +22,7 @@ import type { Measurement, StoreState } from './disk-policy.ts'
 import { liveBytesOf, StoreAccount, storedBytesOf } from './store-account.ts'
 import { ValueFileUpkeep } from './value-file-upkeep.ts'
 
-/** A store is measured for this long after its latest commit, because compactions follow that. */
+/** A store is measured for this long after its latest commit, because LevelDB may still be compacting it. */
 const ACTIVE_MS = 60_000
 const SMALL_STORE_BYTES = 1024 * 1024
 const RELAXED_MEASURE_MS = 5_000
@@ -141,7 +142,7 @@ export class DiskBudget {
     }
   }
 
-  /** Updates the plan and the limits of all maps. If the measurement fails, the previous ones stay. */
+  /** Measures the disk, and updates the limits of all maps. If the measurement fails, the previous limits stay. */
   measure(): Promise<void> {
     return (this.#measuring ??= this.#takeMeasurement()
       .then(
@@ -252,8 +253,8 @@ export class DiskBudget {
   }
 
   /**
-   * Reopens a store to shrink its metadata. Call it only while a commit of this store waits, because no other commit
-   * can begin then.
+   * Reopens a store, because only that shrinks LevelDB's `LOG` and `MANIFEST`. Call it only while a commit of this
+   * store waits, because no other commit can begin then.
    */
   async #reopen(tenant: Tenant): Promise<void> {
     invariant(
@@ -267,7 +268,7 @@ export class DiskBudget {
       await space.reopen()
     } finally {
       tenant.isReopening = false
-      // If a check of the store has prevented the reopening, the next measurement asks for it again.
+      // If a reader or a check has prevented the reopening, the next measurement restores this size and asks again.
       tenant.account.metadataBytes = 0
     }
   }
@@ -291,7 +292,7 @@ export class DiskBudget {
     tenant.flushing = tenant
       .space()!
       .flush()
-      // A store that cannot flush fails its next commit.
+      // The error is ignored here, because a store that cannot flush fails its next commit.
       .catch(() => undefined)
       .finally(() => (tenant.flushing = undefined))
   }
@@ -356,14 +357,14 @@ export class DiskBudget {
   }
 }
 
-/** A hub has thousands of stores, so it measures in each round only those that can soon fill the disk. */
+/** A daemon may have thousands of stores, so it measures in each round only those that can soon fill the disk. */
 function measureIntervalMs(storeBytes: number, isDiskAmple: boolean): number {
   const isSmall = storeBytes < SMALL_STORE_BYTES
   if (isSmall && isDiskAmple) return ACTIVE_MS
   return isSmall || isDiskAmple ? RELAXED_MEASURE_MS : 0
 }
 
-/** Updates the account of a store. If the store is closed or has failed, the account keeps its previous sizes. */
+/** Updates the recorded sizes of a store. If the store is closed or has failed, the previous sizes stay. */
 async function measureStore(tenant: Tenant, listsFiles: boolean): Promise<void> {
   const { user, account } = tenant
   tenant.measuredAt = performance.now()

@@ -1,10 +1,12 @@
 /**
- * Decides how the stores of a daemon use its disk. It has no I/O, clock or timer: `disk-budget.ts` gives it
- * measurements and commits, and carries out what it decides.
+ * Decides how the LevelDB stores of a daemon, one for each map, use its disk. It has no I/O, clock or timer:
+ * `disk-budget.ts` gives it measurements and commits, and carries out what it decides.
  *
- * Maps stop growing early enough to leave *working room* for deletes, compactions and a restart (D1 disk-bound).
- * Commits wait while garbage occupies that room (D2 stall), and stores return the space of deleted records (D3
- * space-returns). A *manual compaction* is one that the daemon starts, of a whole store.
+ * The *plan* divides the disk into room for live data, room for *garbage* (deleted and overwritten records), and
+ * *working room* for compactions and a restart. Maps stop growing when live data fills its part (D1 disk-bound).
+ * Commits wait while garbage occupies the working room (D2 stall), and a *manual compaction*, which the daemon starts
+ * for a whole store, frees it (D3 space-returns). Beside the stores, the *reserve file* holds space for a start on a
+ * full disk, and the *value file* holds values evicted from memory.
  *
  * Rules: docs/internals/store.md#the-disk
  */
@@ -26,7 +28,7 @@ const KiB = 1024
 const MiB = 1024 * KiB
 /**
  * How far local writes and those of peers may exceed the limit for live data, as a share of the space that is planned
- * for garbage. Named maps stop short of the limit, so that `default` stays writable longest (N4 map-isolation).
+ * for garbage. Other maps stop short of the limit, so that the map `default` stays writable longest (N4 map-isolation).
  */
 const MARGINS = {
   default: { writes: 0, peers: 1 / 4 },
@@ -94,8 +96,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   onMeasured({ before, after, reserveTakenBytes, otherOwnBytes }: Measurement, now: number): void {
     this.#volume = after
     const fileBytes = this.#sum((account) => account.fileBytes)
-    // The filter ignores brief drops of free space, but the reserve file's growth is permanent. So that growth is added
-    // before the filter, and subtracted after it.
+    // `usableSpace` ignores brief drops of free space, but the reserve file's growth is permanent. So that growth is
+    // added before the smoothing, and subtracted after it.
     const measuredBytes =
       Math.min(freeBytesForStores(before), this.#freeBytes) + reserveTakenBytes + fileBytes
     const steadyBytes = this.usableSpace.update(measuredBytes, this.#plan.workingBytes / 2, now)
@@ -264,8 +266,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   onCompacted(store: S): void {
     store.account.onCompacted()
     store.failedCompaction = undefined
-    // Only after a manual compaction can garbage be told from values that compress worse. A store counts with at most
-    // its uncompressed live data, so that other records are not blamed on compression.
+    // Values that compress worse can be told from garbage only after a manual compaction. Each store counts with at
+    // most its uncompressed live data, so that its other records are not mistaken for worse compression.
     const keptBytesMin = this.#sum(
       ({ settledBytes, garbageBytesMax, liveBytes, growthBytes }) =>
         Math.min(settledBytes - garbageBytesMax, liveBytes) - growthBytes,
@@ -277,7 +279,10 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     store.failedCompaction = { at: now, liveBytes: store.account.liveBytes }
   }
 
-  /** A compaction that runs out of space forces a reopen, so only a stalled commit or new deletes risk that. */
+  /**
+   * A compaction that runs out of space forces the store to reopen. So one that may not fit is begun only with
+   * `mayFail`: when a commit waits for room, or when it is due and the data has shrunk since any earlier failure.
+   */
   #canCompact(store: S, now: number, mayFail: boolean): boolean {
     const { account, failedCompaction } = store
     const space = store.space()
@@ -307,7 +312,10 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     )
   }
 
-  /** The margin is the largest that any writer gets, so admitted writes of peers and TTL changes cannot exceed it. */
+  /**
+   * Whether the stores exceed their expected size by more than the largest of `MARGINS`, which admitted writes alone
+   * cannot explain.
+   */
   #isFarAboveRoom(keptBytes: number): boolean {
     return keptBytes > this.#keptBytesMax + MARGINS.exempt.peers * this.#plan.garbageBytes
   }

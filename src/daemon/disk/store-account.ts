@@ -1,6 +1,7 @@
 /**
- * How much of a store is garbage: records that were deleted or overwritten, and that no compaction
- * has dropped yet. LevelDB does not know, so the account bounds it from both sides.
+ * Estimates how much of a store is *garbage*: records that were deleted or overwritten, and that no compaction has
+ * dropped yet. LevelDB does not know, so the account keeps a lower and an upper bound. A *manual compaction* is one
+ * that the daemon starts, of the whole store.
  *
  * Rules: docs/internals/store.md#the-disk
  */
@@ -10,18 +11,18 @@ import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 const MiB = 1024 * 1024
 /** The store adds this much to each record: a prefix, a checksum, and LevelDB's tag and lengths. */
 const RECORD_OVERHEAD_BYTES = 16
-/** The record of an item has its dot as the key, and its hash. */
+/** The fixed bytes of a stored item (one version of a value): its id, which is the record's key, and its hash. */
 const ITEM_RECORD_BYTES = 25 + 16 + RECORD_OVERHEAD_BYTES
 
 /** Less garbage than this is not worth a compaction while the disk has room. */
 const GARBAGE_BYTES_MIN = MiB
-/** A store or a log of values is not rewritten to free a smaller share than this, however large the directory is. */
+/** No store, and no log of values evicted from memory, is rewritten to free a smaller share than this. */
 export const GARBAGE_SHARE_MIN = 1 / 32
 /** A burst of deletes counts as ended when garbage has not grown notably for this long. */
 export const QUIET_MS = 10_000
 /**
- * A quiet store is compacted at `quietShare` of garbage, and a busy one after `busyMs` above `busyShare` (D3
- * space-returns).
+ * A store is compacted at `quietShare` of garbage once a burst of deletes has ended, or else after `busyMs` above
+ * `busyShare` (D3 space-returns).
  */
 const COMPACTION = { quietShare: 1 / 5, busyShare: 1 / 2, busyMs: 60_000 }
 
@@ -42,9 +43,9 @@ export function liveBytesOf({ bytes, size }: { bytes: number; size: number }): n
 export class StoreAccount {
   /** The size of the tables and the log at the latest measurement, without the output of a running compaction. */
   settledBytes = 0
-  /** All tables and logs, also those of a compaction in progress and those that a reader keeps. */
+  /** The size of all tables and logs, including those of a running compaction and those that a snapshot keeps. */
   fileBytes = 0
-  /** LevelDB's `LOG` and `MANIFEST`. No manual compaction frees them, so they are not part of the usable space. */
+  /** The size of LevelDB's `LOG` and `MANIFEST`. No compaction frees them, so they are not part of the usable space. */
   metadataBytes = 0
   /** The bytes that commits have added to the live data, and that no measurement has reported to the policy yet. */
   growthBytes: number
@@ -127,7 +128,7 @@ export class StoreAccount {
    * @param isAboveTarget the directory has more than twice the live data, so that deletes must free all they can
    */
   isCompactionDue(now: number, isAboveTarget = false): boolean {
-    // Compression can hide garbage from `garbageBytesMin`, but not that the map has shrunk.
+    // Compression can hide garbage from `garbageBytesMin`, so the shrinkage of the map gives a second estimate.
     const shrunkShare = 1 - this.#liveBytes / Math.max(1, this.#peakLiveBytes)
     const garbage = Math.max(
       this.garbageBytesMin,

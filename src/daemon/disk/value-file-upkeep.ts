@@ -1,6 +1,7 @@
 /**
- * Gives back the space that deleted values had in the value file (D3 space-returns). Commits compact
- * only the logs that are mostly garbage, and only a garbage collection frees their pages.
+ * Frees the space of deleted values in the *value file*, which holds the values evicted from memory (D3 space-returns).
+ * Its pages belong to append-only *logs*. Commits compact only the logs that are mostly garbage, and a compacted log
+ * keeps its pages until V8 has garbage-collected its object.
  *
  * Rules: docs/internals/store.md#the-disk
  */
@@ -46,7 +47,7 @@ export class ValueFileUpkeep {
     this.#host = host
   }
 
-  /** No value moves after this call. */
+  /** After this call the upkeep moves no more values, even if a run is in progress. */
   stop(): void {
     this.#isStopped = true
   }
