@@ -1,4 +1,7 @@
-/** `append` of the client: a producer whose requests go through the client's queue. */
+/**
+ * Implements `append` of the client: a `Producer` sends the values in batches, through the client's request queue. Each
+ * batch also writes a *receipt*, a key by which the daemon recognises a retry and stores nothing twice.
+ */
 import type { Written } from '../api/daemon.ts'
 import type { AppendRequest } from '../control/client/client.ts'
 import { Producer } from '../control/client/producer.ts'
@@ -77,7 +80,7 @@ class QueuedProducerClient implements ProducerClient {
     } catch (error) {
       if (!hasCode(error, 'TOO_FEW_PEERS')) throw error
       this.unconfirmed = error
-      // The retry of a stored batch only fetches its result.
+      // The batch is stored already, so this retry, which waits for no peers, only fetches its result.
       return this.append(prefix, batch, request)
     }
   }

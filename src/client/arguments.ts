@@ -23,7 +23,7 @@ export interface Signature {
   refuses?: readonly string[]
   /** If this is set, the second argument is a record of names and values. */
   record?: string
-  /** The method is a generator, which throws when it is read. */
+  /** The method is an async generator, so a wrong argument throws at the first iteration. */
   streams?: true
 }
 
@@ -54,10 +54,10 @@ function orUnbounded(read: Reader, infinite = Infinity): Reader {
   return (value, name) => (value === infinite ? undefined : read(value, name))
 }
 
-/** A score, or a time that the client keeps itself. Either may be infinite, and a time may have passed. */
+/** Reads a score, or a duration that only the client uses. Either may be infinite or negative. */
 const anyNumber = createRangeChecker('a number', (value) => !Number.isNaN(value))
 const index = createRangeChecker('an integer', Number.isSafeInteger)
-/** `validateOptions` checks its range, which depends on the other options. */
+/** `validateOptions` checks the range of `timeoutMs`, which depends on the other options. */
 const timeoutMs: Reader = (value, name) => parseNumberOption(value, name)
 const waitMs = integer(0, WAIT_MS_MAX)
 const ttlMs = createRangeChecker(
@@ -138,7 +138,7 @@ const RANGE: Signature = {
     start: orUnbounded(index, -Infinity),
     stop: orUnbounded(index),
     reverse: parseBooleanOption,
-    // For a list, these get WRONG_KIND.
+    // Only a sorted set takes the next three options. For a list the daemon answers WRONG_KIND.
     from: anyNumber,
     before: anyNumber,
     cursor,
@@ -196,7 +196,7 @@ export function checkSessionRanges(options: SessionOptions): void {
   anyNumber(options.deadlineMs ?? 0, 'deadlineMs')
 }
 
-/** Keys of several maps could not be told apart in the results of this client. Throws BAD_ARGUMENT. */
+/** Rejects a pattern of map names, because results do not say which map a key is from. Throws BAD_ARGUMENT. */
 export function rejectMapPattern(map: string | undefined): void {
   if (map?.endsWith('*') !== true) return
   const message = `${map} is a pattern: name one map, or use ControlClient to list or watch several`
@@ -317,8 +317,9 @@ function hasShapeOfToken(text: string): boolean {
 }
 
 /**
- * In a listing, `after` is the last key of a page. A token in its place would be taken for a key, and nothing be awaited.
- * Within the prefix it may really be a key, so that only causes a warning. Throws BAD_REQUEST.
+ * In a listing, `after` is the last key of a page, but in `get` it is a version token to wait for. A token given to a
+ * listing would silently be taken for a key, so this throws BAD_REQUEST. If the text begins with the prefix it may
+ * really be a key, and only causes a warning.
  */
 export function rejectTokenAsPageKey(prefix: string, after: string | undefined): void {
   if (after === undefined || !hasShapeOfToken(after)) return

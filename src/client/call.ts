@@ -1,6 +1,6 @@
 /**
- * Holds the state of one call of the client: its deadline, its signals, and its turn among the writes of its keys. A
- * burst keeps thousands of calls alive, so optional parts are allocated on first use.
+ * Holds the state of one call of the client: its deadline, its signals, and its *turn*, the place of a write in the
+ * FIFO queues of its keys. A burst keeps thousands of calls alive, so optional parts are allocated on first use.
  */
 import { HearsayError } from '../errors.ts'
 import type { Turn } from './key-order.ts'
@@ -15,9 +15,9 @@ const ANSWER_MARGIN = { msMax: 500, share: 1 / 4 }
 
 export class Call {
   readonly startedAt = performance.now()
-  /** When the daemon must stop waiting for others. */
+  /** When the daemon must stop waiting for other daemons on behalf of this call. */
   readonly waitsEndAt: number
-  /** From when `timeoutMs` counts. */
+  /** The moment from which the option `timeoutMs` counts. */
   waitsFrom = this.startedAt
   /** Whether the call has already waited for its turn, for a slot in the queue or for an answer. */
   hasWaited = false

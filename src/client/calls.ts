@@ -1,6 +1,7 @@
 /**
- * The life of a call: `Calls` admits it and sets its deadline, `MapCalls` gives a write its turn, and
- * the dispatcher sends its requests. All maps and sessions of one `connect` share one `Calls`.
+ * The life of a call: `Calls` admits it and sets its deadline, `MapCalls` queues a write behind earlier ones of its
+ * keys, and the dispatcher sends its requests. All maps and sessions of one `connect` share one `Calls`. A *session*
+ * gives causal consistency across daemons: a daemon first *catches up* with all that the session has seen.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Written } from '../api/daemon.ts'
@@ -27,7 +28,7 @@ const CALLS_MAX = 100_000
 const DEADLINE_MS = 10 * 60_000
 
 export interface Settings {
-  /** The map of `connect`. */
+  /** The name of the map that `connect` has opened. */
   map?: string
   retryTimeoutMs: number
   deadlineMs?: number | undefined
@@ -38,7 +39,7 @@ export interface Settings {
 export class Calls {
   readonly settings: Settings
   readonly dispatcher: Dispatcher
-  /** The run of the daemon that has last served a session. */
+  /** The id of the daemon process that last served a session of this client. A restart changes it. */
   run: string | undefined
   readonly #order = new KeyOrder<Call>()
   /**
@@ -104,7 +105,7 @@ export class Calls {
 interface SessionState extends SessionOptions {
   tracker: SessionTracker
   waitTarget: () => string
-  /** When the daemon has last failed to catch up for one of its writes. */
+  /** When the daemon last refused a write of this session because it could not catch up in time. */
   refusedAt?: number
   /** The writes that wait until the daemon has caught up with the session. */
   catchingUp: KeyOrder<Call>
@@ -249,7 +250,7 @@ export class MapCalls {
     return this.#send(call, 'once', options, this.#waitOfWrite(options), ask, bytes)
   }
 
-  /** The client for the writes that bypass the queue. `timeoutMs` replaces that of the session. */
+  /** Returns the client for writes that bypass the request queue. `timeoutMs` replaces that of the session. */
   controlOfWrite(options: ConfirmOptions, timeoutMs?: number): ControlClient {
     const wait = this.#waitOfWrite(options)
     if (wait === undefined || (!wait.allowsBehind && timeoutMs === undefined)) return this.control
@@ -309,8 +310,8 @@ export class MapCalls {
   }
 
   /**
-   * Adds the call to the queues of its keys, so that its later requests wait for earlier writes. If the session comes
-   * from another daemon, that happens only after this one has caught up, and a promise is returned.
+   * Adds the call to the queues of its keys, so that its later requests wait for earlier writes. If the session has
+   * seen writes on another daemon, that happens only after this daemon has caught up, and a promise is returned.
    */
   #takeTurn(
     call: Call,
@@ -363,8 +364,8 @@ export class MapCalls {
     ask: Ask<T>,
   ): Promise<T> {
     const [only, second] = operations as [SentOperation, SentOperation?]
-    // A write with a token is sent alone. It may wait for the values that the token names, and would delay the later
-    // answers of a shared request.
+    // A write with a version token is sent alone. It may wait for the values that the token names, and would delay the
+    // answers to later writes in the same request.
     const shared = second === undefined && !('token' in only && only.token) ? only : undefined
     const kind = operations.every(isIdempotent) ? 'idempotent' : 'write'
     return this.#send(

@@ -1,4 +1,4 @@
-/** The map, as a program beside its daemon uses it. Leases, appends and watches are loaded on use: most programs have none. */
+/** The client through which a program uses a daemon's map. Leases, appends and watches are loaded on first use. */
 import type { EntryView, Operation } from '../api/daemon.ts'
 import { joinSessionToken, splitSessionToken } from '../api/session-token.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
@@ -92,9 +92,9 @@ export class Client extends DataTypesClient {
   }
 
   /**
-   * The same map for one user or workflow. On whichever daemon the session goes on, its calls see all
-   * that it has written or read, or throw NOT_HERE_YET. Without a token, or with an empty one, it is new.
-   * An array has the tokens of parallel requests, and the session goes on from all of them. Throws BAD_TOKEN.
+   * A client of the same map for one user or workflow. On whichever daemon the session continues, its calls see all
+   * that it has written or read, or throw NOT_HERE_YET. Without a token, or with an empty one, a new session begins. An
+   * array has the tokens of parallel requests, and the session continues from all of them. Throws BAD_TOKEN.
    */
   session(token?: string | readonly string[] | null, options?: SessionOptions): Session
   session(...args: unknown[]): Session {
@@ -126,8 +126,8 @@ export class Client extends DataTypesClient {
   }
 
   /**
-   * Whether the daemon has copied the map. Until then a missing key may still arrive. It answers at once, unless `waitMs` says
-   * how long to wait for a yes (`Infinity` forever).
+   * Whether the daemon has finished its first sync of the map. Until then a missing key may still arrive. It answers at
+   * once, unless `waitMs` says how long to wait for a yes (`Infinity` forever).
    */
   async ready({ waitMs = 0, ...options }: ReadyOptions = {}): Promise<boolean> {
     const until = performance.now() + waitMs
@@ -167,7 +167,7 @@ export class Client extends DataTypesClient {
     return decodeSiblings(key, entry, as)
   }
 
-  /** What `get` returns for each key, all at one moment. 10,000 at most. Daemons up to 0.6.0 reject it. */
+  /** Returns what `get` would for up to 10,000 keys, all read at one moment. Daemons up to 0.6.0 reject it. */
   getMany(
     keys: readonly string[],
     options: AnyReadOptions & AsBytes,
@@ -201,8 +201,9 @@ export class Client extends DataTypesClient {
   }
 
   /**
-   * Reads all values of a key, none if it is absent, and replaces them by the result of `merge`, which runs once. The updates of a key by
-   * one client run in turn. It is no compare-and-set: a value that another client has written meanwhile stays as a sibling, and the next `update` gets both.
+   * Reads all values of a key, none if it is absent, and replaces them by the result of `merge`, which runs once. The
+   * updates of a key by one client run in turn. It is no compare-and-set: a value that another client has written
+   * meanwhile stays as a concurrent value, and the next `update` gets both.
    */
   update(key: string, merge: Merge<Uint8Array>, options: UpdateOptions & AsBytes): Promise<Written>
   update(key: string, merge: Merge<string>, options?: UpdateOptions & AsText): Promise<Written>
@@ -238,7 +239,7 @@ export class Client extends DataTypesClient {
     const progress = { stored: 0 }
     const work = async (call: Call) =>
       (await import('./append.ts')).appendAll(this.#calls, call, request, progress)
-    // It has no deadline by default, because it waits for room in a full map.
+    // An append has no deadline by default, because it waits for room in a full map.
     return this.#calls.run(options, work, Infinity).catch((error: unknown) => {
       throw error instanceof HearsayError ? Object.assign(error, progress) : error
     })
@@ -289,7 +290,7 @@ export class Client extends DataTypesClient {
     if (listing?.summary !== undefined) options.onScanned?.(listing.summary.scanned)
   }
 
-  /** How many keys and folders a listing has, with those that are not UTF-8. The daemon reads each of them. */
+  /** Counts what `list` would return, plus the keys that are not UTF-8. The daemon reads each key to count it. */
   async count(prefix = '', options: QueryOptions = {}): Promise<number> {
     const query = encodeListOptions(prefix, options)
     const { count, scanned } = await this.#calls.read(pickAnyReadOptions(options), (control) =>
@@ -300,9 +301,9 @@ export class Client extends DataTypesClient {
   }
 
   /**
-   * First the keys with `prefix`, as `list` returns them, then every change, until the loop is left. It
-   * continues after a restart of the daemon, and misses nothing. If a key changes several times while the reader is busy,
-   * it comes once, with its latest value. Without `changesOnly` it may also come again unchanged.
+   * Yields the keys with `prefix`, as `list` returns them, and then every change, until the loop is left. It continues
+   * after a restart of the daemon, and misses nothing. If a key changes several times while the reader is busy, it is
+   * yielded once, with its latest value. Without `changesOnly` it may also be yielded again unchanged.
    */
   watch(prefix: string, options: WatchOptions & AsBytes): AsyncGenerator<Change<Uint8Array>, void>
   watch(prefix?: string, options?: WatchOptions & AsText): AsyncGenerator<Change, void>
@@ -318,8 +319,8 @@ export class Client extends DataTypesClient {
   }
 
   /**
-   * The changes of `watch` in batches. After each batch, a copy has the keys as the daemon had them
-   * at one moment. The first batch has all keys, and may be empty. Daemons up to 0.4.0 reject it.
+   * Yields the changes of `watch` in batches. A copy that applies whole batches has the keys as the daemon had them at
+   * one moment. The first batch has all keys, and may be empty. Daemons up to 0.4.0 reject it.
    */
   watchBatches(
     prefix: string,

@@ -12,7 +12,10 @@ import { validateArguments, CONNECT, rejectMapPattern } from './arguments.ts'
 import { Calls, MapCalls } from './calls.ts'
 import { Client } from './client.ts'
 
-/** Covers an orderly restart: the daemon closes its sockets, drains for this long if its peers are silent, and starts again. */
+/**
+ * The default covers an orderly restart: the daemon closes its sockets, tries for up to `DRAIN_TIMEOUT_MS` to hand its
+ * last writes to a peer, and starts again.
+ */
 const RETRY_TIMEOUT_MS = DRAIN_TIMEOUT_MS + 15_000
 
 export interface ConnectOptions extends UrlOptions, MapOptions {
@@ -23,7 +26,7 @@ export interface ConnectOptions extends UrlOptions, MapOptions {
    * calls wait for 35,000, which covers an orderly restart.
    */
   retryTimeoutMs?: number
-  /** The older name of `retryTimeoutMs`, which wins if both are given. */
+  /** The older name of `retryTimeoutMs`. If both are given, this one is ignored. */
   patienceMs?: number
   /**
    * No read is answered from a map that is still syncing. `connect` waits until the daemon has copied the map. If the daemon
@@ -67,7 +70,7 @@ export async function connect(...args: unknown[]): Promise<Client> {
       () => attempt.id(),
       signal,
     )
-    // A map that is not held fails here, not at the first use.
+    // If the daemon does not hold the map, `connect` fails here, and not the first call.
     if (address.map !== undefined) await attempt.ready()
     const answer = waitForReady ? await awaitReady(attempt, readyTimeoutMs, signal) : undefined
     if (answer?.ready === false) throw notReadyError(answer)

@@ -35,16 +35,16 @@ export class DataTypesClient {
   }
 
   /**
-   * Applies several changes atomically: if one is refused, none is made. 10,000 at most; a thousand at a time is the fast way to write
-   * much.
+   * Applies up to 10,000 changes atomically: if one is refused, none is made. Batches of a thousand are the fast way to
+   * write a lot of data.
    */
   async batch(writes: readonly Write[], options: ConfirmOptions = {}): Promise<Written[]> {
     return this.#writeAll(writes, options)
   }
 
   /**
-   * Adds to a counter, and gives its value as this machine knows it. Two machines can be given the same one, so it is no unique id.
-   * Above 2^53, `get` has the exact digits.
+   * Adds to a counter, and returns its value as this machine knows it. Two machines can return the same value, so it is
+   * no unique id. Above 2^53 the result is rounded, and `get` has the exact digits.
    */
   async incr(key: string, by: number | bigint = 1, options: ConfirmOptions = {}): Promise<number> {
     return Number((await this.#write({ op: 'incr', key, by }, options)).value)

@@ -43,7 +43,7 @@ type Wait = Partial<Omit<SessionWait, 'waitTarget'>>
 export interface Request<T> {
   control: ControlClient
   session: SessionWait | undefined
-  /** `once`: a write that is retried by its own rules. */
+  /** Decides which errors allow a retry. `once` is a write that only its caller retries. */
   kind: Repeatable | 'once'
   options: ReadOptions & ConfirmOptions
   /** Sends the request without sharing it with other writes. `timeoutMs` replaces that of the options. */
@@ -164,7 +164,7 @@ export class Dispatcher {
     }
   }
 
-  // The time to wait for other daemons.
+  // The next methods compute how long a request may still wait for other daemons.
 
   /**
    * Returns how long the daemon may still wait for other daemons. Time in the queue is deducted in two cases: if the
@@ -203,7 +203,7 @@ export class Dispatcher {
     this.#submit(job)
   }
 
-  // One attempt.
+  // The next methods send one attempt, and handle its outcome.
 
   async #send(jobs: Job[]): Promise<Error | undefined> {
     for (const job of jobs) {
@@ -220,7 +220,7 @@ export class Dispatcher {
       if (hasCode(error, 'TIMEOUT')) timeout = error as Error
     }
     this.#conclude(jobs, outcomes)
-    // `#abandon` must still find the followers of writes that have timed out.
+    // After a timeout the writes keep their turns a moment longer, so that `#abandon` finds those queued behind them.
     if (timeout === undefined) for (const { call } of jobs) call.setWriting(false)
     else setImmediate(() => jobs.forEach(({ call }) => call.setWriting(false)))
     return timeout

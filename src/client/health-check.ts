@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 
 import { HearsayError } from '../errors.ts'
 
-/** Healthy unless it returns false, throws, or is still running when `signal` aborts. */
+/** A check passes unless it returns false, throws, or is still running when `signal` aborts. */
 export type HealthCheck = (signal: AbortSignal) => boolean | void | Promise<boolean | void>
 
 /** `what` names the option. `ca` has the certificates that an `https:` URL trusts. Throws BAD_ARGUMENT. */

@@ -30,7 +30,7 @@ export interface Schema<T, Input = T> {
 }
 
 interface Tolerance {
-  /** With it, a key whose value is invalid counts as absent, and the loop continues. Without it, the loop throws INVALID_VALUE. */
+  /** If this is given, a key with an invalid value counts as absent. Otherwise the iteration throws INVALID_VALUE. */
   onInvalid?: (error: HearsayError, key: string) => void
 }
 
@@ -49,7 +49,7 @@ interface TextClient {
   watchBatches(prefix: string, options: Pick<WatchOptions, 'signal'>): AsyncIterable<ChangeBatch>
 }
 
-/** A put that takes its place in the order of its key at once, and is sent when its text is ready. */
+/** A put that is ordered among the writes of its key at once, and is sent when its text is ready. */
 type PutWhenReady = (
   key: string,
   text: () => Promise<string>,
@@ -60,7 +60,7 @@ type PutWhenReady = (
 let writes: Promise<typeof import('./json-write.ts')> | undefined
 const loadWrites = () => (writes ??= import('./json-write.ts'))
 
-/** Its calls are those of `Client`. They throw INVALID_VALUE for a value that is not JSON, or that the schema refuses. */
+/** A `Client` for JSON. Its calls throw INVALID_VALUE for a value that is not JSON, or that the schema refuses. */
 export class JsonClient<T, Input = T> {
   static {
     installArgumentChecks(JsonClient.prototype, JSON_METHODS)
@@ -103,8 +103,8 @@ export class JsonClient<T, Input = T> {
   }
 
   /**
-   * What it stores reads back as what `merge` returns, or it throws INVALID_VALUE. An object keeps the
-   * stored fields that the schema strips; in an array, only if it is the same object and no copy.
+   * Stores a value that reads back as what `merge` returns, or throws INVALID_VALUE. An object keeps the stored fields
+   * that the schema strips. An element of an array keeps them only if `merge` returns the same object, and not a copy.
    */
   update(
     key: string,

@@ -10,7 +10,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { findRoundedNumbers, formatStored, isRecord, parseStored, partAt } from './stored-json.ts'
 import type { Path, Stored } from './stored-json.ts'
 
-/** A part of one sibling, as it was before `merge` could mutate it. */
+/** A part of one stored value of the key, as it was before `merge` could mutate it. */
 interface Origin {
   /** Undefined if the schema has added the part, or has moved it. */
   stored: Stored | undefined
@@ -82,13 +82,14 @@ export class JsonPatch {
     const own = this.#byIdentity.get(value)
     const origins = own ? [atPath.find(({ seen }) => seen === value) ?? own] : atPath
     const same = origins.find((one) => this.#isUnchanged(one, value))
-    // An object is written field by field, so that `roundedAt` names a number that `merge` has seen.
+    // If the value has rounded numbers, an object is written field by field, so that `roundedAt` gets the path of a
+    // number that `merge` has seen.
     if (same?.stored !== undefined && !(this.#rounded.size > 0 && isTraced(same))) {
       const text = formatStored(same.stored)
       if (this.#rounded.size > 0 && findRoundedNumbers(text).length > 0) this.roundedAt ??= path
       return text
     }
-    // The schema will add this field again. An element of an array cannot be left out.
+    // A field that the schema has added is left out, because a read adds it again. An array element cannot be left out.
     if (
       same &&
       same.stored === undefined &&
@@ -114,7 +115,7 @@ export class JsonPatch {
       if (field === undefined && shown.some(({ seen }) => seen !== undefined))
         this.removed.push([...path, name])
       const hidden = origins.find(({ stored }) => Object.hasOwn(stored as object, `s${name}`))
-      // `merge` cannot have removed a field that the schema has stripped.
+      // `merge` never saw a field that the schema has stripped, so its absence is no removal, and it is kept.
       const text =
         field === undefined && shown.length === 0
           ? hidden && formatStored(partAt(hidden.stored, [`s${name}`]) as Stored)
@@ -125,7 +126,7 @@ export class JsonPatch {
   }
 
   #formatArray(value: readonly unknown[], origins: readonly Origin[], path: Path): string {
-    // A primitive has no origin if different stored texts read as it.
+    // A primitive has no origin if different stored texts parse to it, as two long numbers may.
     const byValue = new Map<unknown, Origin[]>()
     for (const one of origins.flatMap(({ elements = [] }) => elements)) {
       const [other] = byValue.get(one.seen) ?? [one]

@@ -20,8 +20,8 @@ export async function textOfPut(key: string, text: string, read: Read): Promise<
 }
 
 /**
- * Returns the patched text if it reads back as `result`, or else the plain JSON of `result` if that does. Throws
- * INVALID_VALUE.
+ * Returns the text to store for `result`, which the update's `merge` callback returned: the stored text with only the
+ * changes applied, or else plain JSON, whichever first reads back as `result`. Throws INVALID_VALUE.
  */
 export async function textOfUpdate(
   key: string,
@@ -88,7 +88,7 @@ async function addDefaults(
   const added = findAddedFields(JSON.parse(text), first)
   const inputs = await findInputNames(text, added, first, read)
   const defaults = added.filter((path) => inputs.has(path.at(-1)) || varies(path))
-  // A default can be output that the schema does not take as input. If it is constant, it need not be stored.
+  // The schema may refuse its own default as input. The second try stores only those that vary between reads.
   for (const paths of [defaults, defaults.filter(varies)]) {
     if (paths.length === 0) break
     const valueAt = (path: Path): unknown => partAt(wanted, path) ?? partAt(first, path)

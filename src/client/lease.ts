@@ -29,7 +29,7 @@ const CHECK_INTERVAL_MS_MAX = 10_000
 const RETRY_MS = 500
 /** A stalled daemon must not keep a service from exiting. */
 const RELEASE_MS = 3000
-/** The limit for all leases of one client. They renew at the same moment, and must not use up the requests that the daemon takes. */
+/** The limit for all leases of one client. They renew together, and must not exhaust the daemon's request slots. */
 const CONCURRENT_REQUESTS_MAX = 64
 
 /** After these errors, trying again would not help. */
@@ -46,11 +46,14 @@ export interface LeaseOptions extends ConfirmOptions {
   check?: string | URL | HealthCheck
   /** So many failed checks in a row leave a held key in place. 0 if absent. */
   toleratedFailures?: number
-  /** Called when the key is written for the first time or again, and when the reason why it is not changes. */
+  /** Called when the lease becomes held, and whenever it is not held for a new reason. */
   onStatus?: (status: LeaseStatus) => void
 }
 
-/** `error`: a `HearsayError` if the write failed, any other if the check did. `clockDoubt`: as for `put`. */
+/**
+ * `error` is a `HearsayError` if the write failed, and any other error if the check did. `clockDoubt` says why the
+ * daemon's clock, and so the expiry, may be wrong.
+ */
 export type LeaseStatus = { held: true; clockDoubt?: string } | { held: false; error: Error }
 
 export interface Lease {
@@ -71,7 +74,7 @@ export class LeaseKeeper implements Lease {
   readonly #intervalMs: number
   readonly #check: HealthCheck | undefined
   readonly #toleratedFailures: number
-  /** Failed checks since the last that passed. Before the first pass none is tolerated. */
+  /** Counts the failed checks since one passed. It starts at Infinity, so none is tolerated before the first pass. */
   #failures = Infinity
   readonly #onStatus: LeaseOptions['onStatus']
   readonly #released = new AbortController()
@@ -218,7 +221,7 @@ export class LeaseKeeper implements Lease {
   }
 }
 
-/** The latest requests of each client's leases. They never reject. */
+/** The latest requests of each client's leases, as promises that never reject. */
 const latestRequests = new WeakMap<ControlClient, Promise<unknown>[]>()
 
 /** Each request waits for the one that came CONCURRENT_REQUESTS_MAX before it. */

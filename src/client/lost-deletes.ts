@@ -1,11 +1,11 @@
 /**
- * A watch that also reports the deletes which its daemon can no longer name.
+ * A watch that also reports the deletes of which its daemon has no record.
  *
- * After a crash, a long absence or a new disk, the daemon does not know the cursor, and sends every key again. A key that the reader
- * has seen and that is not among them no longer exists, unless the daemon is still copying the map. So it is reported as deleted only
- * when the daemon is complete. This keeps the name of every key that the reader has seen, until its delete.
+ * After a crash, a long absence or a new disk, the daemon cannot resume the watch from its cursor, and sends every key
+ * again. A key that the reader has seen and that is not among them no longer exists, unless the daemon is still copying
+ * the map. So it is reported as deleted only after that first sync. For this, every seen key is remembered.
  *
- * A checkpoint waits for these deletes: before them, the reader's copy is not that of the daemon.
+ * A *checkpoint* tells the reader that its copy equals a state of the daemon, so it must follow these deletes.
  */
 import { setTimeout } from 'node:timers/promises'
 

@@ -13,14 +13,14 @@ import { HearsayError, wrongTypeError } from '../errors.ts'
 import { encodeKey, encodeValue } from './text.ts'
 import type { Value } from './text.ts'
 
-/** The client also takes text for bytes, and a number for any number. */
+/** Beyond the daemon's argument types, the client takes a string for bytes, and a `number` for every numeric type. */
 interface ClientValues extends Omit<ArgumentValues, 'bytes' | 'integer' | 'decimal'> {
   bytes: Value
   integer: number | bigint
   decimal: number | string
 }
 
-/** The name of a field is text, like a key. The argument `beside` is omitted, because only import and HTTP offer it. */
+/** The name of a hash field is text, like a key. The argument `beside` is omitted: only import and HTTP offer it. */
 type ClientArguments<Given> = {
   [N in keyof Given as Exclude<N, 'beside'>]: N extends 'field' ? string : Given[N]
 }
@@ -31,7 +31,7 @@ type TableWrite = {
   >
 }[Exclude<OperationName, 'expire'>]
 
-/** One write. `ttlMs`: the key expires after this time. `token`: it replaces only the values that this names. */
+/** One write. The key expires after `ttlMs`. With a version `token`, only the values that it names are replaced. */
 export type Write =
   | {
       op: 'put'

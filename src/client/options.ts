@@ -16,15 +16,18 @@ export interface As {
   as?: 'text' | 'bytes'
 }
 
-/** What every call takes, except a watch. A write that one of them ends may be done or not. */
+/** The options of every call except a watch. A write that its deadline or signal ends may still be applied. */
 export interface CallOptions {
-  /** The call throws TIMEOUT after this time, whatever it waits for. If absent, that of the session or of `connect`, or ten minutes. */
+  /**
+   * The call throws TIMEOUT after this time, whatever it waits for. The default is the deadline of the session or of
+   * `connect`, or else ten minutes.
+   */
   deadlineMs?: number | undefined
-  /** Ends the call with its reason. */
+  /** Aborting this signal makes the call throw the signal's reason. */
   signal?: AbortSignal | undefined
 }
 
-/** What every read takes. */
+/** The options of every read. A *session* sees all that it has written or read, so its daemon may have to catch up. */
 export interface AnyReadOptions extends CallOptions {
   /** In a session: if the daemon cannot catch up within 250 ms, answer with what it has, and set `session.behind`. */
   allowBehind?: boolean
@@ -36,7 +39,7 @@ export interface ReadOptions extends AnyReadOptions {
   after?: string
   /** Answer only if the data is at most this old. Throws TOO_STALE. */
   staleMs?: number
-  /** How long the daemon waits for others, from when it has the request. 10,000 if absent. */
+  /** How long the daemon waits for other daemons, from when it has the request. 10,000 if absent. */
   timeoutMs?: number
 }
 
@@ -45,21 +48,24 @@ export interface GetOptions extends ReadOptions, As {}
 export interface ConfirmOptions extends CallOptions {
   /** Resolve when this many other daemons have the change on disk, too. Throws TOO_FEW_PEERS; the change is made anyway. */
   wait?: number
-  /** How long the daemon waits for others, from when it has the request. 10,000 if absent. */
+  /** How long the daemon waits for other daemons, from when it has the request. 10,000 if absent. */
   timeoutMs?: number
-  /** In a session: if the daemon cannot catch up within 250 ms, write anyway, and set `session.behind`. It may leave a sibling. */
+  /**
+   * In a session: if the daemon cannot catch up within 250 ms, write anyway, and set `session.behind`. A value that the
+   * daemon has not received yet then stays beside the new one.
+   */
   allowWriteBehind?: boolean
 }
 
 export interface DeleteOptions extends ConfirmOptions {
-  /** Replace only the values that this token names: that of `getAll`, or of a write. Others stay, as siblings. */
+  /** Replace only the values that this token names: that of `getAll`, or of a write. Concurrent values stay. */
   token?: string | undefined
 }
 
 export interface PutOptions extends DeleteOptions {
   /** The value expires after this time. */
   ttlMs?: number
-  /** The TTL cannot be changed, and costs less: for readings, log lines and caches. */
+  /** Makes the TTL unchangeable, which makes the expiry cheaper. It suits readings, log lines and caches. */
   fixed?: boolean
 }
 
@@ -67,7 +73,7 @@ export interface UpdateOptions
   extends Omit<ReadOptions, 'allowBehind'>, Omit<PutOptions, 'token'> {}
 
 export interface AppendOptions extends Omit<PutOptions, 'token'> {
-  /** `wait` if absent. `fail` throws MEMORY_FULL. */
+  /** What to do when the map is full: wait for room (the default), drop the oldest values, or throw MEMORY_FULL. */
   whenFull?: 'wait' | 'drop-oldest' | 'fail'
   /** Called before each wait for room or for the daemon. Without it, a full map causes a process warning. */
   onWait?: (cause: HearsayError) => void
@@ -81,10 +87,10 @@ export interface QueryOptions extends AnyReadOptions {
   before?: string
   /** The greatest key first. */
   reverse?: boolean
-  /** The last key or folder of the previous page. It is no token, unlike in `get`. */
+  /** The last key or folder of the previous page. Unlike in `get`, it is not a version token. */
   after?: string
   limit?: number
-  /** Keys that have it after the prefix are listed as one folder. */
+  /** Keys that contain this text after the prefix are grouped, up to that text, into one *folder* entry. */
   delimiter?: string
   /** Only hashes that meet all these conditions, such as `category=shoes` and `price<50`. */
   where?: string | readonly string[]
@@ -96,7 +102,7 @@ export interface QueryOptions extends AnyReadOptions {
 
 export interface ListOptions extends QueryOptions {
   as?: 'text' | 'bytes'
-  /** With the fields of hashes. */
+  /** Also returns the fields of each hash. */
   fields?: boolean
 }
 
@@ -104,11 +110,11 @@ export interface ListOptions extends QueryOptions {
 export interface RangeOptions extends GetOptions {
   start?: number
   stop?: number
-  /** Index 0 is the greatest score, or the last element. */
+  /** Counts from the other end: index 0 is the greatest score, or the last element. */
   reverse?: boolean
 }
 
-/** The indexes count within the range of scores. */
+/** `start` and `stop` count within the range of scores that `from` and `before` select. */
 export interface ScoreRangeOptions extends RangeOptions {
   /** Only this score and greater ones. */
   from?: number
@@ -121,11 +127,11 @@ export interface ScoreRangeOptions extends RangeOptions {
 export interface SessionOptions {
   /** How long each call waits for the daemon to catch up with the session. 10,000 if absent. */
   timeoutMs?: number
-  /** The default for its calls. */
+  /** The default deadline of the session's calls. */
   deadlineMs?: number
-  /** The default for its reads and watches. */
+  /** The default of `allowBehind` for the session's reads and watches. */
   allowBehind?: boolean
-  /** The default for its writes and updates. */
+  /** The default of `allowWriteBehind` for the session's writes and updates. */
   allowWriteBehind?: boolean
 }
 

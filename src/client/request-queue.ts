@@ -9,7 +9,7 @@ import assert from 'node:assert/strict'
 
 // These limits and that of leases add up to fewer than the 512 requests that a socket of the daemon accepts at once.
 const NO_WAIT_REQUESTS_MAX = 32
-/** The lanes of wait targets share these slots. Each takes no more than it leaves free, so a single lane gets half. */
+/** The lanes of wait targets share this many requests. None takes more than it leaves free, so one lane gets half. */
 const WAITS_SHARED = 256
 /** The slots beyond `WAITS_SHARED` are reserved for the first request of each lane. */
 const WAITS_MAX = 320

@@ -10,9 +10,9 @@ import type { KeyChange } from './watch.ts'
 
 /** The result of a write. It repeats the daemon's type, which is inferred from a schema and so needs zod. */
 export interface Written extends KindWritten {
-  /** Absent if nothing was written, as by a delete that found nothing. */
+  /** The id of the change: its writer and a counter. Absent if nothing was written, as by a delete of no key. */
   dot?: { actor: string; counter: number }
-  /** The token of the key right after this write. */
+  /** The version token of the key right after this write. A later call can wait for it, or replace what it names. */
   token: string
   /** How many values this write replaced. */
   superseded: number
@@ -22,7 +22,10 @@ export interface Written extends KindWritten {
   clockDoubt?: string
 }
 
-/** `counter`: the value has its digits. The value of a collection is empty: `hgetall`, `smembers` and so on read it. */
+/**
+ * The type of a key that is no string. A counter's value is its digits. A collection's value is empty: `hgetall`,
+ * `smembers` and so on read it.
+ */
 export type Kind = 'counter' | Collection
 
 export interface Entry<V = string> {
@@ -32,7 +35,7 @@ export interface Entry<V = string> {
   kind?: Kind
   /** The fields of a hash, with the option `fields`. */
   fields?: Record<string, V>
-  /** With the option `delimiter`: it stands for all keys that begin with `key`, and its value is empty. */
+  /** With the option `delimiter`: this entry stands for all keys that begin with `key`, and its value is empty. */
   folder?: true
 }
 
@@ -42,7 +45,7 @@ export interface Change<V = string> {
   value: V | undefined
   /** Absent for a string. */
   kind?: Kind
-  /** With `changesOnly`, for a collection after a restart of the daemon: it may have changed or not. */
+  /** Set with `changesOnly` if the watch cannot tell whether a collection changed across a restart of the daemon. */
   uncertain?: true
 }
 
@@ -52,9 +55,9 @@ export interface Scored<V = string> {
 }
 
 export interface ChangeBatch<V = string> {
-  /** Each key once. */
+  /** Each changed key appears once, with its latest value. */
   changes: Change<V>[]
-  /** If it is `kept`, the copy now has whole writes, in their order. */
+  /** `kept` means that a copy with this batch applied shows each daemon's writes whole and in their order. */
   order: 'kept' | 'catching-up' | 'off'
 }
 

@@ -32,7 +32,7 @@ interface Options extends WatchMode {
   signal: AbortSignal | undefined
 }
 
-/** Yields the changes of keys. A checkpoint is yielded as an object that has only the field `order`. */
+/** Yields the changes of keys. A checkpoint, where a copy equals a state of the daemon, has only `order`. */
 export async function* watchKeyChanges(
   control: ControlClient,
   prefix: Uint8Array,
@@ -56,7 +56,7 @@ export async function* watchKeyChanges(
       const { notice, key, entry, cursor, order, wasSeen } = event
       if (order !== undefined) yield { order }
       if (notice === 'caught-up') isCaughtUp = true
-      // A change that is made during the first listing has a cursor.
+      // Before `caught-up`, the keys of the first listing have no cursor, and a change that is made meanwhile has one.
       const isFirst = !isCaughtUp && cursor === undefined
       const shown = entry?.siblings[0]
       const verdict = versions?.compare(event)
@@ -72,7 +72,7 @@ export async function* watchKeyChanges(
   }
 }
 
-/** A daemon that has lost the cursor sends every key again. Their versions tell which have changed. */
+/** A daemon that cannot resume a watch sends every key again. The versions kept here tell which keys have changed. */
 class KeyVersions {
   readonly #known = new Map<string, { state: string; token: string; listing: number }>()
   /** How often the daemon has begun to send every key. */
@@ -109,7 +109,7 @@ class KeyVersions {
     this.#known.set(name, now)
     if (!this.#hasBaseline) return 'unchanged'
     if (before?.state !== now.state) return 'changed'
-    // The token of a collection forgets removals at a restart, so it can differ without a change.
+    // After a restart the version token of a collection omits earlier removals, so it can differ without a change.
     if (before.token !== now.token) return before.listing === now.listing ? 'changed' : 'uncertain'
     return hasParts && before.listing === now.listing ? 'changed' : 'unchanged'
   }
