@@ -1,8 +1,10 @@
 /**
  * The roster exchange between daemons whose admin keys may differ. A change of the admin key creates a new roster, the
  * *successor*, and a daemon *adopts* it by replacing its own. The *lineage* is the chain of signed key changes that
- * leads to a key. A *lost change* is one that the old roster had and the successor lacks, such as a removal. The
- * *recovery key* is an offline key that can replace a stolen admin key. A key's *label* is its fingerprint.
+ * leads to a key. Lineages have a total order, and a daemon adopts only one that *outranks* its own. A *lost change* is
+ * one that the old roster had and the successor lacks, such as a removal. The *recovery key* is an offline key that can
+ * replace a stolen admin key, and a *certificate* is an admin key's signed statement of which key that is. A key's
+ * *label* is its fingerprint.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import * as z from 'zod'
@@ -133,7 +135,8 @@ export class RosterExchanger {
         // Only `removed` is a removal. `unlisted` may mean that the successor's signer has never heard of this daemon.
         result.wasRemoved ||= standing === 'removed' && own.membershipOf(peer) === 'member'
         result.wasRemoved &&= removedSigner === undefined
-        // If the successor was not adopted, `own` counts as fully sent, because the peer takes no record of that key.
+        // If the successor was not adopted, the result says that all of `own` was sent. The peer merges no record of
+        // another admin key, so offering the records again would be useless.
         const revision = since === 'no receipts' ? 0 : own.revision
         return result.roster === this.#host.roster() ? result : { ...result, roster: own, revision }
       }
@@ -182,7 +185,10 @@ export class RosterExchanger {
     return this.#partialSuccessor
   }
 
-  /** Remembers a recovery key if the roster has none, or a higher-ranking lineage with the roster's recovery key. */
+  /**
+   * Adds the peer's certificate and lineage to `shownRecoveryKeys` if a later recovery here may need them: if the
+   * roster has no recovery key, or if the lineage has the roster's recovery key and outranks the roster's lineage.
+   */
   async #noteCertificate(lineage: Lineage, shown: Signed | undefined): Promise<void> {
     const own = this.#host.roster()!
     const certificate = lineage.certificate ?? shown
@@ -268,8 +274,8 @@ function mayAdopt(own: Roster, offered: Lineage, peer: PeerId): boolean {
 
 /**
  * Finds a daemon that is removed in `own`, has since signed a key change with the admin key, and is still a member in
- * the successor (A16 removed-cannot-administer). A daemon that the successor leaves out gets none of its records, so
- * every signer counts as a member of an incomplete successor.
+ * the successor (A16 removed-cannot-administer). While records of the successor are missing, the signer is assumed to
+ * be a member, because they never arrive if the successor does not list this daemon.
  */
 function removedSignerOf(own: Roster, lineage: Lineage, successor: Roster): PeerId | undefined {
   if (!lineage.hasSameRecovery(own.lineage)) return undefined

@@ -1,7 +1,8 @@
 /**
  * Compares a roster with its *successor*, the roster of the next admin key, to find the *lost changes*: what the old
- * roster had and the successor lacks (A8 report-losses). Each type of record has one comparison. It may yield more than
- * is lost, because `lost-changes.ts` filters out what the successor has.
+ * roster had and the successor lacks (A8 report-losses). The operator can *accept* a lost change, which signs it again.
+ * Each type of record has one comparison. It may yield more than is lost, because `lost-changes.ts` filters out what
+ * the successor has.
  * Rules: docs/internals/admin-key.md#adoption
  */
 import type { Grant } from '../api/roster.ts'
@@ -73,7 +74,8 @@ const COMPARISONS: Record<Statement['type'], Comparison> = {
   },
 
   *map({ maps }, successor) {
-    // A map that belongs to one leaf (a restricted daemon) is not reported, because restoring the leaf restores it.
+    // A leaf, a daemon that holds only some maps, may have a map of its own. That map is not yielded as a missing map,
+    // because accepting the lost leaf creates it too. Its size limit is still yielded, like that of every map.
     const own = new Set(
       maps
         .leafNodes()
@@ -101,12 +103,13 @@ const COMPARISONS: Record<Statement['type'], Comparison> = {
   // A lost order to resync a map needs no report: a read-only replica that has missed one detects and reports its
   // divergence itself (L8 reader-divergence).
   resync: nothing,
-  // These records mark lost changes as decided. A daemon keeps those changes, so they are reported again if the
-  // successor lacks the records.
+  // These records only say that the operator has decided on earlier changes. If the successor lacks a dismissal, the
+  // dismissed change itself is reported again, because a daemon keeps it.
   dismiss: nothing,
   retired: nothing,
-  // These records hold the history of the admin key, which cannot be lost: a daemon adopts only a history that outranks
-  // its own and has the same recovery key (A2 first-certificate, A4 only-upward).
+  // These records hold the history of the admin key, which cannot be lost: a daemon switches to a successor only if its
+  // history supersedes the daemon's own, and names the same offline recovery key (A2 first-certificate,
+  // A4 only-upward).
   endorsement: nothing,
   recovery: nothing,
 }

@@ -22,7 +22,7 @@ import type { Roster, MembershipState } from './roster.ts'
 import { Hash, parseJson, Signed, sizeOf, protocolViolationError } from './signed.ts'
 
 const Message = z.object({
-  /** The fingerprint of the sender's admin key. */
+  /** The fingerprint of the sender's admin key, which is its roster's `label`. */
   admin: z.string().max(64),
   /** The fingerprint of the fleet's first admin key. Releases up to 0.6.0, which cannot change keys, omit it. */
   origin: z.string().max(64).optional(),
@@ -37,7 +37,8 @@ const Message = z.object({
   proof: Signed.optional(),
   /**
    * The certificate of the offline key that can replace the admin key. An unlisted peer gets it instead of records,
-   * because that peer may be a member restored from an older backup (A14 recovery-file-suffices).
+   * because that peer may be a member restored from an older backup, and need the certificate to use that key
+   * (A14 recovery-file-suffices).
    */
   certificate: Certificate.optional(),
   /**
@@ -146,7 +147,8 @@ export async function exchangeRoster(
     // roster.
     if (theirs.admin !== admin) return result
     if (sameRecords && (sameReceipts || !withReceipts)) return result
-    // A proof from one side alone does not prolong the exchange, because a receiver of release 0.3.0 would stop here.
+    // Proofs keep the exchange going only if both sides have sent one. A peer of release 0.3.0 sends none and ignores
+    // this daemon's, so it ends the exchange here.
     const hasProofs = delta.proof !== undefined && theirs.proof !== undefined
     if (round > 0 && isEmpty(delta) && isEmpty(theirs) && !hasProofs) return result
     if (hasProofs) {
@@ -172,7 +174,7 @@ async function isMember(roster: Roster, peer: PeerId, { admin, proof }: Message)
 const isEmpty = ({ records, receipts }: RosterDelta): boolean =>
   records.length + receipts.length === 0
 
-/** Records get the room first, because the receiver accepts a receipt only from a member that it already lists. */
+/** Records fill the message first, because the receiver accepts a receipt only from a member that it lists. */
 function buildRosterDelta(
   roster: Roster,
   { have, buckets }: Message,

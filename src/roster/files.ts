@@ -91,7 +91,10 @@ export interface RosterState {
   lostChanges?: LostChange[] | undefined
   /** The roster was created from an `admin.key` that did not say whether it has a lineage (A15 tolerant-key-files). */
   lacksLineage?: true | undefined
-  /** What this member lost when it last switched to a successor. It announces this to the other members. */
+  /**
+   * The removals of peers and drops of maps that this member knew and that the successor lacked when the member
+   * switched to it, and any competing admin key that it gave up then. The member announces them to the other members.
+   */
   losses?: Losses | undefined
   /**
    * The peers that this daemon refuses although the roster lists them, because an earlier roster had removed them.

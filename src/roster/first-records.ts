@@ -21,7 +21,10 @@ import type { RosterNetwork } from './network.ts'
 import { Roster } from './roster.ts'
 import { redeemableTickets, takeOverJoinTickets, withPeerIdSuffix } from './tickets.ts'
 
-/** Throws ROSTER_EXISTS if a connected peer has a roster, because removals would not pass between two rosters. */
+/**
+ * Throws ROSTER_EXISTS if a connected peer has a roster, because a second roster would have another admin key, and the
+ * removal of a machine in one would not reach the other.
+ */
 export async function assertNoPeerHasRoster(
   network: RosterNetwork,
   members: { all(): readonly Member[] },
@@ -98,8 +101,8 @@ export async function createRoster(
 
 /**
  * Repairs a roster that was begun from a key file without a lineage (A15 tolerant-key-files). Once a peer has sent the
- * endorsements, returns a roster of the same records with the endorsements first. Returns undefined while the records
- * hold no valid lineage.
+ * endorsements, returns a roster of the same records with the endorsements first, because they count only at the start
+ * of a roster. Returns undefined while the records hold no valid lineage.
  */
 export async function withLineageFirst(roster: Roster): Promise<Roster | undefined> {
   const all = roster.recordsMissingFrom([])
@@ -124,8 +127,8 @@ export async function withLineageFirst(roster: Roster): Promise<Roster | undefin
 }
 
 /**
- * Lists `self` in a roster that was copied from another machine, and makes `self` the member that accepts that
- * machine's join tickets. Returns the number of those tickets.
+ * Adds `self` as a member to a roster that was copied from another machine, and makes `self` the member that accepts
+ * that machine's join tickets. Returns the number of those tickets.
  */
 export async function addSelf(
   state: RosterState,
@@ -143,8 +146,9 @@ export async function addSelf(
 }
 
 /**
- * Lists maps that were restored from a backup. The preconditions of a new map (L3 leaf-prerequisites, N1 map-creation)
- * were checked when the fleet created them. If the fleet has dropped a map since, the drop wins.
+ * Adds maps that were restored from a backup to the roster. The steps for a new map are skipped, because the fleet took
+ * them when it created these: checking that all members support named maps (L3 leaf-prerequisites), and creating the
+ * first replica (N1 map-creation). If the fleet has dropped a map since, the drop wins when the rosters merge.
  */
 export async function addRestoredMaps(
   roster: Roster,

@@ -1,6 +1,6 @@
 /**
- * When this daemon first saved each entry of the roster: a member, a leaf (a restricted daemon) or a grant of access to
- * a map. The time is local, so a thief of the admin key cannot backdate an entry (A10 first-seen).
+ * When this daemon first saved each entry of the roster: a member, a leaf (a daemon that holds only some maps) or a
+ * grant of access to a map. The time is local, so a thief of the admin key cannot backdate an entry (A10 first-seen).
  */
 import type { Grant, NamedPeer } from '../api/roster.ts'
 import type { Roster } from './roster.ts'

@@ -178,7 +178,10 @@ export class FleetRoster implements RosterAdmin {
     return state?.keptOut?.includes(peer) === true && keptOutPeers(state).includes(peer)
   }
 
-  /** @param admin the fingerprint of the admin key that the leaf used when a member last saw it */
+  /**
+   * Whether a leaf has not switched to the roster's admin key yet. `admin` is the fingerprint (`label`) of the key that
+   * the leaf used when a member last saw it.
+   */
   obeysOldKey({ joined }: RosterLeaf, admin: string | undefined): boolean {
     const { label, lineage } = this.#maintainer.state!.roster
     return !joined || (admin === undefined ? lineage.length > 0 : admin !== label)
@@ -490,10 +493,7 @@ export class FleetRoster implements RosterAdmin {
     return result
   }
 
-  /**
-   * Makes a roster with the admin key `kept`, or with a new one. Keys are written first, so an interrupted `init` can
-   * be repeated.
-   */
+  /** Makes a roster with the admin key `kept`, or with a new one. */
   async #createRoster(
     before: RosterState | undefined,
     kept: PrivateKey | undefined,
@@ -513,7 +513,7 @@ export class FleetRoster implements RosterAdmin {
     this.#host.log.info({ admin: roster.label, members: roster.members().length }, 'roster made')
   }
 
-  /** Lists this daemon in a roster that was copied from another machine, and lets it accept that machine's tickets. */
+  /** Adds this daemon to a roster that was copied from another machine, and lets it accept that machine's tickets. */
   async #addSelfToRoster(state: RosterState): Promise<void> {
     const { roster } = state
     const maps = await this.#fleet.restoredMaps?.()

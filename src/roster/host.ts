@@ -18,8 +18,8 @@ export interface RosterFleet {
   transport: Pick<FleetTransport, 'addresses' | 'disconnectDisallowedPeers'>
   members: { all(): Member[]; refresh?(): void }
   /**
-   * Durably creates the first replica of a map, which needs no initial sync, before the map's record is signed (N1
-   * map-creation). Existing data stays. Throws NOT_READY.
+   * Durably creates the first replica of a map. Call it before the map's record is signed, because every other replica
+   * waits for an initial sync from a complete one (N1 map-creation). Existing data stays. Throws NOT_READY.
    */
   createMap?(name: string): Promise<void>
   /** The maps that were restored from a backup, and that the roster does not know. */

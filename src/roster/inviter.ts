@@ -1,4 +1,4 @@
-/** The member's side of a join: it checks a device's ticket, and lists the device in the roster (F6 one-redeemer). */
+/** The member's side of a join: it checks a device's ticket, and adds the device to the roster (F6 one-redeemer). */
 import { formatLeafKey, formatNetworkKey, readKeyFile } from '../config/key-file.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
@@ -43,7 +43,8 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
 
   return {
     /**
-     * A removed daemon must refuse explicitly: it gets no updates, so its own roster still lets it accept the ticket.
+     * A removed daemon answers no ticket. It must check `wasRemoved`, because it gets no more records, so its own
+     * roster still shows it as a member.
      */
     async secretOf(ticket) {
       const { state, self } = maintainer

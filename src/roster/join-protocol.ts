@@ -95,8 +95,8 @@ const createNoiseEncrypter = (secret: string, components: NoiseComponents): Conn
 function createEncrypter(sides: { inbound?: Side; outbound?: Side }): ConnectionEncrypter {
   const withoutConnection = (side: Side | undefined) => {
     return async (connection: MessageStream, options: SecureOptions): Promise<never> => {
-      // A dialler falls back to this protocol if the peer shares none of its network secrets, so the error is that of a
-      // failed Noise negotiation.
+      // A member's encrypter has no outbound side. Its ordinary dials still get here if the peer accepts none of its
+      // network secrets, because libp2p tries every encrypter. So the error is that of a failed Noise negotiation.
       if (side === undefined) throw new Error('could not negotiate /noise')
       await side(connection, { ...options, skipStreamMuxerNegotiation: true })
       throw new Error('the ticket was answered')
@@ -134,8 +134,7 @@ export function createJoinEncrypter(
       })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
-      // The handshake's deadline is lifted, because the peer is listed now and a large roster may take long on its
-      // link.
+      // The handshake's deadline is lifted, because the peer is admitted now and a large roster may take long to send.
       channel.deadline = undefined
       channel.send({ keyFile, admin: keyToText(roster.admin), compresses })
       channel.isCompressed = compresses
@@ -149,7 +148,7 @@ export function createJoinEncrypter(
 const UNKNOWN_TICKET =
   'the daemon at the address of the ticket does not know it: the ticket belongs to another fleet, to an earlier roster, or to another member'
 
-/** A failed handshake needs a message of its own, because a join proves the ticket's secret, not the network key. */
+/** The usual message for a failed handshake blames the network key, but a join uses the ticket's secret. */
 const OTHER_SECRET =
   'the handshake failed. The daemon there knows the ticket, but may have another secret for it, as after a change of the admin key. If this repeats, run "hearsay fleet invite NAME --refused TICKET" there with the whole ticket, or ask for a new ticket.'
 

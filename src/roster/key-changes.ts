@@ -86,9 +86,9 @@ async function tryToChangeAdminKey(
   const key = await generateKeyPair('Ed25519')
   const roster = await signSuccessor(before, plan, endorser, key, now)
   await files.writeSuccessor(stateAfterSigning(state, roster), key)
-  // Meanwhile this daemon may have merged records, or adopted the roster of another admin key. An ordinary key
-  // change then starts over. One with the recovery key does so only if its chain of keys no longer outranks the
-  // current one, because otherwise the thief of the admin key could delay it by sending records.
+  // Meanwhile this daemon may have merged records, or adopted the roster of another admin key. An ordinary key change
+  // then starts over. One with the recovery key does so only if daemons would now prefer the current roster's key to
+  // the new one. Otherwise the thief of the admin key could delay it by sending records.
   const hasChanged = maintainer.state !== state || before.size !== size
   const isOutranked = !roster.lineage.outranks(maintainer.state!.roster.lineage)
   if (request.recoveryKey === undefined ? hasChanged : isOutranked) {

@@ -54,8 +54,8 @@ export function lossesViewOf(
   const lostChanges = lostChangeViews(state)
   const nameOf = (peer: PeerId): string => roster.nameOf(peer) ?? peer
   const signer = laterKey?.removedSigner
-  // A second root in the graph of records comes from the key's original roster. That roster began without a lineage, so
-  // the key is the fleet's first and no lineage is missing.
+  // A roster that was begun from a key file without a lineage gets a second root record when a peer sends the key's
+  // original roster. A lineage in that roster would have cleared `lacksLineage`, so the key is the fleet's first.
   const isFirstKey = (): boolean =>
     roster.recordsMissingFrom([]).filter(({ parents }) => parents.length === 0).length > 1
   return {
@@ -68,8 +68,8 @@ export function lossesViewOf(
 
 /**
  * The machines that may know of lost changes and have not reported them. After a recovery, these are the daemons too
- * old to report, and the leaves (restricted daemons) last seen with an old key. After the only member was restored from
- * a backup without a recovery, they are the leaves that no member remembers seeing.
+ * old to report, and the leaves (daemons that hold only some maps) last seen with an old key. After the only member was
+ * restored from a backup without a recovery, they are the leaves that no member remembers seeing.
  */
 export function silentMachinesOf(
   roster: Roster,
@@ -101,8 +101,9 @@ function isSoleMemberByTakeOver(roster: Roster): boolean {
 }
 
 /**
- * What a member says it lost when it switched to the current roster: a competing admin key, removals of peers, and
- * drops of maps. A removal or drop is left out once the operator has repeated or dismissed it.
+ * What a member has announced about its switch to the current roster: a competing admin key that it gave up, and the
+ * removals of peers and drops of maps that it knew and this roster lacks. A removal or drop is left out once the
+ * operator has repeated or dismissed it.
  */
 function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
   const losses = roster.removalReceiptOf(member.peer)?.losses
@@ -121,8 +122,8 @@ function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
 }
 
 /**
- * Marks the members that still use an old admin key. A member signs a receipt (`joined`) as soon as it has saved the
- * new roster, so one without a receipt counts as not having switched.
+ * Marks the members that still use an old admin key. A member publishes a signed confirmation as soon as it has saved
+ * the new roster, which sets `joined`. So one without `joined` counts as not having switched.
  */
 export function withKeyStanding(
   { lineage }: Roster,
@@ -163,8 +164,8 @@ export function describePlan(
     },
     tooOld: [...members, ...leaves].filter(({ peer }) => cannotAdopt(known.releases.get(peer))),
     unheard: members.filter(({ peer }) => !reached.has(peer)),
-    // The digest ignores maps. The new roster keeps all of them anyway, and a thief could stall a recovery by creating
-    // some.
+    // The key change is refused if this digest differs from that of the plan which the operator has confirmed. It
+    // ignores maps: the new roster keeps all of them anyway, and a thief could stall a recovery by creating some.
     digest: hashOf(JSON.stringify({ ...kept, maps: [] })),
   }
 }

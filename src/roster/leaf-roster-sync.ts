@@ -37,7 +37,9 @@ interface Sent {
   roster: Roster
   /** The revision that the peer was offered, or 0 if it may lack receipts, the signed states of the members. */
   revision: number
-  /** `Roster.revisionForLeaves` when the exchange began. */
+  /**
+   * The roster's count of the changes that leaves need, as of the start of the exchange. A higher one starts another.
+   */
   revisionForLeaves: number
 }
 

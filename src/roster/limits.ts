@@ -10,7 +10,7 @@ const MiB = 1024 * KiB
 export const BODY_LENGTH_MAX = 16 * KiB
 /** The predecessors that one record may name. A record has several only after machines have signed concurrently. */
 export const PARENTS_MAX = 128
-/** A roster has at most as many members as the member list holds. */
+/** This equals the capacity of the gossiped member list (`core/members/record.ts`), in which every member must fit. */
 export const MEMBERS_MAX = 4096
 export const LEAVES_MAX = 4096
 export const GRANTS_MAX = 4096
@@ -38,7 +38,7 @@ export const ENDORSEMENTS_MAX = 64
 export const ENDORSEMENT_LENGTH_MAX = 640
 /**
  * The roster of a new admin key copies this many of the latest removals, and as many revoked tickets, revoked grants
- * and dismissed lost changes. Of older ones it keeps at most an id, in a `retired` record.
+ * and dismissed lost changes. Of older ones it keeps at most an id, in a record of the type `retired`.
  */
 export const TOMBSTONES_MAX = 1000
 /** This many ids fit the body of one `retired` record. */
@@ -68,9 +68,9 @@ export const ROUNDS_MAX = 512
 export const MESSAGE_MS = 60_000
 
 /**
- * A `handover` record moves a ticket to the member that a device has contacted, and raises the ticket's epoch. A
- * repeated join consumes no use of the ticket, so it could fill the roster with such records. Therefore it causes one
- * only below the epoch `atFirst + perUse * uses so far`.
+ * One member at a time accepts a join ticket. If a device joins at another member, that one signs a `handover` record,
+ * which raises the ticket's epoch. A device that has joined before consumes no use of the ticket, so it could fill the
+ * roster with handovers. It is therefore refused once the epoch has reached `atFirst + perUse * uses so far`.
  */
 export const HANDOVERS_MAX = { atFirst: 16, perUse: 2 }
 

@@ -19,7 +19,7 @@ import {
   verify,
 } from './signed.ts'
 
-/** The pattern allows no padding, so a certificate always fits the length limit of the recovery that repeats it. */
+/** The pattern fixes a certificate's length, so an endorsement that contains one fits `ENDORSEMENT_LENGTH_MAX`. */
 const CERTIFICATE = /^\{"key":"([0-9a-f]{64})"\}$/
 export const Certificate = Signed.refine(({ body }) => CERTIFICATE.test(body))
 export const Endorsement = Signed.refine(({ body }) => body.length <= ENDORSEMENT_LENGTH_MAX)
@@ -36,8 +36,9 @@ const Body = z.object({
   /** The certificate of the recovery key, signed by `from`. */
   certificate: Certificate.optional(),
   /**
-   * Present if the recovery key has signed. `serial` counts this recovery and the earlier ones that its signer knew. It
-   * distinguishes a later recovery from a concurrent one, and does not affect the order of lineages.
+   * Present if the recovery key has signed. `at` is the signer's wall-clock time, and the later recovery wins. `serial`
+   * counts this recovery and the earlier ones that its signer knew. It distinguishes a later recovery from a concurrent
+   * one, and does not affect the order of lineages.
    */
   recovery: z.object({ at: Count, serial: Count }).optional(),
 })
@@ -184,7 +185,11 @@ export class Lineage {
     return this.#recoveryText === other.#recoveryText
   }
 
-  /** Whether this lineage is above `other` in the total order of lineages with the same first key (A4 only-upward). */
+  /**
+   * Whether this lineage is above `other` in the total order of lineages with the same first key (A4 only-upward). One
+   * with a certificate ranks above one without, then the later recovery wins, then the longer lineage, then the greater
+   * last key. A daemon switches only to a higher lineage, so all end up with the same key.
+   */
   outranks(other: Lineage): boolean {
     const [own, theirs] = [this.#rank(), other.#rank()]
     const at = own.findIndex((part, place) => part !== theirs[place])
@@ -213,8 +218,8 @@ export class Lineage {
     recoveredAt: number | undefined,
   ): Promise<Lineage> {
     const certified = this.#stepWithCertificate
-    // A recovery replaces the endorsement with the certificate and all later ones, so that a thief of the admin key
-    // cannot fill the lineage (A3 recovery-truncates).
+    // A recovery takes the place of the endorsement that contains the certificate, and drops all later ones. So it fits
+    // even if a thief of the admin key has extended the lineage to its maximum length (A3 recovery-truncates).
     const replaced = recoveredAt === undefined ? undefined : certified
     const kept = this.endorsements.slice(0, replaced && this.#steps.indexOf(replaced))
     const body: z.infer<typeof Body> = {

@@ -22,7 +22,10 @@ interface Known {
   lostChanges?: LostChange[] | undefined
 }
 
-/** Replaces the admin key's fingerprint in `from`, for a change whose dismissal must outlast a change of that key. */
+/**
+ * A change's `from` is normally the fingerprint (`label`) of an admin key, and can be part of the change's id. With
+ * this constant instead, the id and so a dismissal stay valid after a change of that key.
+ */
 const ANY_ROSTER = '0'.repeat(16)
 
 export const isWithdrawal = ({ kind }: Loss): boolean => !['machine', 'map', 'grant'].includes(kind)
@@ -202,8 +205,8 @@ export function ownRemoval(roster: Roster, self: PeerId): LostChange[] {
 }
 
 /**
- * A member's kept changes with those of a report added, or undefined if the report has nothing new. Each leaf (a
- * restricted daemon) has a quota, so that its reports cannot displace those of others.
+ * A member's kept changes with those of a report added, or undefined if the report has nothing new. Each leaf (a daemon
+ * that holds only some maps) has a quota, so that its reports cannot displace those of others.
  */
 export function withReport(
   known: Known,

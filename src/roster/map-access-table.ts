@@ -155,7 +155,7 @@ export class MapAccessTable {
       yield { type: 'map', map, bytesMax, ...(this.#ownMaps.has(map) && { wasOwn: true }) }
     for (const map of this.#dropped) yield { type: 'drop', map }
     for (const grant of this.grants()) yield { type: 'grant', ...grant }
-    // Every order to resync is repeated, because a read-only leaf compares their count with the number it has run.
+    // Every `resync` record is copied, because a read-only leaf resyncs whenever their count rises.
     for (const [map, times] of this.#resyncs)
       for (let time = 0; time < times; time++) yield { type: 'resync', map }
   }

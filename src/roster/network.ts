@@ -42,7 +42,7 @@ export class RosterNetwork implements RosterPort {
   readonly exchanger: RosterExchanger
   /** For each connected member, the revision of the local roster that it was last sent. */
   readonly #sentRevision = new Map<PeerId, number>()
-  /** The fingerprint of the admin key of each connected member that has a roster. */
+  /** The fingerprint (`label`) of the admin key of each connected member that has a roster. */
   readonly #adminOf = new Map<PeerId, string>()
   /** The connected peers that list the roster protocol in identify. */
   readonly #advertising = new Set<PeerId>()
@@ -109,7 +109,7 @@ export class RosterNetwork implements RosterPort {
     channel.detachFromStream()
   }
 
-  /** The connected members whose roster has another admin key. No record passes between two rosters. */
+  /** The connected members whose roster has another admin key. They merge no records of this daemon's roster. */
   peersWithOtherRoster(): Set<PeerId> {
     const own = this.#host.roster()?.label
     const all = [...this.#adminOf, ...this.leaves.adminOfUpstream()]

@@ -341,8 +341,8 @@ async function requestJoinWithUsablePeerId(
   } catch (error) {
     if (!(error instanceof HearsayError && error.message.startsWith(REMOVED_PEER_ID))) throw error
   }
-  // The inviter does not know the new peer id, so it cannot check that the role stays the same
-  // (L2 no-secret-for-leaves).
+  // A leaf must never get the fleet's secret, so a daemon must keep its role. That is checked here, because the inviter
+  // cannot link the new peer id to the old one (L2 no-secret-for-leaves).
   const role = before?.roster.isOrWasLeaf(peerIdOf(data)) === true ? 'leaf' : 'member'
   if (before !== undefined && role !== (ticket.role ?? 'member'))
     throw otherRoleError(ticket.role ?? 'member', role)

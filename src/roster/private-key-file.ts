@@ -44,7 +44,10 @@ function privateKeyDigits(file: string): string {
 const formatKey = (key: PrivateKey, comment: string): string =>
   `# ${comment}\n${Buffer.from(key.raw).toString('hex')}\n`
 
-/** Formats the line after the key. Only a recovery key's file has a certificate, in which an admin key names it. */
+/**
+ * Formats the line after the key. Only a recovery key's file also has a *certificate*: an admin key's signed statement
+ * that this is the fleet's recovery key.
+ */
 export function formatLineage({
   lineage: { admin, endorsements },
   certificate,
@@ -102,8 +105,8 @@ export async function parseAdminLineage(
     const endorsements =
       content?.endorsements ??
       (comment && parseJson(Endorsements, Buffer.from(comment, 'base64url'), 'lineage'))
-    // Releases up to 0.7.0 omit the lineage only for a fleet's first key. So if the file still has its comment, the
-    // lineage is empty and not missing.
+    // Releases up to 0.7.0 omit the lineage only for a fleet's first key. So if the file still has `ADMIN_COMMENT`, and
+    // thus was not cut down to the bare key, the lineage is empty and not missing.
     if (!endorsements) return text.includes(ADMIN_COMMENT) ? new Lineage(admin, []) : 'missing'
     const lineage = new Lineage(admin, endorsements)
     await lineage.verify()

@@ -34,12 +34,12 @@ const Invite = z.object({
   /** The first redeemer. Releases up to 0.4.0 omit it, and do not derive their ticket secrets from the admin key. */
   inviter: Peer.optional(),
   /**
-   * For a ticket of an earlier admin key: the ticket's secret XOR the secret that this key derives
-   * (A11 masked-tickets).
+   * A ticket's secret is derived from the admin key. For a ticket of an earlier key, this is its secret XOR the one
+   * that the current key derives, so that the current key can compute the original (A11 masked-tickets).
    */
   mask: z.hex().length(64).optional(),
 })
-/** A peer without a ticket was listed by `fleet init`. */
+/** `ticket` is the one with which the peer has joined. It is absent if there was none, as for `fleet init`. */
 const Listing = z.object({ peer: Peer, name: Name, ticket: TicketId.optional() })
 
 const Grant = z.object({
@@ -60,7 +60,9 @@ const MapStatement = z.discriminatedUnion('type', [
   Listing.extend({ type: z.literal('leaf'), ownMapBytes: Count.optional() }).refine(
     ({ name, ownMapBytes }) => ownMapBytes === undefined || isMapName(name),
   ),
-  /** `id` is the hash of the grant's first record, if that was signed by an earlier key (A9 successor-content). */
+  /**
+   * A grant is identified by the hash of its first record. A later copy has that hash in `id` (A9 successor-content).
+   */
   Grant.extend({ type: z.literal('grant'), id: Hash.optional() }).refine(isGrantable),
   /**
    * Undoes one grant record, so a concurrent grant that the signer has not seen stays in force. In a successor, `grant`
@@ -139,7 +141,7 @@ const Loss = z.discriminatedUnion('kind', [
     name: Name,
     /** Marks a late join whose ticket was not revoked, but used up at another member. */
     isSurplus: z.boolean().optional(),
-    /** Marks the removal of a member that may be stolen, so that the tickets which it redeems admit nobody. */
+    /** Marks the removal of a member that may be stolen. The tickets whose redeemer it is must then admit nobody. */
     endsTickets: z.boolean().optional(),
   }),
   z.object({ kind: z.literal('revocation'), ticket: TicketId }),
@@ -165,8 +167,8 @@ const Loss = z.discriminatedUnion('kind', [
 export type Loss = z.infer<typeof Loss>
 
 /**
- * A lost change, as an unsigned claim of the daemon `knownBy` (A8 report-losses). `from` is the fingerprint of the
- * admin key whose roster had the change.
+ * A lost change, as an unsigned claim of the daemon `knownBy` (A8 report-losses). `from` is the fingerprint (`Label`)
+ * of the admin key whose roster had the change.
  */
 export const LostChange = z.intersection(Loss, z.object({ from: Label, knownBy: Name.optional() }))
 export type LostChange = z.infer<typeof LostChange>
@@ -176,7 +178,10 @@ export type LostChange = z.infer<typeof LostChange>
  * (A8 report-losses).
  */
 export const Losses = z.object({
-  /** The fingerprint of the member's previous admin key, if the current one competed with it and did not follow it. */
+  /**
+   * The fingerprint of the member's previous admin key, if the current key does not descend from it, but has won
+   * against it after two concurrent key changes.
+   */
   rival: Label.optional(),
   removed: z.array(Peer).max(LOSSES_MAX),
   dropped: z.array(NamedMap).max(LOSSES_MAX),

@@ -45,8 +45,8 @@ export async function prepareRecovery(
         'If the fleet has no recovery key, and its admin key is lost: "hearsay fleet init --new-key"',
     )
   }
-  // A later recovery that a peer has shown becomes the base, because its signer's clock may have been ahead of this
-  // daemon's, and the new recovery must outrank it.
+  // Recoveries are ordered by their signers' clocks, and the new one gets a later time than that of its base. So a
+  // later recovery that a peer has shown becomes the base: its signer's clock may have been ahead of this daemon's.
   const isLater = ofPeer?.lineage.recoveries && ofPeer.lineage.outranks(base.lineage)
   return { key, base: isLater ? ofPeer : base }
 }

@@ -84,8 +84,9 @@ export class Refusals {
 }
 
 /**
- * Parses the full text of a ticket to renew. The text includes the secret, which an earlier admin key may have derived.
- * The key and the role are checked here because the device checks both when it joins.
+ * Parses the full text of a refused ticket that is to be made valid again. A member normally derives a ticket's secret
+ * from the admin key, so after a change of that key it may need the secret in the text. The ticket's admin key and role
+ * are checked here because the device checks both when it joins.
  */
 function parseRenewable(text: string, roster: Roster, request: InviteRequest): Ticket {
   const ticket = parseTicket(text)

@@ -79,8 +79,8 @@ export async function signRemoval(
   const { peer, name } = removed
   const terms = { peer, name, at: now, ...(keepTickets && { keepsTicket: true }) }
   if (member !== undefined) await roster.append(admin.key, { type: 'remove', ...terms })
-  // The removed machine may be stolen, and knows the secrets of the tickets that it was once responsible for. A ticket
-  // assigned to such a machine admits nobody, so these are assigned back to it.
+  // The removed machine may be stolen, and knows the secret of each ticket that it was ever responsible for. No member
+  // accepts a ticket that is assigned to such a machine, so assigning these tickets back to it disables them.
   if (member !== undefined && !keepTickets)
     for (const { ticket } of ticketsTakenFrom(roster, peer, now))
       await roster.append(admin.key, handoverTo(roster, peer, ticket))

@@ -217,7 +217,7 @@ async function statementsToAccept(
   }
   const { id, pattern, map, access } = loss
   assertRosterCanGrow(roster, { grant: true })
-  // The grant keeps its id, so that a machine which knows the grant as undone reports the undoing.
+  // The grant keeps its id, so that a machine which knows of its revocation can report that as a lost change.
   return [{ type: 'grant', pattern, map, access, id }]
 }
 
@@ -249,8 +249,8 @@ async function statementsToList(
   const listing: Statement = isLeaf
     ? { type: 'leaf', peer, name, ticket, ownMapBytes }
     : { type: 'member', peer, name, ticket }
-  // The machine's ticket may have been revoked since, which would report the machine as a `lateJoin`. The operator has
-  // just accepted it, so that report is dismissed in advance.
+  // The machine's ticket may have been revoked since, and the machine would then be reported as having joined with a
+  // revoked ticket (`lateJoin`). The operator has just accepted it, so that report is dismissed in advance.
   const change = idOf({ kind: 'lateJoin', peer, name, from: roster.label })
   return ticket === undefined ? [listing] : [{ type: 'dismiss', change }, listing]
 }

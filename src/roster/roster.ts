@@ -145,7 +145,6 @@ export class Roster {
     return ['member', 'leaf'].includes(this.membershipOf(peer))
   }
 
-  /** Whether the peer is a leaf, or was one until its removal. */
   isOrWasLeaf(peer: PeerId): boolean {
     return this.#leaves.has(peer)
   }
@@ -254,7 +253,11 @@ export class Roster {
     return this.#records.size
   }
 
-  /** The receipts in which a member names what it lost at a change of the admin key. */
+  /**
+   * The receipts that have `losses`. A new admin key's roster has only what its signer knew, so a member that switches
+   * to it announces there the removals of peers and drops of maps that are missing, and its previous admin key if that
+   * has lost against a concurrent key change.
+   */
   receiptsWithLosses(): RemovalReceipt[] {
     return [...this.#receipts.values()].filter(({ losses }) => losses !== undefined)
   }
@@ -515,10 +518,10 @@ export class Roster {
   }
 
   /**
-   * Whether leaves need the record soon. They need no new ticket, and no listing of another leaf unless that leaf may
-   * write a shared map. They need a revocation at once, because they may have to report it to a member restored from an
-   * older backup (A12 withdrawals-survive). They need a handover too, because it may renew a ticket that only a leaf
-   * knows as revoked.
+   * Whether leaves need the record soon. They need no new ticket, and no record that adds another leaf unless a grant
+   * lets that leaf write. They need a ticket's revocation at once: if a member is restored from an older backup, a leaf
+   * may be the only daemon that can report it (A12 withdrawals-survive). A handover may be that member's renewal of
+   * such a ticket, so they need it too.
    */
   #affectsLeafNodes(statement: Statement | undefined): boolean {
     if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)

@@ -30,8 +30,9 @@ export function keptOutPeers(state: RosterState): PeerId[] {
 }
 
 /**
- * The maps that a leaf (a restricted daemon) could write before a lost change. It must not open them read-only
- * meanwhile, because that would discard its unsent writes (A18 writes-await-decision).
+ * The maps that a leaf (a daemon that holds only some maps) could write until a lost change took that right away. It
+ * must not open them read-only before the operator has decided, because that would discard its unsent writes
+ * (A18 writes-await-decision).
  */
 export function mapsAwaitingDecision(state: RosterState, leaf: PeerId): Set<string> {
   const name = state.roster.nameOf(leaf) ?? ''

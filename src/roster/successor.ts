@@ -37,8 +37,8 @@ export interface SuccessorPlan {
 }
 
 /**
- * A recovery always lists its signer, even a removed one, because a thief may have signed that removal.
- * Throws BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL, NOT_A_MEMBER.
+ * A recovery keeps `self` as a member even if it was removed, because a thief may have signed that removal. Throws
+ * BAD_ARGUMENT, UNKNOWN_PEER, ROSTER_FULL, NOT_A_MEMBER.
  */
 export function planSuccessor(
   state: RosterState,
@@ -49,7 +49,7 @@ export function planSuccessor(
   const { roster, firstSeen } = state
   const isPlanned = recoveryKey === undefined
   if (isPlanned) assertNotRemoved(state, self.peer)
-  // The last place in a lineage is reserved, so that a recovery always fits.
+  // A lineage has a maximum length. A planned change must leave one entry free, so that a recovery always fits.
   if (isPlanned && roster.lineage.length + 1 >= ENDORSEMENTS_MAX) {
     const message = `the admin key has had ${roster.lineage.length} planned changes, and can have no more. A change with the recovery key drops those since that key was made`
     throw new HearsayError('ROSTER_FULL', message)
@@ -103,7 +103,7 @@ export interface Endorser {
   base: Certified | Pick<Roster, 'lineage' | 'certificate'>
 }
 
-/** Signs the planned roster with the new admin key `key`. Throws ROSTER_FULL. */
+/** Signs the successor with the new admin key `key`, for a planned change or a recovery. Throws ROSTER_FULL. */
 export async function signSuccessor(
   before: Roster,
   plan: SuccessorPlan,
@@ -205,8 +205,8 @@ function otherTombstones(before: Roster, { members, leftOut }: SuccessorPlan): S
     ),
   ]
   const dismissed = [...before.dismissed]
-  // A recovery lists its signer even if that was removed. The operator has seen this in the plan, so the lost removal
-  // is dismissed.
+  // A recovery keeps the daemon that runs it as a member, even if that daemon was removed. The operator has seen this
+  // in the plan, so the removal is dismissed in advance, and is not reported as a lost change.
   if (before.membershipOf(members[0]!.peer) === 'removed')
     dismissed.push(idOf({ kind: 'removal', ...members[0]!, from: before.label }))
   return [

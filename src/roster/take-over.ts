@@ -1,7 +1,7 @@
 /**
  * Builds the roster for a *take-over*: a new daemon replaces the member that made a backup. In a *recovery*, the
  * offline recovery key also replaces the admin key. A *lost change* is one that the new roster lacks, and that is kept
- * for the operator to review. A *grant* gives restricted daemons access to a map.
+ * for the operator to review. A *grant* gives a daemon that holds only some maps access to one.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import type { PrivateKey } from '@libp2p/interface'
@@ -38,7 +38,7 @@ export function stateToTakeOver(backup: RosterState, old: PeerId): RosterState {
   return { ...backup, adopts: false, wasRemoved: undefined, joinedWith }
 }
 
-/** Takes over with the admin key of the backup. Peers bring the later records. */
+/** Takes over with the admin key of the backup. Records that were signed after the backup arrive from peers later. */
 export async function takeOverWithKey(
   state: RosterState,
   key: PrivateKey,
@@ -79,8 +79,8 @@ export async function takeOverWithLaterKey(
     if (one.type === 'leaf') await roster.append(key, { ...one, ticket: before.ticketOf(one.peer) })
     else if (one.type === 'map') await roster.append(key, one)
   }
-  // The roster is padded with repeated records. A peer switches to it only once it has `lineage.records` records
-  // (A6 atomic-adoption), and possibly no other peer has the original ones.
+  // A peer that still uses the earlier key switches only once it has as many records as the new key's roster began with
+  // (A6 atomic-adoption). The original records may be lost, so this roster is padded to that count.
   while (roster.size < lineage.records) await roster.append(key, own)
   const lostChanges = changesLostTo(backup, roster, handover.old.peer)
   const state = { ...backup, roster, lostChanges, losses: undefined, keptOut: undefined }
@@ -112,7 +112,10 @@ export function planRecoveryOf(
   return planSuccessor(backup, { peer: self, name: old.name }, request, now)
 }
 
-/** Takes over with the recovery key, before any device can bring what a thief has signed (A17 offline-recovery). */
+/**
+ * Takes over with the recovery key. This needs no running daemon, so the stolen admin key is replaced before any device
+ * can connect and send records that the thief has signed (A17 offline-recovery).
+ */
 export async function takeOverByRecovery(
   backup: RosterState,
   plan: SuccessorPlan,

@@ -26,7 +26,8 @@ type Invite = StatementOf<'invite' | 'inviteLeaf'>
 export type OpenTicket = Invite & { usesLeft: number }
 
 /**
- * The tickets that can be redeemed. A ticket whose redeemer was removed needs a handover first, unless it is shared.
+ * The tickets that can be redeemed. A ticket whose redeemer was removed is left out, unless another member may take it
+ * over by itself (`isShared`).
  */
 export function redeemableTickets(roster: Roster, now: number): OpenTicket[] {
   return validTickets(roster, now).filter(({ ticket }) => {
@@ -205,14 +206,14 @@ export async function renewTicket(
       `the ticket has no use left: ${used} have joined with it. A shared ticket needs its --uses`,
     )
   const open = known ?? (await issueTicket(state, admin, request, now, id))
-  // The admin key derives another secret for this ticket, so the roster gets the XOR of the two. With that mask every
-  // later redeemer derives the right one (A11 masked-tickets).
+  // If the ticket's secret is not the one that the current admin key derives, the roster gets the XOR of the two. With
+  // that mask every later redeemer derives the right secret (A11 masked-tickets).
   if (open.inviter !== undefined && secret !== deriveSecret(admin.key, id, open.mask)) {
     const mask = deriveSecret(admin.key, id, secret)
     await roster.append(admin.key, { ...roster.tickets.get(id)!.invite!, mask })
   }
   secrets.set(id, secret)
-  // The handover's epoch outranks the original inviter, even if the original invitation arrives later.
+  // The inviter has epoch 0, so this handover stays in force even if the ticket's original record arrives later.
   await takeOverJoinTickets(state, admin, [open])
   return { ...open, usesLeft: open.uses - used, secret }
 }
@@ -302,8 +303,8 @@ function assertMayTakeOver(roster: Roster, self: PeerId, { ticket, name }: Invit
 }
 
 /**
- * Lists the peer with `admitPeerWithTicket`, and makes `self` the ticket's redeemer, because the device checks that
- * (F6 one-redeemer). Throws NOT_READY, and the errors of `admitPeerWithTicket`.
+ * Adds the peer to the roster, and makes `self` the ticket's redeemer, because the device accepts an answer only from a
+ * redeemer (F6 one-redeemer). Throws NOT_READY, and the errors of `admitPeerWithTicket`.
  */
 export async function redeemTicket(
   state: RosterState,
@@ -326,9 +327,8 @@ export async function redeemTicket(
 }
 
 /**
- * Lists a peer that has proved the ticket's secret. Calls must not overlap. The caller saves the state before
- * answering.
- * Throws TICKET_REFUSED, NO_ADMIN_KEY, ROSTER_FULL, BAD_ARGUMENT.
+ * Adds a peer that has proved the ticket's secret to the roster. Calls must not overlap. The caller saves the state
+ * before answering. Throws TICKET_REFUSED, NO_ADMIN_KEY, ROSTER_FULL, BAD_ARGUMENT.
  */
 export async function admitPeerWithTicket(
   roster: Roster,
