@@ -58,8 +58,8 @@ class QueuedProducerClient implements ProducerClient {
   }
 
   /**
-   * Deletes a receipt, bypassing the request queue. Otherwise receipts would pile up behind other appends, and displace
-   * those that a retry needs.
+   * Deletes a receipt, bypassing the request queue. The daemon keeps a limited number of receipts, so if deletes queued
+   * behind other appends, obsolete receipts would evict those that a retry needs.
    */
   delete(key: Uint8Array): Promise<Written> {
     return this.#calls.controlOfWrite(this.#options, 0).delete(key)

@@ -21,7 +21,7 @@ export interface Signature {
   isStrict?: true
   /** Options of other calls that are refused if this one lacks them: without their effect, the result would be wrong. */
   refuses?: readonly string[]
-  /** If this is set, the second argument is a record of names and values. */
+  /** If this is set, the second argument must be a plain object, and this text names it in the error message. */
   record?: string
   /** The method is an async generator, so a wrong argument throws at the first iteration. */
   streams?: true
@@ -118,12 +118,15 @@ const AWAITED = { after: text, staleMs: orUnbounded(integer(0)), timeoutMs }
 const READ = { ...AWAITED, ...ANY_READ }
 const READ_GUARANTEES = ['after', 'staleMs']
 
-/** A write that may create a key. It refuses a TTL, since the key would silently stay for ever. */
+/**
+ * The signature of a write that may create a key and cannot set a TTL. It refuses the TTL options, because ignoring
+ * them would keep the key for ever.
+ */
 function adding(before: number): Signature {
   return { before, options: CONFIRM, refuses: ['token', 'ttlMs', 'fixed'] }
 }
 
-/** A write that stores no new value. A TTL would have no effect on it, so that only causes a warning. */
+/** The signature of a write that stores no new value. A TTL would have no effect, so it only causes a warning. */
 function removing(before: number): Signature {
   return { before, options: CONFIRM, refuses: ['token'] }
 }
@@ -188,8 +191,8 @@ export const SESSION: Signature = {
 }
 
 /**
- * Checks the numeric options of a session. Its calls do this, not `session` itself, which is synchronous and whose
- * errors programs do not catch. Throws BAD_REQUEST.
+ * Checks the numeric options of a session. Each call of the session does this and rejects. `session()` does not,
+ * because it is synchronous, and programs do not expect it to throw for these. Throws BAD_REQUEST.
  */
 export function checkSessionRanges(options: SessionOptions): void {
   waitMs(options.timeoutMs ?? 0, 'timeoutMs')
@@ -266,7 +269,7 @@ export const METHODS = {
   rpop: POP,
 } satisfies Record<string, Signature>
 
-/** Derives the signature for a typed client, which rejects every unknown option. */
+/** Derives the signature for a `JsonClient`, which rejects every unknown option. */
 function ofJson({ options = {}, ...signature }: Signature, more = {}): Signature {
   const { as: _as, fields: _fields, delimiter: _delimiter, ...kept } = options
   return { ...signature, options: { ...kept, ...more }, isStrict: true }

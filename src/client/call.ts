@@ -22,7 +22,9 @@ export class Call {
   /** Whether the call has already waited for its turn, for a slot in the queue or for an answer. */
   hasWaited = false
   turn: Turn<Call> | undefined
-  /** The call invokes this when it fails, to cancel its pending request or `merge`. */
+  /**
+   * The call invokes this when it fails, to cancel its pending request, or its wait for the callback of an `update`.
+   */
   onFailure: ((reason: unknown) => void) | undefined
   readonly #deadlineMs: number
   readonly #onEnd: () => void

@@ -43,8 +43,8 @@ export class Calls {
   run: string | undefined
   readonly #order = new KeyOrder<Call>()
   /**
-   * Writes inside the `merge` of an update have separate key queues. Otherwise they would wait for the update, which
-   * waits for them.
+   * Writes that the `merge` callback of an update makes have separate key queues. Otherwise they would wait for the
+   * update, which waits for them.
    */
   readonly #merge = new AsyncLocalStorage<{ order: KeyOrder<Call> | undefined }>()
   #merges = 0
@@ -87,7 +87,7 @@ export class Calls {
     const scope: { order: KeyOrder<Call> | undefined } = { order: new KeyOrder() }
     this.#merges++
     try {
-      // The call may fail while `merge` never ends.
+      // The callback may never return, so a deadline or an abort of the call must end this wait too.
       return await new Promise<T>((resolve, reject) => {
         call.throwIfFailed()
         call.onFailure = reject
@@ -263,7 +263,8 @@ export class MapCalls {
   }
 
   /**
-   * `behindMs` overrides how long the daemon tries to catch up with the session before it serves the request anyway.
+   * Returns how long the daemon may try to catch up with the session. With `allowsBehind` it then serves the request
+   * anyway, and `behindMs` replaces the short default for that wait.
    */
   #waitOfSession(allowsBehind = false, behindMs?: number): SessionWait | undefined {
     if (this.#session === undefined) return undefined
@@ -345,8 +346,8 @@ export class MapCalls {
       call.hasWaited = true
     }
     if (session.waitTarget() === '') return
-    // The time that this write has queued behind a refused one is deducted, because the daemon was already trying to
-    // catch up then.
+    // If an earlier write of the session timed out here while this one queued, the daemon was already trying to catch
+    // up then. That time is deducted, so that queued writes do not each wait for a whole timeout.
     const usedMs = Math.max(0, (session.refusedAt ?? 0) - call.startedAt)
     const timeoutMs = wait.timeoutMs && Math.max(0, wait.timeoutMs - usedMs)
     try {

@@ -60,7 +60,10 @@ interface Job extends Load {
   state: 'blocked' | 'queued' | 'sent' | 'applied' | 'paused' | 'done'
   /** Identifies the daemons that the current attempt may wait for. It is undefined in a no-wait lane. */
   waitTarget: string | undefined
-  /** Whether the daemon has refused the request because the session was last served by a different daemon. */
+  /**
+   * Whether the daemon has answered NOT_HERE_YET in a no-wait lane: it lacks writes that the session has seen on a
+   * different daemon. The retry then gets a wait target, so that the daemon has time to catch up.
+   */
   hasMoved: boolean
   isOutOfTime: boolean
   isAlone: boolean
@@ -168,8 +171,8 @@ export class Dispatcher {
 
   /**
    * Returns how long the daemon may still wait for other daemons. Time in the queue is deducted in two cases: if the
-   * request accepts a stale answer, and if it has the default timeout and another wait for the same target has timed
-   * out meanwhile. Time before the end of an outage of the daemon is never deducted.
+   * request is to be served anyway after the wait (`allowsBehind`), and if it has the default timeout and another wait
+   * for the same target has timed out meanwhile. Time before the end of an outage of the daemon is never deducted.
    */
   #restMs({ call, waitTarget }: Job, { timeoutMs, allowsBehind }: Wait): number {
     if (waitTarget === undefined) return 0
@@ -220,7 +223,8 @@ export class Dispatcher {
       if (hasCode(error, 'TIMEOUT')) timeout = error as Error
     }
     this.#conclude(jobs, outcomes)
-    // After a timeout the writes keep their turns a moment longer, so that `#abandon` finds those queued behind them.
+    // After a timeout the writes keep their turns until the next iteration of the event loop. The queue may call
+    // `#abandon` before that, which needs the turns to find and fail the writes behind them.
     if (timeout === undefined) for (const { call } of jobs) call.setWriting(false)
     else setImmediate(() => jobs.forEach(({ call }) => call.setWriting(false)))
     return timeout
@@ -251,8 +255,8 @@ export class Dispatcher {
 
   #conclude(jobs: Job[], outcomes: Outcome[]): void {
     const delays = new Map<Job, number>()
-    // `overtaker` is the nearest later write that may have been applied. The writes of one key are consecutive in a
-    // request.
+    // A failed write is not retried if a later write of its key may have been applied (rule 1). `overtaker` is the
+    // nearest such later write. Comparing with it suffices, because a request has the writes of one key in a row.
     let overtaker: Job | undefined
     for (let at = jobs.length - 1; at >= 0; at--) {
       const job = jobs[at]!

@@ -23,8 +23,9 @@ interface Origin {
 
 export class JsonPatch {
   /**
-   * `roundedAt` is the path of the first number in the result that JavaScript has rounded. `untracedAt` is that of the
-   * first rounded number whose stored digits are unknown.
+   * These paths tell the caller when an update would lose the digits of a number that JavaScript rounds. `roundedAt` is
+   * the first such number that `format` has written with its stored digits, so the caller must not fall back to
+   * `JSON.stringify`. `untracedAt` is the first whose stored digits it could not find, so the update must fail.
    */
   roundedAt: Path | undefined
   untracedAt: Path | undefined
@@ -82,8 +83,9 @@ export class JsonPatch {
     const own = this.#byIdentity.get(value)
     const origins = own ? [atPath.find(({ seen }) => seen === value) ?? own] : atPath
     const same = origins.find((one) => this.#isUnchanged(one, value))
-    // If the value has rounded numbers, an object is written field by field, so that `roundedAt` gets the path of a
-    // number that `merge` has seen.
+    // An unchanged part is written whole, with its stored text. But if the key's stored JSON has rounded numbers,
+    // objects and arrays are written piece by piece. A number in a stripped field then does not set `roundedAt`, and so
+    // does not make the update fail.
     if (same?.stored !== undefined && !(this.#rounded.size > 0 && isTraced(same))) {
       const text = formatStored(same.stored)
       if (this.#rounded.size > 0 && findRoundedNumbers(text).length > 0) this.roundedAt ??= path
@@ -145,7 +147,10 @@ function isTraced({ stored, fields, elements }: Origin): boolean {
   return Array.isArray(stored) && elements?.[0]?.stored !== undefined
 }
 
-/** False if the schema has added or dropped elements, or if it shows the values of one field in another order. */
+/**
+ * Whether the schema has left each element of an array at its index. It has not if the length differs, or if one field
+ * has the same values across the elements in another order, as after a sort.
+ */
 function keepsPositions(stored: Stored[], seen: unknown[]): boolean {
   if (stored.length !== seen.length) return false
   const [before, after] = [columnsOf(JSON.parse(formatStored(stored))), columnsOf(seen)]

@@ -76,7 +76,10 @@ function refusal(key: string, path: Path, why: string): HearsayError {
   return new HearsayError('INVALID_VALUE', message)
 }
 
-/** Adds the defaults to a text, with the values that `wanted` has for them. `output` is what `complete` reads as. */
+/**
+ * Adds the schema's defaults to a text, which gives `complete`. A default takes its value from `wanted` if that has
+ * one. `output` is what `complete` reads as, and `unstableAt` is a part of it that still differs between two reads.
+ */
 async function addDefaults(
   text: string,
   wanted: unknown,
@@ -122,7 +125,7 @@ async function findInputNames(
   for (const name of names) {
     const paths = added.filter((path) => path.at(-1) === name)
     const json: unknown = JSON.parse(text)
-    // The invalid value is not enumerable, so that a strict schema does not refuse an unknown field.
+    // The invalid value is not enumerable, so that a strict schema does not refuse a computed field as unknown input.
     for (const path of paths)
       Object.defineProperty(partAt(json, path.slice(0, -1)), name, {
         value: Symbol(),

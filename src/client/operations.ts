@@ -20,7 +20,10 @@ interface ClientValues extends Omit<ArgumentValues, 'bytes' | 'integer' | 'decim
   decimal: number | string
 }
 
-/** The name of a hash field is text, like a key. The argument `beside` is omitted: only import and HTTP offer it. */
+/**
+ * The name of a hash field is text, like a key. The argument `beside`, which adds a concurrent value to a field, is
+ * omitted: only import and HTTP offer it.
+ */
 type ClientArguments<Given> = {
   [N in keyof Given as Exclude<N, 'beside'>]: N extends 'field' ? string : Given[N]
 }

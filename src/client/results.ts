@@ -8,7 +8,7 @@ import { decodeKey, decodeUtf8 } from './text.ts'
 import type { Value } from './text.ts'
 import type { KeyChange } from './watch.ts'
 
-/** The result of a write. It repeats the daemon's type, which is inferred from a schema and so needs zod. */
+/** The result of a write. It duplicates the daemon's type, so that the client's types do not depend on zod. */
 export interface Written extends KindWritten {
   /** The id of the change: its writer and a counter. Absent if nothing was written, as by a delete of no key. */
   dot?: { actor: string; counter: number }
@@ -57,7 +57,10 @@ export interface Scored<V = string> {
 export interface ChangeBatch<V = string> {
   /** Each changed key appears once, with its latest value. */
   changes: Change<V>[]
-  /** `kept` means that a copy with this batch applied shows each daemon's writes whole and in their order. */
+  /**
+   * `kept` means that a copy with this batch applied shows each daemon's writes whole and in their order. The daemon
+   * cannot promise that while it is `catching-up`, or `off` because a member runs 0.3.0 or older.
+   */
   order: 'kept' | 'catching-up' | 'off'
 }
 

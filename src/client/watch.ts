@@ -56,7 +56,8 @@ export async function* watchKeyChanges(
       const { notice, key, entry, cursor, order, wasSeen } = event
       if (order !== undefined) yield { order }
       if (notice === 'caught-up') isCaughtUp = true
-      // Before `caught-up`, the keys of the first listing have no cursor, and a change that is made meanwhile has one.
+      // The notice `caught-up` ends the listing of the existing keys. Before it, only a change that is made during the
+      // listing has a cursor, the position from which a watch can resume.
       const isFirst = !isCaughtUp && cursor === undefined
       const shown = entry?.siblings[0]
       const verdict = versions?.compare(event)
