@@ -18,8 +18,8 @@ const LONGEST_PAUSE = 18
 const WINDOW = 61
 const WINDOW_SYNS_MAX = 5
 /**
- * The pause between probes is at least this share of the outage, so it grows after ten minutes. The probes of several
- * devices behind one NAT then add up to less than a firewall's limit.
+ * The pause between probes is at least this share of the time in backoff, which exceeds `LONGEST_PAUSE` after about ten
+ * minutes. The probes of several devices behind one NAT then add up to less than a firewall's limit.
  */
 const PROBE_PAUSE_SHARE = 1 / 70
 /** This bound exceeds the number of peers in a full address book. */
@@ -68,8 +68,9 @@ export class AnswerBackoff {
   }
 
   /**
-   * A probe was accepted, and the dial after it was refused. So a firewall has counted more than this daemon,
-   * such as the connects to other addresses of the peer, and a whole window must pass without any.
+   * Call this if a probe was accepted and the dial after it was refused. A firewall's rate limit has probably been
+   * reached by connects that were not counted here, such as those to the peer's other addresses. So the window is
+   * marked as full.
    */
   onBanned(path: string, now: number): void {
     this.countSyns(path, WINDOW_SYNS_MAX, now)

@@ -64,8 +64,8 @@ export class Budget {
     const costSyns = syns + (handshakeBytes - freeBytes) / SYN_BYTES
     if (costSyns === 0) return
     this.spend(costSyns, now)
-    // A probe cannot tell when handshakes work again, so after a failed handshake the pause is at most the configured
-    // backoff.
+    // Only a dial can find out that handshakes work again, so after a failed handshake the pause is at most
+    // `dialBackoffMaxMs`. After a failed connect it may be longer, because a probe notices when the address answers.
     this.#pauseEndsBy =
       now + Math.min(PAUSE_MS_MAX, handshakeBytes > 0 ? this.#backoffMaxMs : Infinity)
   }

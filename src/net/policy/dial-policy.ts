@@ -234,7 +234,7 @@ export class DialPolicy {
       const answer = record.answers.get(path)
       if (answer === undefined) this.#paths.onDialUnanswered(path)
       if (answer === undefined && path !== record.triggerPath) continue
-      // A dial that has only reached an already linked peer again is closed by this daemon, and causes no backoff.
+      // If this address has a link already, this daemon has closed the duplicate itself, so no backoff begins.
       if (answer !== 'refused' && this.#watchAt(path) !== undefined) continue
       this.#onAnswerWithoutLink(path, answer === 'refused', record.beganAt)
       if (path === record.triggerPath && answer === 'refused') this.#backoff.onBanned(path, now)
@@ -297,8 +297,8 @@ export class DialPolicy {
       this.#heardAt = Math.max(this.#heardAt, link.receivedAt)
     }
     this.#writes = []
-    // The rate limit does not allow probing all links quickly. So the daemon counts as cut off if all links are stalled
-    // and one path is known to be down.
+    // Probes are rate-limited, so testing the path of every link would take too long. The daemon therefore counts as
+    // cut off as soon as all links are stalled and one path is known to be down.
     const watches = [...this.#links.values()].filter(({ isReplacing }) => !isReplacing)
     const isDown =
       watches.length < Math.max(1, links.length) ||
@@ -484,8 +484,8 @@ export class DialPolicy {
     this.#paths.onAnswer(address, now)
     const watch = this.#watchAt(address)
     if (watch?.stall !== undefined) {
-      // Both estimates can be too high: the probe may have waited for ARP, and the link's round trip may include the
-      // outage.
+      // The lower of two estimates is used, because both can be too high: the probe may have waited for ARP, and the
+      // link's round trip may include the outage. Before `paysOffAt`, TCP recovers sooner than a new link is up.
       const roundTripMs = Math.min(now - beganAt, watch.sample.roundTripMs)
       const { unansweredSince = now } = watch.sample
       const paysOffAt = unansweredSince - watch.sleptMs + DIAL_ROUND_TRIPS * roundTripMs
@@ -506,13 +506,14 @@ export class DialPolicy {
     const state = dial && this.#dials.get(dial)
     if (dial !== undefined && state !== undefined) {
       if (this.#now() < state.freshUntil && state.paths.includes(missing.address)) return
-      // A dial that is in a handshake is spared only if that is at a probed address. Another address of the peer, such
-      // as that of a container, may lead to a different machine.
+      // The running dial is kept if it has reached the handshake at the main address of a missing peer. A handshake at
+      // another address does not count, because that one, such as a container's, may lead to a different machine.
       const awaited = [missing, ...this.#missing].map(({ address }) => state.answers.get(address))
       if (awaited.includes('handshake')) return
       this.#cancel(dial)
     }
-    // `freshUntil` allows for three round trips, because a WebSocket with TLS needs that many to connect.
+    // Until `freshUntil`, another answered probe does not cancel this dial. That time includes three round trips,
+    // because a WebSocket with TLS needs that many to connect.
     const { roundTripMs = 0 } = this.#losses.get(missing.peer ?? '') ?? {}
     const { address } = missing
     const record = this.#begin(missing.dialNow(address, !this.#backoff.has(address)))
@@ -536,8 +537,8 @@ export class DialPolicy {
       this.#budget.isDrainingFailedDials(now) || (this.#isCutOff && this.#paths.isAnyUrgentPathDown)
     const most = isSerial ? 1 - this.#dials.size : Infinity
     const lastLinks = new Set(Array.from(this.#losses.values(), ({ address }) => address))
-    // Only a refusal at a peer's first address or at that of a lost link delays its dial. The others may lead to a
-    // different machine.
+    // A dial waits for the backoff of a refused address only if that is the peer's first address, or that of a lost
+    // link. The peer's other addresses may lead to a different machine, so a refusal there says nothing about the peer.
     const dueAtOf: DialDueAt = (addresses) => {
       const paths = addresses.map(pathOf).filter((path, i) => i === 0 || lastLinks.has(path))
       return Math.max(...paths.map((path) => this.#backoff.dialDueAt(path)))

@@ -32,7 +32,7 @@ export interface LinkSample {
   upAt: number
   /**
    * The address at which a probe or a dial reaches the peer, without a peer id. It is absent if this daemon cannot dial
-   * the peer, or if the peer pays for its traffic or answers no pings.
+   * the peer, or if the peer pays for its traffic or answers no pings. The policy then never pings or probes the link.
    */
   address: string | undefined
   /** The local IP address of the link's socket. */

@@ -90,7 +90,10 @@ interface Target {
   /** The peer that last answered at the address, or that is expected there. */
   peer: PeerId | undefined
   failures: number
-  /** Counts the failures since the last link, except those within `BLIP_MS` of the end of a stable link. */
+  /**
+   * Counts the failures since the last link, to decide which to log. Those right after the loss of a stable link
+   * (`BLIP_MS`) are left out, because the peer may only be restarting.
+   */
   reportableFailures?: number
   dueAt: number
   dial?: Dial | undefined
@@ -102,7 +105,6 @@ export interface MemberTargetsDeps extends Environment {
   self: PeerId
   /** Tells the dialler that other dials may be due now. */
   changed: () => void
-  /** The linked peers. */
   linked: () => ReadonlySet<PeerId>
   /** Whether the peer would be admitted. */
   allows: (peer: PeerId) => boolean
@@ -114,7 +116,11 @@ export interface MemberTargetsDeps extends Environment {
    * Whether a chain of links leads to the peer. If this function is absent, there is no search for unreachable members.
    */
   isReachable?: ((peer: PeerId) => boolean) | undefined
-  /** Whether each bootstrap address is dialled until it has answered, even if there are enough links. */
+  /**
+   * Returns true while the daemon expects a new fleet to form (the setting `bootstrapExpect`) and knows of no existing
+   * one. Each bootstrap address is then dialled until it answers, even if there are enough links, because a silent one
+   * may belong to an existing fleet, so the new one must not form yet.
+   */
   needsAllBootstrap?: () => boolean
   roster?: Pick<RosterPort, 'hasRoster' | 'isRemoved'> | undefined
   /**
@@ -243,7 +249,7 @@ export class MemberTargets implements Targets {
     this.#search.dueAt = Math.min(this.#search.dueAt, this.#deps.now() + this.#backoffMs(0))
   }
 
-  /** A peer that was refused may be admitted now, so it is dialled without waiting for a long backoff. */
+  /** Call this when the roster, allow list or network secrets change, because a refused peer may be admitted now. */
   resetBackoff(): void {
     for (const target of this.#allTargets()) this.#retrySoon(target)
     this.#deps.changed()
@@ -454,7 +460,7 @@ export class MemberTargets implements Targets {
     const unlinked = this.#unlinkedPeers(busy)
     const likely = unlinked.filter((peer) => this.#isLikelyReachable(peer))
     const unlikely = unlinked.filter((peer) => !this.#isLikelyReachable(peer))
-    // A neighbour that is being dialled is still a neighbour. Without it, the next one would be dialled in its place.
+    // Peers that are being dialled count as linked. Otherwise the next ring neighbour would be dialled as well.
     const { hashRingPeers: ring, randomPeers: others } = selectPeersToDial(
       { self, linked: busy, likely, unlikely },
       this.#deps.random,
@@ -584,8 +590,8 @@ export class MemberTargets implements Targets {
       const isNews = !this.#discovered.has(peer)
       this.#addDiscoveredPeer(peer, addresses.map(addressWithoutPeerId))
       if (!isNews || !this.#discovered.has(peer)) continue
-      // The peer that answered may have replaced this site's only contact with the rest of the fleet, so the search
-      // treats it like a former neighbour.
+      // The peer that answered may be the replacement of the only member through which this daemon reached the rest of
+      // the fleet. So the search gives it the priority of a peer that has had a link.
       this.#targetFromAddressBook(peer).isProven = true
       this.#searchSoon()
     }

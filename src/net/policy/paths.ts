@@ -68,7 +68,9 @@ export class Paths {
     return this.#paths.get(address)?.state ?? 'unknown'
   }
 
-  /** Ignores paths that never carried a link, because their silence is no sign of an outage. */
+  /**
+   * Paths without a known round trip do not count: they never carried a link, so their silence is no sign of an outage.
+   */
   get isAnyUrgentPathDown(): boolean {
     return [...this.#paths.values()].some(
       ({ isUrgent, roundTripMs, state }) =>
@@ -140,7 +142,7 @@ export class Paths {
     if (path !== undefined) path.state = 'down'
   }
 
-  /** Begins the next probe, if one is due and the budget has room. */
+  /** Begins the next probe, if one is due and the rate limit allows it. */
   takeProbe(now: number): Probe | undefined {
     if (now < this.#nextProbeAt) return undefined
     const wantsUrgent = (this.#probes + 1) % NOT_URGENT_EVERY !== 0

@@ -2,8 +2,8 @@
  * The search for members that no chain of links reaches, by a daemon that has enough links. The members of one site can
  * have enough among themselves, and would otherwise never reconnect to the rest of the fleet.
  *
- * It runs in rounds, with backoff since the last link was lost. So a daemon that has lost none has its rounds at random
- * times, and a member that restarts is not dialled by a large fleet all at once.
+ * It runs in rounds, whose backoff only the loss of one of the daemon's own links resets. So when a member restarts,
+ * the daemons that had no link with it search at unrelated times, and do not all dial it at once.
  */
 import { shuffled } from './neighbourhood.ts'
 

@@ -65,7 +65,7 @@ export interface MissingPeer {
   isNeeded: boolean
   /** Returns the running dial that `dialNow` would replace. */
   dialInProgress(): Dial | undefined
-  /** Begins a dial to the address that has answered. */
+  /** Begins a dial without waiting for the peer's backoff. `address` is the one that is expected to answer. */
   dialNow(address: string, resetsBackoff: boolean): Dial
 }
 
