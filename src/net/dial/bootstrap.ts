@@ -83,7 +83,6 @@ export class Bootstrap {
     for (const { timer } of this.#sources) clearTimeout(timer)
   }
 
-  /** All addresses that should be dialled. */
   addresses(): string[] {
     return this.#sources.flatMap(({ addresses = [] }) => addresses)
   }

@@ -1,4 +1,7 @@
-/** One attempt to connect, until the link is up. A connection alone does not show whether the two daemons accept each other. */
+/**
+ * One attempt to link with a peer. It succeeds only when the link is up, because a connection alone does not show
+ * whether the two daemons accept each other.
+ */
 import type { Connection } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { AddressBook } from '../address/address-book.ts'

@@ -43,7 +43,10 @@ export interface DialControl {
 }
 
 export interface DiallerHost {
-  /** Dials until a link is up. */
+  /**
+   * Makes one attempt to link with the peer at these addresses. Resolves with its id once the link is up, and rejects
+   * if the attempt fails or is cancelled. The policy decides on retries.
+   */
   dial(addresses: string[], control: DialControl): Promise<PeerId>
   /** Returns the links that are up. */
   links(): WatchedLink[]

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { MachineSample } from '../policy/dial-policy.ts'
 
-/** Listing the interfaces takes at most this share of the time. A machine with containers has hundreds. */
+/** The interfaces are cached so that listing them takes about this share of the time: a host may have hundreds. */
 const LISTING_SHARE = 1 / 200
 const LISTING_FRESH_MS = 100
 const TABLE_FRESH_MS = 200
