@@ -56,8 +56,8 @@ interface Tenant extends StoreState {
   space(): StoreSpace | undefined
   flushing: Promise<void> | undefined
   /**
-   * The bytes that commits have written while the store is being read. A reader's snapshot keeps the tables that they
-   * replace.
+   * The bytes that commits have written while the store is being read. They cause compactions, whose old tables cannot
+   * be deleted while a reader's snapshot uses them.
    */
   writtenBesideReader: number
   unmeasuredBytes: number
@@ -268,7 +268,8 @@ export class DiskBudget {
       await space.reopen()
     } finally {
       tenant.isReopening = false
-      // If a reader or a check has prevented the reopening, the next measurement restores this size and asks again.
+      // The size is reset even if the store was busy and was not reopened. The next measurement then corrects it, and
+      // the reopening is due again.
       tenant.account.metadataBytes = 0
     }
   }
@@ -315,7 +316,7 @@ export class DiskBudget {
     if (tenant === undefined) return false
     const done = this.#compact(tenant).finally(() => {
       this.#compacting = undefined
-      // A store is not reopened during a manual compaction, so the next one waits if a reopening is due.
+      // The next compaction does not begin at once if this store is due to be reopened, because it would prevent that.
       if (this.#stopPolling !== undefined && !this.#mayReopen(tenant)) this.#compactIfDue(false)
     })
     this.#compacting = { tenant, done }

@@ -47,8 +47,8 @@ const RETRY_SHARE = 7 / 8
 /** The metadata of all stores may take this share of the room for garbage, and at most these bytes. */
 const METADATA = { share: 1 / 8, bytesMax: 32 * MiB }
 /**
- * A store that was just opened may have `bytes` plus `share` of its size in `LOG` and `MANIFEST`, because the
- * manifest lists every table. One with less is not reopened.
+ * A store that was just opened may have `bytes` plus `share` of its size in `LOG` and `MANIFEST`, because the manifest
+ * lists every table. Reopening a store with less would free too little.
  */
 const FRESH_METADATA = { bytes: 16 * KiB, share: 1 / 256 }
 
@@ -81,9 +81,10 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   /** The live data may grow by this many bytes. The number is negative if it exceeds its limit already. */
   #roomBytes = Infinity
   /**
-   * The expected upper bound of the stores' size without garbage. It is what the plan allows. If they exceed that, it
-   * is their smallest size since then, plus the live data that they were allowed to add. A size well above it means
-   * that overwrites compress worse than the values that they replaced, and sets `#overwritesExceedRoom`.
+   * The expected upper bound of the stores' *kept bytes*: their size without garbage. Normally it is the plan's room
+   * for live data. While they exceed that, it is their smallest size since then, plus the live data that commits have
+   * added. Kept bytes well above it mean that overwrites compress worse than the values that they replaced.
+   * `#overwritesExceedRoom` is then set, which makes the maps count an overwrite like a new value.
    */
   #keptBytesMax = Infinity
   #overwritesExceedRoom = false
@@ -172,7 +173,7 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     return freeBytesForStores(volume) > 4 * (this.#plan.workingBytes + this.#plan.garbageBytes)
   }
 
-  /** Whether the next compaction might not fit after this write. */
+  /** Whether a write of `bytes` would leave too little free space for LevelDB's next compaction. */
   lacksRoom(store: S, bytes: number): boolean {
     const { compactionBytes, memtableBytes, neighbourBytes } = this.#plan
     const storeBytes = this.#sum((account) => account.settledBytes)
@@ -207,7 +208,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     if (memtableBytes === MEMTABLE_BYTES_MAX) return false
     const unflushedBytes = store.space()?.unflushedBytes ?? 0
     if (unflushedBytes <= memtableBytes) return false
-    // The flush may be put off only while a restart would still have space to turn the log into a table.
+    // A flush could trigger a compaction that does not fit (`#hasUncompactableTables`). It is then put off, but only
+    // while a restart would still have space to turn the log into a table.
     const mayWait = this.#freeBytes > unflushedBytes + 2 * (memtableBytes + committedBytes)
     return !(mayWait && this.#hasUncompactableTables(store))
   }

@@ -163,8 +163,8 @@ export class StoreAccount {
 
   /**
    * Whether a manual compaction has left many bytes that are neither live nor known garbage. While a store is read,
-   * LevelDB can put a record and its deletion into one table of the lowest level, which only a thorough compaction
-   * rewrites.
+   * LevelDB can put a record and its deletion into one table of the lowest level, which an ordinary manual compaction
+   * skips. Only a *thorough* one, which rewrites every table, frees them.
    */
   get hasHiddenGarbage(): boolean {
     const hidden = this.#unexplainedBytes - this.#otherBytes

@@ -1,7 +1,8 @@
 /**
  * Frees the space of deleted values in the *value file*, which holds the values evicted from memory (D3 space-returns).
  * Its pages belong to append-only *logs*. Commits compact only the logs that are mostly garbage, and a compacted log
- * keeps its pages until V8 has garbage-collected its object.
+ * keeps its pages until V8 has garbage-collected its object. So after deletes this class compacts the other logs too,
+ * forces a garbage collection, and shrinks the file.
  *
  * Rules: docs/internals/store.md#the-disk
  */
