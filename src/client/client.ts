@@ -389,7 +389,7 @@ function decodeSiblings(key: string, entry: EntryView | undefined, as: As['as'])
   return withToken(values, entry?.token ?? tokenOfAbsentKey(encodeKey(key)))
 }
 
-/** In a listing, `after` is the last key of the previous page, and not a version token to wait for. */
+/** Leaves out `after`. In a listing it is the last key of the previous page, which a read would take for a version token. */
 function pickAnyReadOptions({ deadlineMs, signal, allowBehind }: AnyReadOptions): AnyReadOptions {
   return { deadlineMs, signal, ...(allowBehind !== undefined && { allowBehind }) }
 }

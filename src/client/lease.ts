@@ -112,8 +112,9 @@ export class LeaseKeeper implements Lease {
   }
 
   /**
-   * Resolves after the first attempt, which is `confirmedPut` if that is given. Rejects only if that fails, or if the daemon will
-   * never take the write; the lease has ended then.
+   * Resolves after the first attempt to write the key, even if that has failed. It ends the lease and rejects only if the daemon
+   * will never take the write, or if `confirmedPut` fails.
+   * @param confirmedPut a put that waits for other daemons, for use in the first attempt
    */
   async start(confirmedPut?: Put): Promise<void> {
     const began = performance.now()

@@ -513,7 +513,7 @@ export class FleetRoster implements RosterAdmin {
     this.#host.log.info({ admin: roster.label, members: roster.members().length }, 'roster made')
   }
 
-  /** Adds this daemon to a roster that was copied from another machine, and lets it accept that machine's tickets. */
+  /** Adds this daemon to a roster that was restored from another machine's backup, and takes over that machine's open invitations. */
   async #addSelfToRoster(state: RosterState): Promise<void> {
     const { roster } = state
     const maps = await this.#fleet.restoredMaps?.()

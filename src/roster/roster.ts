@@ -255,8 +255,8 @@ export class Roster {
 
   /**
    * The receipts that have `losses`. A new admin key's roster has only what its signer knew, so a member that switches
-   * to it announces there the removals of peers and drops of maps that are missing, and its previous admin key if that
-   * has lost against a concurrent key change.
+   * to it lists in `losses`, for the operator to review, the removals of peers and drops of maps that are missing. It
+   * also names its previous admin key if that was made concurrently with the new one.
    */
   receiptsWithLosses(): RemovalReceipt[] {
     return [...this.#receipts.values()].filter(({ losses }) => losses !== undefined)

@@ -47,7 +47,7 @@ export class StoreAccount {
   fileBytes = 0
   /** The size of LevelDB's `LOG` and `MANIFEST`. No compaction frees them, so they are not part of the usable space. */
   metadataBytes = 0
-  /** The bytes that commits have added to the live data, and that no measurement has reported to the policy yet. */
+  /** The live bytes that commits have added since a measurement last took them. They explain a store's growth, unlike worse compression. */
   growthBytes: number
   /** The part of `growthBytes` that was written before the latest measurement began. */
   #measuredGrowthBytes = 0
