@@ -4,6 +4,8 @@ import { increment, readMergedValue, removeKey } from '../../../src/core/data-ty
 import { createCommittedView, incrementScore } from '../../../src/core/data-types/index.ts'
 import { counterStateOfItem } from '../../../src/core/data-types/counter/item-state.ts'
 import { PLAUSIBLE_JUMP_MAX } from '../../../src/core/dots/dot.ts'
+import { KIND_REGISTER } from '../../../src/core/map/item.ts'
+import type { Dot } from '../../../src/core/map/item.ts'
 import { PackedItems } from '../../../src/core/map/packed-items.ts'
 import { encodeReplica } from '../../../src/core/map/records/records.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
@@ -189,6 +191,27 @@ describe('a counter of many departed daemons', () => {
     )
   })
 
+  it('is overwritten with a short version token, with which the next put replaces the value', () => {
+    const fleet = fleetWith(afterPods(500), {})
+    const [writer] = fleet.nodes as [SimNode]
+    fleet.form()
+    let observed: readonly Dot[] = []
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const one of effects)
+          if (one.type === 'written' && one.outcome.ok) observed = one.outcome.results[0]!.held
+      },
+    })
+    fleet.write(writer, [{ op: 'put', key: 'visits', value: Buffer.from('1') }])
+    fleet.pass(200)
+    assert.ok(observed.length < 100, `${observed.length} dots`)
+    fleet.write(writer, [{ op: 'put', key: 'visits', value: Buffer.from('2'), observed }])
+    fleet.agree()
+    const { replica } = fleet.nodes[1]!.live
+    assert.equal(replica.siblings('visits').filter(({ kind }) => kind === KIND_REGISTER).length, 1)
+    assert.equal(fleet.view(writer, 'visits').subkeys.get(''), '2')
+  })
+
   it('keeps the increments of two daemons whose items differ only in their actors', () => {
     const history = newHistory()
     const runs = [history.start(), history.start(), history.start()]
@@ -261,6 +284,19 @@ describe('a counter of a daemon that starts often (K23)', () => {
       .map((item) => counterStateOfItem(item).plus.size)
     assert.ok(shards.reduce((sum, count) => sum + count) <= 21 * 10 + 2)
     assert.equal(visitsIn(history.replica), 700)
+  })
+
+  it('counts exactly in a transaction whose rollup replaces a hundred items', () => {
+    const history = newHistory()
+    const device = history.newPeerHash()
+    for (let start = 0; start < 800; start++, history.wall += 1_000)
+      history.write(history.start(device), (txn) => increment(txn, 'visits', 1n))
+    history.wall += 22 * DAY_MS
+    const { value } = history.write(history.start(device), (txn) =>
+      [1, 2, 3].map(() => increment(txn, 'visits', 1n)),
+    )
+    assert.deepEqual(value, [801n, 802n, 803n])
+    assert.deepEqual([history.replica.size, visitsIn(history.replica)], [1, 803])
   })
 
   it('stays small under a daily reset', () => {

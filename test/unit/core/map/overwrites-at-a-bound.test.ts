@@ -51,6 +51,15 @@ for (const [name, bind] of Object.entries(BOUNDS)) {
       assert.deepEqual([world.shows(a, 'theirs'), world.shows(a, 'text')], ['2', '6'])
     })
 
+    it('refuses an increment that adds hundreds of digits', () => {
+      const world = fullWorld()
+      const [a] = world.nodes
+      world.do(a, 'INCRBYFLOAT float 1e200')
+      bind(a.live.replica)
+      world.do(a, 'INCRBYFLOAT float 1e-200')
+      assert.equal(world.refusals().length, 1)
+    })
+
     it('refuses new keys, new elements and longer values', () => {
       const world = fullWorld()
       const [a] = world.nodes

@@ -16,7 +16,7 @@ import {
   addMapIdentityChange,
 } from '../../../../src/core/map/records/records.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
-import { EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'
+import { EMPTY_META, ITEM_RECORD } from '../../../../src/core/map/records/record-layout.ts'
 import { StoreRehasher } from '../../../../src/core/map/records/store-rehasher.ts'
 import type { LoadedReplica } from '../../../../src/core/map/records/loader.ts'
 import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
@@ -284,6 +284,18 @@ describe('the store of a replica', () => {
       }),
       { numRuns: 500 },
     )
+  })
+
+  it('describes only some of many corrupt records, and still yields the intact items', () => {
+    const additions = Array.from({ length: 100 }, (_, at) => {
+      return { actor: ACTORS[0]!, counter: at + 1, key: 'k', op: 'add' } as const
+    })
+    const records = write([additions]).disk.records()
+    const items = records.filter(({ key }) => key[0] === ITEM_RECORD)
+    for (const { value } of items.slice(0, 60)) value.fill(0xff)
+    const { damage, replica } = load(records)
+    assert.ok(damage.length > 1 && damage.length < 60, damage.join())
+    assert.equal(replica.size, 40)
   })
 
   it('loads in reasonable time when the causal context has half a million gaps', () => {
