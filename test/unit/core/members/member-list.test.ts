@@ -353,6 +353,48 @@ describe('the member list', () => {
     assert.deepEqual([list.expire(at(1.5)), list.expire(at(2))], [[], ['b']])
   })
 
+  it('remembers only the latest of many members that it has dropped', () => {
+    const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
+    const list = new MemberList(listOptions('me', HOUR_MS), [], at(0))
+    const pods = Array.from({ length: 300 }, (_, index) => `pod${index}`)
+    for (const [index, pod] of pods.entries()) {
+      list.merge(
+        makeRecord(emptyMemberFields(pod), hash),
+        { knownMs: 0, silentMs: 0 },
+        at(2 * index),
+      )
+      list.expire(at(2 * index + 2))
+      list.dropOverdue()
+    }
+    const remembered = list.silent().map(({ record }) => record.peer)
+    assert.ok(remembered.length > 0 && remembered.length < pods.length)
+    assert.deepEqual(remembered, pods.slice(-remembered.length))
+  })
+
+  it('admits a new member when thousands of departed ones fill the list', () => {
+    const { fleet, lists, nodes, sent, change } = begin({ nodes: 3 })
+    const [a, b, c] = nodes
+    fleet.crash(c)
+    fleet.pass(10_000)
+    change(a, (list) => {
+      const gone = { knownMs: 0, silentMs: 0 }
+      list.retire(c.id, fleet.now(a))
+      for (let pod = 0; pod < MEMBERS_MAX + 100; pod++)
+        list.merge(
+          makeRecord({ ...emptyMemberFields(`pod${pod}`), isGone: true }, hash),
+          gone,
+          fleet.now(a),
+        )
+    })
+    assert.equal(lists.of(a).get(c.id), undefined)
+    fleet.restart(c)
+    fleet.pass(60_000)
+    for (const node of [a, b, c]) assert.deepEqual(lists.reachableFrom(node), [a.id, b.id, c.id])
+    const before = sent.records
+    fleet.pass(60_000)
+    assert.equal(sent.records, before, 'the full lists exchange no more records')
+  })
+
   it('evicts a removed member when the list is full', () => {
     const now = { wall: HOUR_MS, mono: 0 }
     const list = new MemberList(listOptions('me'), [], now)

@@ -18,18 +18,18 @@ const MINUTE_MS = 60_000
 
 const hash = (bytes: Uint8Array): Uint8Array => createHash('md5').update(bytes).digest()
 
-function start(): {
+function start(id = 'them'): {
   peers: Map<string, Peer>
   peer: Peer
   catchUp: CatchUpTracker
   context: CausalContext
 } {
-  const peer = new Peer('them', {} as Responder, {
+  const peer = new Peer(id, {} as Responder, {
     linkedAt: LINKED_AT,
     nextDigestAt: 0,
     helloDeadlineAt: 0,
   })
-  const peers = new Map([['them', peer]])
+  const peers = new Map([[id, peer]])
   return {
     peers,
     peer,
@@ -97,6 +97,19 @@ describe('core: the catch-up phase of a replica', () => {
     peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     peers.delete(peer.id)
     catchUp.onPeerDisconnected(peer, context)
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
+    context.add(ACTOR, [1, 2])
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
+  })
+
+  it('continues after a hundred peers disconnect, until the missing changes arrive', () => {
+    const { peers, catchUp, context } = start()
+    peers.clear()
+    for (let index = 0; index < 100; index++) {
+      const { peer } = start(`peer${index}`)
+      peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+      catchUp.onPeerDisconnected(peer, context)
+    }
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
     context.add(ACTOR, [1, 2])
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)

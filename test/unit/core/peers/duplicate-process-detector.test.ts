@@ -34,6 +34,26 @@ describe('duplicate peer id detection', () => {
     )
   })
 
+  it('rejects each start of a copy that restarts in a loop, and keeps the original', () => {
+    const nonces = new DuplicateProcessDetector()
+    const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time), true)
+    hello(1)
+    for (let start = 2; start < 100; start++) {
+      hello(start)
+      assert.ok(hello(1), `the original at start ${start}`)
+      hello(start)
+      assert.ok(!hello(start), `start ${start}`)
+    }
+  })
+
+  it('detects a duplicate while thousands of other peers come and go', () => {
+    const nonces = new DuplicateProcessDetector()
+    const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time), true)
+    for (let pod = 0; pod < 5_000; pod++)
+      assert.ok(nonces.tryAdmitProcess(`pod${pod}`, nonceAt(1), true))
+    assert.deepEqual([hello(1), hello(2), hello(1), hello(2)], [true, true, true, false])
+  })
+
   it('rejects the process that connected second if the handshakes do not reveal which process is newer (release 0.1.0)', () => {
     const nonces = new DuplicateProcessDetector()
     const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time), false)
