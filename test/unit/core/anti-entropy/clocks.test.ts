@@ -29,25 +29,25 @@ describe('range reconciliation', () => {
     })
   }
 
-  it('removes a deleted item that has only just expired, which the peer cannot have purged (R12)', () => {
-    const world = new ExpiryFixture(2)
-    const { fleet, nodes } = world
-    const [writer, slow] = nodes
-    const { skew } = fleet.settings.expiry
-    const expiry = fleet.now(writer).wall + HOUR_MS
-    world.do(writer, `SET ${FIXED_PREFIX}1 1 PXAT ${expiry}`)
-    fleet.pass(1_000)
-    fleet.split([slow])
-    slow.wallAhead = -skew
-    world.do(writer, `DEL ${FIXED_PREFIX}1`, 'SET revoked 1')
-    fleet.restartWithoutLogs(writer)
-    fleet.pass(expiry - fleet.now(writer).wall)
-    fleet.network.heal()
-    const { replica } = slow.live
-    assert.ok(fleet.until(() => replica.context.includes(writer.live.replica.context), skew / 2))
-    fleet.pass(100)
-    assert.equal(replica.size, 1)
-  })
+  for (const skew of [3_000, 5 * MINUTE_MS])
+    it(`removes a deleted item that has only just expired, which the peer cannot have purged (R12, skew ${skew} ms)`, () => {
+      const world = new ExpiryFixture(2, { expiry: { skew } })
+      const { fleet, nodes } = world
+      const [writer, slow] = nodes
+      const expiry = fleet.now(writer).wall + HOUR_MS
+      world.do(writer, `SET ${FIXED_PREFIX}1 1 PXAT ${expiry}`)
+      fleet.pass(1_000)
+      fleet.split([slow])
+      slow.wallAhead = -skew
+      world.do(writer, `DEL ${FIXED_PREFIX}1`, 'SET revoked 1')
+      fleet.restartWithoutLogs(writer)
+      fleet.pass(expiry - fleet.now(writer).wall)
+      fleet.network.heal()
+      const { replica } = slow.live
+      assert.ok(fleet.until(() => replica.context.includes(writer.live.replica.context), skew / 2))
+      fleet.pass(100)
+      assert.equal(replica.size, 1)
+    })
 
   it('asks about items that have expired only at the peer once a minute', () => {
     const world = new ExpiryFixture(2)

@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict'
 import { hashPrefix, makeRegister } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
-import { processRangeResponse } from '../../../../src/core/anti-entropy/ranges/range-reconciliation.ts'
+import {
+  respondToRanges,
+  processRangeResponse,
+} from '../../../../src/core/anti-entropy/ranges/range-reconciliation.ts'
 import type {
   RepairCandidates,
   RangeSummary,
@@ -71,6 +74,16 @@ describe('range reconciliation of a large replica with a small one', () => {
       }
       assert.equal(keys.size, COUNT, `every ${every}th session`)
     }
+  })
+
+  it('splits a range of thousands of items, although the peer has asked for a list', () => {
+    const response = respondToRanges(replica, [listOf([])], SIZES)
+    const counts = response.map((range) => (range.listed ? assert.fail('a list') : range.count))
+    assert.ok(counts.length > 1)
+    assert.equal(
+      counts.reduce((sum, count) => sum + count),
+      COUNT,
+    )
   })
 
   it('compares a small range completely in one session', () => {

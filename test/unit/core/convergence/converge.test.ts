@@ -109,6 +109,23 @@ describe('the convergence check', () => {
     assert.equal(ask(fleet, check, a!).converged, true)
   })
 
+  it('answers each of a hundred concurrent checks, the surplus ones with no', () => {
+    const { fleet, check } = started()
+    const answers = Array.from({ length: 100 }, () => check.ask(fleet.nodes[0]!, 5_000))
+    fleet.pass(5_100)
+    const verdicts = answers.map(({ result }) => result?.converged)
+    assert.deepEqual([...new Set(verdicts)], [true, false])
+    assert.equal(ask(fleet, check, fleet.nodes[0]!).converged, true)
+  })
+
+  it('ends long before a timeout of an hour if a daemon is stalled', () => {
+    const { fleet, check } = started()
+    fleet.stop(fleet.nodes[2]!)
+    const answer = check.ask(fleet.nodes[0]!, 3_600_000)
+    assert.ok(fleet.until(() => answer.result !== undefined, 600_000))
+    assert.equal(answer.result?.converged, false)
+  })
+
   it('fails if a link is lost or opened during the check', () => {
     const { fleet, check } = started()
     const [a, b, c] = fleet.nodes

@@ -106,6 +106,17 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
     }
   })
 
+  it('relies on the digest of an unresponsive peer also with a very short timeout', () => {
+    const world = new DrainCluster({ nodes: 2 })
+    const [a, b] = world.nodes as [SimNode, SimNode]
+    world.put(a, 'shared')
+    world.pass(20_000)
+    b.stopped = []
+    world.ask(a, (id) => ({ type: 'drain', id, withinMs: 100, leaves: false }))
+    world.pass(101)
+    assert.equal(world.ends.get(a)?.outcome, 'stored')
+  })
+
   it('still counts a write as unreplicated after a restart', () => {
     const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]

@@ -2,6 +2,7 @@
 import type { AwaitedWrite } from '../../../../src/core/contract/query-results.ts'
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../../src/core/contract/events.ts'
+import { WAITS_MAX } from '../../../../src/core/convergence/write-confirmations.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import type { LocalResult } from '../../../../src/core/data-types/write/operation-batch.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -149,6 +150,33 @@ describe('a wait for replication', () => {
     assert.deepEqual(world.confirm(a!, target, 2, 3_000), [b!.id])
     fleet.schedule(500, () => fleet.connect(a!, c!))
     assert.deepEqual(world.confirm(a!, target, 2, 20_000), [b!.id, c!.id])
+  })
+
+  it('fails at once beyond thousands of waiting clients, who still get the write', () => {
+    const world = new ConfirmationFixture({ nodes: 2, trace: false })
+    const { fleet } = world
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.partition(a, b)
+    const target = world.write(a, put('x'))
+    const missing: number[] = []
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const effect of effects) if (effect.type === 'awaited') missing.push(effect.missing)
+      },
+    })
+    for (let client = 0; client <= WAITS_MAX; client++)
+      fleet.ask(b, (id) => ({ type: 'await', id, target, withinMs: 60_000 }))
+    assert.deepEqual(missing.splice(0), [1])
+    fleet.heal()
+    fleet.pass(10_000)
+    assert.deepEqual([missing.length, new Set(missing)], [WAITS_MAX, new Set([0])])
+  })
+
+  it('ends unconfirmed long before a timeout of a day', () => {
+    const world = new ConfirmationFixture({ nodes: 1 })
+    const [a] = world.fleet.nodes as [SimNode]
+    assert.deepEqual(world.confirm(a, world.write(a, put('x')), 1, 86_400_000), [])
+    assert.ok(world.fleet.time < 3_600_000)
   })
 
   it('of a delete ends only when the value is removed, not when the dot is first seen', () => {

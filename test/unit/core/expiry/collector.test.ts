@@ -142,6 +142,19 @@ describe('garbage collection', () => {
     assert.equal(world.shows(laptop, 'session'), 'v')
   })
 
+  it('counts each of more than a thousand lost TTL extensions once', () => {
+    const world = new ExpiryFixture(3, { hold: 60_000 })
+    const [a, , away] = world.nodes
+    const keys = Array.from({ length: 1_100 }, (_, at) => `k${at}`)
+    world.do(a, ...keys.map((key) => `SET ${key} v EX 100`))
+    world.fleet.split([away])
+    world.do(away, ...keys.map((key) => `EXPIRE ${key} 100000`))
+    world.fleet.pass(60_000 + 100_000 + ROUNDS_MS)
+    world.fleet.heal()
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(away.live.counters()['extensionsLost'], keys.length)
+  })
+
   it('needs only a quorum after the expiry.hold timeout, and logs any TTL extension that is lost', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
@@ -320,6 +333,24 @@ describe('garbage collection', () => {
       assert.deepEqual(a.live.replica.siblings('k39'), [])
     })
   }
+
+  it('evicts expired keys and collects the rest with the shortest purge interval', () => {
+    const world = new ExpiryFixture(2, { expiry: { purgeInterval: 100 } })
+    const [a, b] = world.nodes
+    const value = 'v'.repeat(10_000)
+    for (let i = 0; i < 10; i++) world.do(a, `SET k${i} ${value} EX 20`)
+    world.fleet.crash(b)
+    world.fleet.crash(a, a.disk.batches)
+    world.fleet.restart(a)
+    world.fleet.pass(ROUNDS_MS)
+    world.limit(a, 0)
+    world.do(a, `SET new ${value}`)
+    world.fleet.pass(1_000)
+    assert.deepEqual(world.refusals(), [])
+    world.fleet.heal()
+    world.fleet.pass(ROUNDS_MS)
+    assert.deepEqual(world.held(), [1, 1])
+  })
 
   it('frees enough memory for the retry if a write needed more memory than estimated', () => {
     const world = new ExpiryFixture(2)

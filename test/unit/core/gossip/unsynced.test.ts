@@ -2,6 +2,7 @@
  * A receiver applies gossip before the fsync, and only its local readers can observe that (R18).
  */
 import assert from 'node:assert/strict'
+import type { CoreEvent } from '../../../../src/core/contract/events.ts'
 import { FleetChecks } from '../../../harness/fleet-checks.ts'
 import { SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
@@ -47,6 +48,26 @@ describe('gossip that is applied but not yet fsynced', () => {
   it('is fsynced by a client write, even if that write changes nothing', () => {
     fleet.write(receiver, [{ op: 'delete', key: 'absent' }])
     assert.ok(fleet.until(() => isSynced(receiver), 50))
+  })
+
+  it('ends a link whose answers pile up behind an fsync that hangs', () => {
+    const reasons: string[] = []
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const one of effects) if (one.type === 'disconnect') reasons.push(one.reason)
+      },
+    })
+    let ask: CoreEvent | undefined
+    fleet.observers.push({
+      before: (node, event) => {
+        if (node === receiver && event.type === 'message') ask ??= event
+      },
+    })
+    fleet.faults.commitTime = [3_600_000, 3_600_000]
+    fleet.repair(writer, receiver)
+    fleet.until(() => ask !== undefined, 100)
+    for (let asks = 0; asks < 10_000 && reasons.length === 0; asks++) fleet.dispatch(receiver, ask!)
+    assert.deepEqual(reasons, ['the disk does not answer'])
   })
 
   it('does not block a digest exchange when a full disk prevents the fsync', () => {
