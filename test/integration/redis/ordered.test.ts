@@ -51,6 +51,9 @@ describe('sorted sets, lists and float counters:', () => {
     '0.1 plus 0.2 gives exactly "0.3", and an increment that overflows is rejected': `
       ZADD z 0.1 a; ZSCORE z a; ZINCRBY z 0.2 a    :1; "0.1"; "0.3"
       INCRBYFLOAT n 1e308; INCRBYFLOAT n 1e308     "1${'0'.repeat(308)}"; -ERR increment would produce NaN or Infinity`,
+    'a string beyond every double is no float': `
+      SET n 1e5000; INCRBYFLOAT n 1                +OK; -ERR value is not a valid float
+      SET n ${'1'.repeat(6_000)}; INCRBYFLOAT n 1  +OK; -ERR value is not a valid float`,
     'remote changes emit keyspace events': `
       remote: ZINCRBY z 1 a      "1"        zadd z
       remote: ZPOPMIN z          *["a" "1"]  zrem z, del z

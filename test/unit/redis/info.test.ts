@@ -84,6 +84,12 @@ describe('INFO', () => {
     assert.equal(later['db0'], 'keys=2,expires=1,avg_ttl=2000')
   })
 
+  it('estimates the average TTL of many keys within a hundredth', async () => {
+    const sets = Array.from({ length: 999 }, (_, at) => `SET k${at} 1 EX ${at + 1}; `)
+    const { db0 = '' } = await info(redis.client(), `${sets.join('')}INFO`)
+    assert.ok(Math.abs(Number(db0.split('avg_ttl=')[1]) - 500_000) < 5_000, db0)
+  })
+
   it('counts a client in WAIT as blocked', async () => {
     const [waiting, client] = [redis.client(), redis.client()]
     await waiting.say('SET a 1; WAIT 1 100')

@@ -65,6 +65,29 @@ describe('multi-commit Redis commands:', () => {
     assert.equal(await client.say('ZUNIONSTORE big 2 big more; ZSCORE big m7'), ':3001; "2"')
   })
 
+  it('COPY of a hash with megabytes takes a commit for every few of them', async () => {
+    const client = redis.client()
+    for (let at = 0; at < 16; at++) await client.say(`HSET big f${at} ${'v'.repeat(1_000_000)}`)
+    await client.say(
+      `HSET big ${NUMBERS.slice(0, 1_000)
+        .map((at) => `small${at} v`)
+        .join(' ')}`,
+    )
+    const before = redis.commits
+    await client.say('COPY big copy')
+    assert.ok(redis.commits - before > 3)
+    assert.equal(await client.say('HLEN copy; HSTRLEN copy f11'), ':1016; :1000000')
+  })
+
+  it('SUNIONSTORE removes exactly the old members of a destination that it scans in steps', async () => {
+    const client = redis.client()
+    for (const start of ['a', 'b', 'c', 'd'])
+      await client.say(`SADD big ${words((at) => `${start}${at}`)}`)
+    await client.say('SUNIONSTORE copy big; SADD copy a0x d999x')
+    assert.equal(await client.say('SUNIONSTORE copy big'), ':12000')
+    assert.equal(await client.say('SCARD copy; SMISMEMBER copy a0x d999x'), ':12000; *[:0 :0]')
+  })
+
   it('FLUSHALL deletes more keys than fit in one batch, in every database', async () => {
     const client = redis.client()
     for (const start of ['a', 'b']) await client.say(`MSET ${words((at) => `${start}${at} v`)}`)

@@ -218,6 +218,13 @@ describe('writes of a Redis client', () => {
       assert.equal(await client.say('SINTERSTORE s s t; SCARD s'), `:${COUNT}; :${COUNT}`)
     })
 
+    it('can RENAME a large list to a much longer name if the difference fits', async () => {
+      const client = await filled(3)
+      const long = 'k'.repeat(100)
+      assert.equal(await client.say(`RENAME feed ${long}`), '+OK')
+      assert.equal(await client.say(`LLEN feed; LLEN ${long}`), ':0; :2500')
+    })
+
     it('can RENAME a large list even when memory is full', async () => {
       const client = await filled(-0.1)
       assert.equal(await client.say('RENAME feed past'), '+OK')
