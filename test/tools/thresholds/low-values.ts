@@ -3,9 +3,11 @@
  * every checker must still pass. Sizes that are options of the engine are drawn by the simulator itself (`harness/small-sizes.ts`).
  */
 export const LOW_VALUES: Readonly<Record<string, number>> = {
-  'anti-entropy/pull/bucket-comparison.ts HASHED_ACTORS_MAX': 2,
-  'anti-entropy/ranges/range-reconciliation-phase.ts PASSES_MAX': 2,
+  'anti-entropy/pull/bucket-comparison.ts HASHED_ACTORS_MAX': 1,
+  'anti-entropy/pull/sub-buckets.ts SUB_BUCKETS_MAX': 2,
+  'anti-entropy/ranges/range-reconciliation-phase.ts PASSES_MAX': 1,
   'anti-entropy/ranges/range-reconciliation-phase.ts ROUND_TRIPS_MAX': 2,
+  'anti-entropy/ranges/range-reconciliation.ts LIST_HARD_MAX': 2,
   'anti-entropy/ranges/range-reconciliation.ts RANGES_MAX': 64,
   'anti-entropy/repair-session.ts PARALLEL_PULL_DOTS_MAX': 2,
   'commits/commit-queue.ts BATCH_BYTES_MAX': 2_000,
@@ -23,7 +25,7 @@ export const LOW_VALUES: Readonly<Record<string, number>> = {
   'convergence/write-confirmations.ts RELAY_IDS_MAX': 1,
   'convergence/write-confirmations.ts WAITS_MAX': 2,
   'data-types/counter/resets.ts SHARDS_PER_ACTOR_MAX': 1,
-  'data-types/counter/summary.ts COMPARED_REMOVALS_MAX': 1,
+  'data-types/counter/summary.ts COMPARED_REMOVALS_MAX': 0,
   'data-types/counter/tombstone-commands.ts SCAN_ITEMS_PER_COMMIT': 3,
   'data-types/keys/key-counts.ts EXPIRED_SCAN_MAX': 0,
   'data-types/keys/rank-indexes.ts SMALL_ITEMS_MAX': 2,
@@ -33,6 +35,7 @@ export const LOW_VALUES: Readonly<Record<string, number>> = {
   'dots/context.ts GAPLESS_ACTORS_MAX': 1,
   'dots/context.ts PENDING_HASHES_MAX': 1,
   'dots/mutable-sets.ts INSERT_BUFFER_MAX': 2,
+  'dots/writer.ts CACHE_BYTES_MAX': 8,
   'dots/writer.ts CACHE_ENTRIES_MAX': 2,
   'expiry/expired-on-arrival-stats.ts TRACKED_WRITERS_MAX': 1,
   'expiry/expiry-purger.ts ITEMS_PER_PASS': 2,
@@ -54,6 +57,7 @@ export const LOW_VALUES: Readonly<Record<string, number>> = {
   'members/advertised-links.ts REDUNDANT_LINKS_MAX': 1,
   'members/member-list.ts DROPPED_MEMBERS_MAX': 1,
   'peers/catch-up.ts DISCONNECTED_MAX': 1,
+  'peers/duplicate-process-detector.ts NONCES_MAX': 2,
   'readers/reader-links.ts PULLS_MAX': 1,
   'readers/reader-links.ts PULL_TIME_SLICE_MS': 500,
   'readers/reader-links.ts REMOVALS_PER_SESSION_MIN': 2,
@@ -61,6 +65,7 @@ export const LOW_VALUES: Readonly<Record<string, number>> = {
   'trust/dot-range-guard.ts PENDING_REPORTS_MAX': 1,
   'trust/dot-range-guard.ts TRACKED_ACTORS_MAX': 1,
   'writes/compaction-scheduler.ts SCAN_ITEMS': 3,
+  'writes/compaction-scheduler.ts TIMESTAMP_QUEUE_BYTES_MAX': 1,
   'writes/compaction-scheduler.ts TIMESTAMP_QUEUE_KEYS_MAX': 1,
 }
 
