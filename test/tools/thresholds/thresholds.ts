@@ -13,6 +13,7 @@ import type * as Batch from '../../simulation/batch.ts'
 import { generate } from '../../simulation/generator/generate.ts'
 import { withCopy } from '../mutations/mutant.ts'
 import { constantsOf, Crossings, instrument, PROBE } from './instrument.ts'
+import { CROSSED_BY_TEST, OUT_OF_REACH } from './judged.ts'
 import { DRAWN_AS_OPTIONS, ENDS_ORDER, LOW_VALUES } from './low-values.ts'
 
 /** By their names, limits and times. Other constants are sizes of fields, tags and estimates. */
@@ -105,5 +106,8 @@ await withCopy(path.join(import.meta.dirname, '../../..'), async (build) => {
     'are used only through a variable or as a delay, and were not watched',
     withState(undefined),
   )
-  print('were never crossed', withState(false))
+  const unjudged = withState(false).filter(
+    (name) => !(name in CROSSED_BY_TEST || name in OUT_OF_REACH),
+  )
+  print('were never crossed, and have no entry in test/tools/thresholds/judged.ts', unjudged)
 })
