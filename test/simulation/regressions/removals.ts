@@ -6,6 +6,40 @@ import type { Regression } from './history.ts'
 
 export const REMOVALS: Regression[] = [
   [
+    'beside an older release, a value from key reconciliation covers the one that it has replaced (R3)',
+    formedScenario(
+      7600940,
+      {
+        nodes: 5,
+        format: 'format 1',
+        kinds: ['older release'],
+        endMs: 10_000,
+        faults: { linkDelay: [1, 60], gossipDelay: [1, 20], commitTime: [0, 0] },
+      },
+      [
+        [17, 4, write(0, put(1, 4))],
+        [19, 7, write(0, put(1, 4))],
+        [24, 7, write(4, put(1, 4))],
+        [21, 11, write(4, put(1, 4))],
+        [40, 11, write(2, put(2, 4))],
+        [45, 13, write(0, put(1, 4))],
+        [59, 17, write(4, put(2, 4))],
+        [60, 17, write(4, remove(2))],
+        [62, 18, write(0, put(2, 4))],
+        [71, 22, write(1, put(2, 4))],
+        [72, 24, write(4, put(2, 4))],
+        [51, 28, write(3, put(2, 4))],
+        [73, 28, write(1, remove(2))],
+        [74, 28, write(4, put(2, 4))],
+        [52, 54, write(3, remove(2))],
+        [64, 62, write(0, remove(2))],
+        [65, 64, write(0, put(2, 4))],
+        [275, 304, { do: 'session', session: 0, node: 3 }],
+        [285, 310, { do: 'session', session: 0, node: 0 }],
+      ],
+    ),
+  ],
+  [
     'one string replaces the siblings and the increments of a counter that has a summary',
     formedScenario(
       7403162,

@@ -57,13 +57,15 @@ export class PullEvidence {
     return this.#record(change, states, ranges, this.#ofChunks, [...this.#inherited, ...contexts])
   }
 
-  /** The same for a response of key reconciliation. One without contexts is not recorded. */
+  /** The same for a response of key reconciliation. If it has no contexts, its items must be in the snapshot. */
   recordResponse(
     change: Change,
     states: readonly KeyState[],
     contexts: readonly KeyContext[],
   ): RecordedMessage {
-    const items = contexts.length === 0 ? [] : states.flatMap((state) => state.items)
+    const items = states
+      .flatMap((state) => state.items)
+      .filter(({ actor, counter }) => contexts.length > 0 || !change.covers(actor, counter))
     for (const { record } of [this.#ofResponses, ...contexts]) record.hasDeadDots = false
     return this.#record(change, states, items.map(dotToRange), this.#ofResponses, contexts)
   }
