@@ -22,6 +22,7 @@ import { newTombstoneExpiry, isUnexpiredForWrite } from '../keys/subkey-items.ts
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
+import { SHARDS_MAX } from './shard-codec.ts'
 import { NO_SHARDS, shardsByPeer, contributingPeers, mergeCounterStates } from './shards.ts'
 import type { CounterShard, CounterShards } from './shards.ts'
 import { counterStateOfItem, isTombstone, peersOfItem } from './item-state.ts'
@@ -104,7 +105,7 @@ function writeTombstonePerDaemon(
 }
 
 /**
- * Replaces the counter items among `items` with one tombstone.
+ * Replaces the counter items among `items` with one tombstone, or with several if one cannot hold the shards.
  * @param observedShards the increments that the tombstone cancels
  */
 function writeResetTombstone(
@@ -115,8 +116,13 @@ function writeResetTombstone(
   ttl: { expiry: number; lifetime?: KeyLifetime },
 ): void {
   const counterItems = items.filter(({ kind }) => kind === KIND_COUNTER)
-  const counts = { plus: NO_SHARDS, minus: keepLatestShardsPerActor(observedShards) }
-  txn.replaceItems(internalKey, counterItems, { kind: KIND_COUNTER, counts, ...ttl })
+  const shards = [...keepLatestShardsPerActor(observedShards)]
+  for (let at = 0; at === 0 || at < shards.length; at += SHARDS_MAX) {
+    if (at > 0) txn.step.allowExtraMutation()
+    const counts = { plus: NO_SHARDS, minus: new Map(shards.slice(at, at + SHARDS_MAX)) }
+    const tombstone = { kind: KIND_COUNTER, counts, ...ttl }
+    txn.replaceItems(internalKey, at === 0 ? counterItems : [], tombstone)
+  }
 }
 
 function keepLatestShardsPerActor(shards: CounterShards): CounterShards {

@@ -27,6 +27,7 @@ import type { WriteTransaction } from './transaction.ts'
 import { unexpiredSiblings } from '../incarnations/item-expiry.ts'
 import { keyTtlOf } from '../keys/ttl-subkey.ts'
 import { selectCounterItemsToMerge } from '../counter/increments.ts'
+import { SHARDS_MAX } from '../counter/shard-codec.ts'
 import { counterStateOfItem, isTombstone, isVisible } from '../read/reading.ts'
 import {
   hasLiveIncrements,
@@ -114,9 +115,10 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
 /**
  * Replaces the items of a split share that are in the incarnation of its latest by one
  * (K23 bounded-increment). An increment does the same, but only under a trusted clock. Returns
- * the replaced items.
+ * the replaced items, which are none while one item cannot hold the shards.
  */
 function mergeShare(txn: WriteTransaction, own: readonly Item[], counts: CounterState): Item[] {
+  if (Math.max(counts.plus.size, counts.minus.size) > SHARDS_MAX) return []
   const incarnation = txn.rules.incarnationOf(own[0]!)
   const replaced = own.filter((item) => txn.rules.incarnationOf(item) === incarnation)
   // The copy keeps the latest deadline that a writer knew (E3 latest-deadline).
