@@ -109,3 +109,6 @@ export const SIZES: RepairSizes = {
  * the event loop and the link for longer, so only an idle daemon sends them, on a fast link.
  */
 export const LARGE_CHUNK_FACTOR = 8
+
+/** The most keys in a `chunk` or `resolved` message. A member disconnects a leaf that sends more. */
+export const MESSAGE_KEYS_MAX = 4096

@@ -11,6 +11,7 @@
  */
 import { countChunkKeys } from '../anti-entropy/pull/single-value-keys.ts'
 import type { EngineContext } from '../context/engine-context.ts'
+import { MESSAGE_KEYS_MAX } from '../contract/repair-sizes.ts'
 import { toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { INTERVAL_BYTES, ACTOR_ENTRY_BYTES } from '../dots/context.ts'
@@ -33,8 +34,6 @@ const ANTI_ENTROPY_TYPES: ReadonlySet<LinkType> = new Set<LinkType>([
   'resolve',
   'resolved',
 ])
-/** The limit of keys in a `chunk` or `resolved` message; several times the normal number. */
-const KEYS_MAX = 4096
 /** The memory overhead of a message in addition to its encoded size. */
 const MESSAGE_OVERHEAD_BYTES = 256
 /**
@@ -84,7 +83,7 @@ export class LeafMessageGuard {
     handle: () => void,
   ): boolean {
     if (bytes > CONTROL_BYTES_MAX && !ANTI_ENTROPY_TYPES.has(message.type)) return false
-    if (countMapKeysInMessage(message) > KEYS_MAX) return false
+    if (countMapKeysInMessage(message) > MESSAGE_KEYS_MAX) return false
     const cost = {
       bytes: bytes + MESSAGE_OVERHEAD_BYTES,
       growth: this.#maxContextGrowthBytes(message),

@@ -7,6 +7,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
+import { MESSAGE_KEYS_MAX } from '../../contract/repair-sizes.ts'
 import type { RepairSizes } from '../../contract/repair-sizes.ts'
 import { soleCountingPeerOf } from '../../data-types/hooks/item-rules.ts'
 import { ActorTable, encodeRanges } from '../../dots/codec.ts'
@@ -179,7 +180,9 @@ export class ChunkBuilder {
   #reserve(dot: Dot, bytes: number): boolean {
     this.#firstDot ??= dot
     const isFirst = compareDots(dot, this.#firstDot) === 0
-    if (!isFirst && this.#bytes + bytes > this.#sizes.chunkBytes) return false
+    const keys = this.#singleValueItems.length + this.#keys.size + this.#shares.size
+    const fits = this.#bytes + bytes <= this.#sizes.chunkBytes && keys < MESSAGE_KEYS_MAX
+    if (!isFirst && !fits) return false
     this.#bytes += bytes
     return true
   }
