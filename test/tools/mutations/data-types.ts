@@ -56,7 +56,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/counter/increments.js',
     find: `    const plus = new Map(shardsOfPeer(state.plus, peer)).set(shardId(shard), shard);`,
-    replace: `    if (!mayContinue) {
+    replace: `    if (!state.plus.has(shardId(shard))) {
         for (const { sum } of shardsOfPeer(state.plus, peer).values())
             shard.sum += sum;
         return { plus: new Map([[shardId(shard), shard]]), minus: shardsOfPeer(state.minus, peer) };
@@ -98,12 +98,12 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/counter/increments.js',
     find: `ms: clockInDoubt ? Infinity : now,`,
-    replace: `ms: wall,`,
+    replace: `ms: now,`,
     also: [
       {
         file: 'data-types/counter/increments.js',
         find: `return clockInDoubt ? { plus, minus } : compactShards({ plus, minus }, peer, now);`,
-        replace: `return compactShards({ plus, minus }, peer, wall);`,
+        replace: `return compactShards({ plus, minus }, peer, now);`,
       },
     ],
   },

@@ -63,7 +63,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R3 missing',
     what: 'a range is taken whole although an item of it did not come',
     file: 'anti-entropy/pull/pull-phase.js',
-    find: `groupRangesByActor(undelivered.map(dotToRange))`,
+    find: `groupRangesByActor(result.undelivered.map(dotToRange))`,
     replace: `new Map()`,
   },
   {
@@ -191,7 +191,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'a pull removes what nothing shows to be removed but a context',
     file: 'anti-entropy/pull/pull-phase.js',
     find: `checkMassDeletionGuard: () => 'ask',`,
-    replace: `checkMassDeletionGuard: (items, isFirstHand) => this.#channel.host.judgeUnprovenRemovals(items, isFirstHand),`,
+    replace: `checkMassDeletionGuard: (items, isFirstHand) => this.#channel.host.judgeUnprovenRemovals({ change, items, isFirstHand, possibleDeletes: this.countPossibleDeletes(change) }),`,
   },
   {
     name: 'R5 shown',
