@@ -122,6 +122,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E6 spread',
+    test: 'expiry/collector',
     what: 'a round does not give participants what the collector has',
     file: 'expiry/gc/round.js',
     find: `this.#pullItems(peer, round.reportsDueAt, { itemsOnly: false }, (hasItems) => {`,

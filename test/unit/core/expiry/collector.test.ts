@@ -52,6 +52,24 @@ describe('garbage collection', () => {
     assert.equal(world.effects.filter(({ type }) => type === 'changed').length, 2)
   })
 
+  // A member that still shows the key could extend its TTL, and the extension would be lost. The
+  // collector's own pull makes the members pull too, but that races with the delete: hence the seeds.
+  it('deletes a key only after every member has its shortened TTL, even if gossip has dropped it', () => {
+    for (let seed = 1; seed <= 6; seed++) {
+      const world = new ExpiryFixture(5, { seed })
+      const { fleet, nodes } = world
+      world.do(nodes[0], 'SET k v')
+      fleet.agree()
+      fleet.faults.gossipLoss = 1
+      world.do(nodes[0], 'PEXPIRE k 1000')
+      const shown = (): string[] => nodes.map((node) => world.shows(node, 'k'))
+      assert.deepEqual(shown(), Array(5).fill('v'))
+      const [held] = world.held()
+      assert.ok(fleet.until(() => nodes[0].live.replica.size < held!, ROUNDS_MS))
+      assert.deepEqual(shown(), Array(5).fill(''), `seed ${seed}`)
+    }
+  })
+
   it('starts no round while nothing has expired', () => {
     const world = new ExpiryFixture(3)
     world.do(world.nodes[0], 'SET k v EX 9000')
