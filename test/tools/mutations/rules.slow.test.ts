@@ -1,14 +1,24 @@
 /** Each mutation of a rule finds the place that it changes. Otherwise it would count as not noticed. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
 import { MUTATIONS } from './all.ts'
 import type { Mutation } from './rules.ts'
 
 const CORE = new URL('../../../src/core/', import.meta.url)
+const OXLINT = fileURLToPath(new URL('../../../../node_modules/.bin/oxlint', import.meta.url))
+const NO_UNDEF = {
+  categories: { correctness: 'off' },
+  env: { builtin: true, 'shared-node-browser': true },
+  rules: { 'no-undef': 'error' },
+}
 
-/** Throws unless each edit of a mutant finds its place exactly once, and the result parses. */
-function checkEdits(mutation: Mutation): void {
+/** The code of the files that a mutant changes. Throws unless each edit finds its place exactly once. */
+function applyEdits(mutation: Mutation): string[] {
   const mutated = new Map<string, string>()
   for (const { file, find, replace } of [mutation, ...(mutation.also ?? [])]) {
     const code = mutated.get(file) ?? readFileSync(new URL(file, CORE), 'utf8')
@@ -19,20 +29,34 @@ function checkEdits(mutation: Mutation): void {
       code.replace(find, () => replace),
     )
   }
-  // A mutant that names a private member which was renamed would fail to load, and count as caught.
-  for (const code of mutated.values()) transformSync(code, { logLevel: 'silent' })
+  return [...mutated.values()]
 }
 
 describe('each patch for mutation testing', () => {
   it('still matches the compiled code, and yields valid JavaScript', () => {
     const stale = MUTATIONS.flatMap((mutation) => {
       try {
-        checkEdits(mutation)
+        // A mutant that names a private member which was renamed would fail to load, and count as caught.
+        for (const code of applyEdits(mutation)) transformSync(code, { logLevel: 'silent' })
         return []
       } catch (error) {
         return [`${mutation.name}: ${String(error)}`]
       }
     })
     assert.deepEqual(stale, [])
+  })
+
+  it('uses no undefined identifier, which would crash the mutant before it breaks its rule', () => {
+    const cwd = mkdtempSync(path.join(tmpdir(), 'hearsay-patches-'))
+    try {
+      writeFileSync(path.join(cwd, '.oxlintrc.json'), JSON.stringify(NO_UNDEF))
+      for (const mutation of MUTATIONS)
+        for (const [at, code] of applyEdits(mutation).entries())
+          writeFileSync(path.join(cwd, `${mutation.name}.${at}.mjs`), code)
+      const lint = spawnSync(OXLINT, ['--format', 'unix'], { cwd, encoding: 'utf8' })
+      assert.equal(lint.status, 0, lint.stdout + lint.stderr)
+    } finally {
+      rmSync(cwd, { recursive: true, force: true })
+    }
   })
 })
