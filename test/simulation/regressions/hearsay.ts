@@ -138,6 +138,7 @@ export const HEARSAY: Regression[] = [
         kinds: [POISON],
         faults: { linkDelay: [1, 5], gossipDelay: [1, 5], commitTime: [0, 10] },
         sizes: { actorsInline: 2, actorsPerPull: 1 },
+        pullsInParts: true,
       },
       [
         [18, 1_616, write(2, put(1, 0))],

@@ -30,6 +30,7 @@ export function scenario(
     inlineBytes?: number
     sizes?: Partial<RepairSizes>
     kinds?: World['kinds']
+    pullsInParts?: boolean
   },
   steps: [id: number, at: number, action: Action][],
 ): Scenario {
