@@ -92,6 +92,8 @@ export class UnfinishedPull {
   all = new Evidence()
   /** The part of `all` that the store lacks. */
   unsaved: Evidence | undefined
+  /** The keys that only the commit in progress has removed. A crash would undo that, so no peer may learn of it. */
+  readonly uncommittedKeys = new Set<string>()
   /** The numbers of its records. The first identifies the pull in the store. */
   records: number[] = []
   /** False if each delivered dot is that of an item, so that no other item can pass for a witness. */
@@ -108,6 +110,7 @@ export class UnfinishedPull {
   forgetKeys(): void {
     const { seen } = this.all
     Object.assign(this, { all: new Evidence(), unsaved: undefined, records: [], bytes: 0 })
+    this.uncommittedKeys.clear()
     for (const [actor, dots] of seen) this.addDots('seen', actor, dots)
   }
 
@@ -115,7 +118,9 @@ export class UnfinishedPull {
     this.addDots('excluded', actor, [counter, counter])
   }
 
-  rememberKey(key: string): void {
+  rememberKey(key: string, isCommitted = false): void {
+    if (isCommitted) this.uncommittedKeys.delete(key)
+    else if (!this.all.removedKeys.has(key)) this.uncommittedKeys.add(key)
     for (const one of [this.all, (this.unsaved ??= new Evidence())]) one.removedKeys.add(key)
   }
 
@@ -157,10 +162,10 @@ function recordOfGroup({ pulls, seen }: MergeGroup): UnfinishedPull {
   const merged = new UnfinishedPull()
   merged.hasDeadDots = pulls.some(({ hasDeadDots }) => hasDeadDots)
   for (const [actor, dots] of seen) merged.addDots('seen', actor, dots)
-  for (const { all } of pulls) {
+  for (const { all, uncommittedKeys } of pulls) {
     for (const [actor, dots] of all.delivered)
       merged.addDots('delivered', actor, all.excluded.countersNotInSet(actor, dots))
-    for (const key of all.removedKeys) merged.rememberKey(key)
+    for (const key of all.removedKeys) merged.rememberKey(key, !uncommittedKeys.has(key))
   }
   merged.bytes = ENTRY_BYTES + merged.all.bytes
   return merged
@@ -171,6 +176,8 @@ export class UnfinishedPulls {
   readonly #pulls = new Set<UnfinishedPull>()
   /** A pull that was dropped has missed arrivals since, so it must not return. */
   readonly #dropped = new WeakSet<UnfinishedPull>()
+  /** The pulls that the commit in progress finishes. Peers need them until its dots are in the context. */
+  #finishing: UnfinishedPull[] = []
   #cachedUnion: Evidence | undefined
   #obsoleteRecords: number[] = []
   #nextRecord = FIRST_RECORD_NUMBER
@@ -257,7 +264,8 @@ export class UnfinishedPulls {
     replica: StoredItems,
     dots: DotsByActor,
   ): Generator<{ seen: DotsByActor; witnesses: DotsByActor }> {
-    for (const { all } of dots.size === 0 ? [] : this.#pulls) {
+    if (dots.size === 0) return
+    for (const { all, uncommittedKeys } of [...this.#finishing, ...this.#pulls]) {
       const seen = this.#withoutCoveredActors(all.seen)
       if (seen.length === 0) continue
       const witnesses = new MutableDotSet()
@@ -265,8 +273,8 @@ export class UnfinishedPulls {
         const delivered = intervals.subtract(some, all.delivered.countersNotInSet(actor, some))
         witnesses.add(actor, all.excluded.countersNotInSet(actor, delivered))
       }
-      for (const { actor, counter } of findItemsOfKeys(replica, all.removedKeys, dots))
-        witnesses.addRange(actor, counter, counter)
+      for (const { key, actor, counter } of findItemsOfKeys(replica, all.removedKeys, dots))
+        if (!uncommittedKeys.has(key)) witnesses.addRange(actor, counter, counter)
       if (witnesses.actorCount > 0) yield { seen: new Map(seen), witnesses: new Map(witnesses) }
     }
   }
@@ -288,11 +296,16 @@ export class UnfinishedPulls {
   dropFinished(change: PendingChange): void {
     const isCovered = ([actor, dots]: [ActorId, Intervals]): boolean =>
       change.findUnseenDots(actor, dots).length === 0
-    for (const pull of this.#pulls) if ([...pull.all.seen].every(isCovered)) this.#drop(pull)
+    for (const pull of this.#pulls) {
+      if (![...pull.all.seen].every(isCovered)) continue
+      this.#drop(pull)
+      this.#finishing.push(pull)
+    }
   }
 
   /** Call it when items may have arrived unnoticed, or dots leave the context. */
   clear(): void {
+    this.#finishing = []
     for (const pull of this.#pulls) this.#drop(pull)
   }
 
@@ -362,7 +375,11 @@ export class UnfinishedPulls {
   /** Only `Change.apply` may call this, after the commit. */
   onCommitted(): void {
     if (this.#obsoleteRecords.length > 0) this.#obsoleteRecords = []
-    for (const pull of this.#pulls) pull.unsaved = undefined
+    if (this.#finishing.length > 0) this.#finishing = []
+    for (const pull of this.#pulls) {
+      pull.unsaved = undefined
+      pull.uncommittedKeys.clear()
+    }
   }
 
   toStoreRecords(): RawRecord[] {

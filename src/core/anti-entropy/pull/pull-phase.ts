@@ -53,7 +53,7 @@ interface MergeResult {
   /** The dots of the responder's items that are still missing here. */
   undelivered: Dot[]
   /** The items that were left to key reconciliation, because they change the type of their key. */
-  retyped: { items: readonly Item[]; merge(): void }[]
+  retyped: { items: readonly Item[]; merge: () => void }[]
 }
 
 function itemsOf(chunks: readonly ReceivedChunk[]): Item[] {

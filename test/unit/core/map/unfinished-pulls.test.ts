@@ -72,6 +72,37 @@ describe('what an unfinished pull has shown', () => {
     assert.deepEqual([item(1, 'a'), item(2, 'b'), item(9, 'a')].map(isStored), [false, true, false])
   })
 
+  describe('to a peer that pulls during a commit', () => {
+    const hasContextFor = ({ counter }: Item): boolean => {
+      const dots = new Map([[actor, [counter, counter]]])
+      return [...replica.unfinishedPulls.findKeyContexts(replica, dots)].length > 0
+    }
+
+    it('excludes a key whose value that commit both takes and removes', () => {
+      const [stored, pulled] = [item(SEEN + 1, 'a'), item(5, 'a')]
+      commit((change) => change.add(stored))
+      commit((change) => {
+        const evidence = new UnfinishedPull()
+        evidence.addDots('seen', actor, [1, SEEN])
+        replica.unfinishedPulls.addChunk(change, evidence, new Map([[actor, [5, 5]]]))
+        change.add(pulled)
+        change.remove(pulled)
+        assert.ok(!hasContextFor(stored))
+      })
+      assert.ok(hasContextFor(stored))
+    })
+
+    it('includes a pull that this commit finishes', () => {
+      pull(1, item(5, 'a'))
+      commit((change) => {
+        change.markSeen(actor, 1, SEEN)
+        replica.unfinishedPulls.dropFinished(change)
+        assert.ok(hasContextFor(item(5, 'a')))
+      })
+      assert.ok(!hasContextFor(item(5, 'a')))
+    })
+  })
+
   it('takes a value that the responder had not seen', () => {
     pull(1, item(5, 'a'))
     remove(item(5, 'a'))
