@@ -195,8 +195,9 @@ export class PeerWatermarks {
     return watermarkOrDefault(this.#marks, actor, this.#pull.responderMaxCounter(actor))
   }
 
-  get listsSupersededDots(): boolean {
-    return this.#superseded !== undefined
+  /** Whether the responder lists the superseded items, and one commit can remove them. */
+  canRemoveAllSuperseded(change: Change, limit: CommitLimit): boolean {
+    return this.#superseded !== undefined && !this.findSupersededItems(change, limit).hasMore
   }
 
   /** Whether the responder has applied the writes of every actor in order. */

@@ -37,6 +37,7 @@ import type { RepairProgress } from '../repair-progress.ts'
 import { PeerWatermarks } from './peer-watermarks.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../commits/work.ts'
 import { ATOMIC } from '../../contract/repair-sizes.ts'
+import type { CommitLimit } from '../../contract/repair-sizes.ts'
 import { isSlow, SLOW_PULL_AGE_MIN_MS } from './outgoing-transfer.ts'
 import type { PullOptions } from './pull-initiator.ts'
 
@@ -337,10 +338,15 @@ export class PullPhase {
    * Applies the chunks of an atomic pull. If only values of a new type are missing then, they need
    * not wait: the same commit removes what the responder lists as superseded (O13 type-change).
    */
-  #applyLastChunks(change: Change, pull: PullInitiator, chunks: readonly ReceivedChunk[]): void {
+  #applyLastChunks(
+    change: Change,
+    pull: PullInitiator,
+    chunks: readonly ReceivedChunk[],
+    limit: CommitLimit,
+  ): void {
     const results = chunks.map((chunk) => this.#applyChunk(change, pull, chunk))
     const retyped = results.flatMap((one) => one.retyped)
-    if (retyped.length === 0 || !this.peerWatermarks!.listsSupersededDots) return
+    if (retyped.length === 0 || !this.peerWatermarks!.canRemoveAllSuperseded(change, limit)) return
     const waiting = new Set(retyped.flatMap(({ items }) => items.map(dotToLookupKey)))
     const isAtHand = (dot: Dot): boolean =>
       waiting.has(dotToLookupKey(dot)) || change.covers(dot.actor, dot.counter)
@@ -411,7 +417,7 @@ export class PullPhase {
       change.addItemsCheckingMemoryOnce(
         itemsOf(chunks),
         () => peerWatermarks.findSupersededItems(change, limit).items,
-        () => this.#applyLastChunks(change, pull, chunks),
+        () => this.#applyLastChunks(change, pull, chunks, limit),
       )
       this.#takeDeadDots(change)
       this.hasAllPeerDots = pull.isResponderContextCoveredBy(change)

@@ -30,7 +30,7 @@ export class TypeComparison {
   readonly #peerView: PeerView
   /** By type id, the last element that the peer has answered for. */
   readonly #cursors = new Map<string, string>()
-  /** The user keys of the compared elements that the peer stores too. */
+  /** The user keys of the elements that the latest response lists as stored. The peer may have removed those of earlier ones. */
   readonly #withElementsAtPeer = new Set<string>()
 
   constructor(host: RepairHost, peerView: PeerView) {
@@ -53,10 +53,13 @@ export class TypeComparison {
         cursorOf,
         isWanted,
       )) {
-        if (chosen.push({ key, isCandidate: false }) === count) return chosen
+        // The last place is left free, so that a candidate shares its request with an element.
+        if (chosen.length > 0 && chosen.length + 1 >= count) return chosen
+        chosen.push({ key, isCandidate: false })
         cursors.set(typeIdOf(key), key)
       }
-      if (chosen.push({ key: candidate, isCandidate: true }) === count) break
+      if (chosen.length === count || chosen.push({ key: candidate, isCandidate: true }) === count)
+        break
     }
     return chosen
   }
@@ -66,6 +69,7 @@ export class TypeComparison {
     const [candidates, elements] = [new Set<string>(), new Set<string>()]
     for (const { key, isCandidate } of keys) (isCandidate ? candidates : elements).add(key)
     for (const key of elements) this.#cursors.set(typeIdOf(key), key)
+    this.#withElementsAtPeer.clear()
     for (const { key, held } of states)
       if (elements.has(key) && held.length > 0) this.#withElementsAtPeer.add(userKeyOf(key))
     return candidates

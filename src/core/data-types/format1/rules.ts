@@ -17,7 +17,7 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   removesExpired: false,
   mayCompact: (txn, key) => !isKeyTtlExpired(txn, key, txn.wall),
 
-  writesExpiringStringLast: false,
+  writesStringLast: false,
   putString(txn, key, value, until, observed) {
     const end = until === 'keep' ? keyExpiryTime(txn, key, txn.wall) : until
     return writing.replaceString(txn, key, value, { until: end, isFixed: false }, observed)

@@ -34,8 +34,7 @@ export function makeSetStringCommand(
   return (txn) => {
     // A map of only plain strings has no collection subkeys to remove.
     const { hasKinds, rules } = txn
-    const isWrittenLast =
-      hasKinds && until !== 0 && until !== 'keep' && rules.writesExpiringStringLast
+    const isWrittenLast = hasKinds && until !== 'keep' && rules.writesStringLast
     if (isWrittenLast) {
       checkValueSize(value, txn.limits)
       rules.removeAllElements(txn, key)

@@ -34,10 +34,10 @@ export interface FormatRules<Txn> {
   /** Whether a delete also removes expired items (E4 delete-includes-expired). */
   readonly removesExpired: boolean
   /**
-   * Whether SET with a TTL deletes any collection under the key before it writes the string. A
-   * string only hides elements, so any left by a crash would reappear when the string expires.
+   * Whether SET deletes any collection under the key before it writes the string. A string only hides
+   * elements, so any that a crash or a slow link has left would reappear when it ends (O13 type-change).
    */
-  readonly writesExpiringStringLast: boolean
+  readonly writesStringLast: boolean
 
   /**
    * Writes a string that supersedes the items in `observed`, by default all string values of the

@@ -50,7 +50,7 @@ import { copyDot } from '../../dots/dot.ts'
 
 export const FORMAT_2: FormatRules<WriteTransaction> = {
   removesExpired: true,
-  writesExpiringStringLast: true,
+  writesStringLast: true,
   putString,
   putStringWithFixedTtl,
   stringSiblings: (txn, key) => txn.siblings(key),

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { readVisibleValues } from '../../../../src/core/data-types/read/visible-values.ts'
+import { makeSetStringCommand } from '../../../../src/core/data-types/types/string.ts'
 import { ShownTypes } from '../../../harness/checks/shown-types.ts'
 import { SETTINGS, SimCluster } from '../../../harness/fleet.ts'
 import { holdTheSame, runOf } from '../../../harness/redis-fleet.ts'
@@ -22,10 +23,14 @@ const WRITES = [
   'RPUSH K N',
 ]
 
-function createFleet(seed = 1) {
+function fields(count: number, value: string, prefix = 'f'): string {
+  return Array.from({ length: count }, (_, at) => `${prefix}${at} ${value}`).join(' ')
+}
+
+function createFleet(seed = 1, sizes = SIZES) {
   const repair = { ...SETTINGS.repair, bytesPerSecond: 16_000 }
   const settings = { ...SETTINGS, repair }
-  const fleet = new SimCluster({ seed, nodes: 2, trace: false, format: 2, settings })
+  const fleet = new SimCluster({ seed, nodes: 2, trace: false, format: 2, settings, sizes })
   fleet.observers.push(new ShownTypes(fleet))
   const [a, b] = [fleet.nodes[0]!, fleet.nodes[1]!]
   let commands = 0
@@ -84,12 +89,11 @@ describe('a key that gets another data type during a catch-up (O13)', () => {
 
   it('arrives after the removal of more elements than one request holds', () => {
     const { fleet, a, b, run, isInOrder, typesAtB } = createFleet()
-    const fields = (value: string): string =>
-      Array.from({ length: 2 * SIZES.candidates + 1 }, (_, at) => `f${at} ${value}`).join(' ')
-    run(`HSET k ${fields('stale')}`)
+    const count = 2 * SIZES.candidates + 1
+    run(`HSET k ${fields(count, 'stale')}`)
     assert.ok(fleet.until(() => holdTheSame(a, b), MINUTE_MS))
     fleet.partition(a, b)
-    run(`HSET k ${fields('missed')}`)
+    run(`HSET k ${fields(count, 'missed')}`)
     run('SET k new')
     for (let at = 0; at < 60; at++) run(`SET fill${at} ${FILLING}`)
     fleet.heal()
@@ -108,6 +112,32 @@ describe('a key that gets another data type during a catch-up (O13)', () => {
     fleet.connect(a, b)
     assert.ok(fleet.until(() => typesAtB('later').length > 0, MINUTE_MS))
     assert.deepEqual([typesAtB('k'), isInOrder()], [['register'], true])
+  })
+
+  it('waits in an atomic pull if one commit cannot remove all elements', () => {
+    const sizes = { ...SIZES, atomic: { items: 20, bytes: 1_000_000 } }
+    const { fleet, a, b, run, typesAtB } = createFleet(1, sizes)
+    run(`HSET k ${fields(50, 'stale')}`)
+    assert.ok(fleet.until(() => holdTheSame(a, b), MINUTE_MS))
+    fleet.partition(a, b)
+    run('SET k new')
+    // Without the log of its deletes, the pull is small.
+    a.live.replica.removals.inRange = function* () {}
+    a.live.replica.removals.countInRange = () => 0
+    fleet.heal()
+    fleet.connect(a, b)
+    assert.ok(fleet.until(() => typesAtB('k').includes('register'), MINUTE_MS))
+    assert.deepEqual(typesAtB('k'), ['register'])
+  })
+
+  it('is written after the removal of a collection that takes several commits', () => {
+    const { fleet, a, run } = createFleet()
+    run(`HSET k ${fields(5_000, 'old')}`)
+    run(`HSET k ${fields(5_001, 'old', 'g')}`)
+    const { replica } = a.live
+    fleet.command(a, makeSetStringCommand('k', Uint8Array.of(1), 0), false, 1)
+    assert.ok(fleet.until(() => replica.siblings('k').length > 0, MINUTE_MS))
+    assert.equal(replica.size, 1)
   })
 
   it('lets a first sync end while a key with two concurrent types is written all the time', () => {
