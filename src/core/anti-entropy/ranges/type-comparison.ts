@@ -11,8 +11,8 @@ import {
   hasElementsOfAnotherType,
   mayHideAnotherType,
   typeIdOf,
+  userKeyOf,
 } from '../../data-types/hooks/type-changes.ts'
-import { userKeyOf } from '../../data-types/keys/subkeys.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import type { KeyState } from '../key-state.ts'

@@ -15,6 +15,8 @@ import { isTombstone } from '../counter/item-state.ts'
 import { createCommittedView, findSubkeysSorted } from '../keys/map-view.ts'
 import { parseSubkey, subkeyPrefix } from '../keys/subkeys.ts'
 
+export { userKeyOf } from '../keys/subkeys.ts'
+
 /** A user key with one of its types. A string or a counter has no tag. */
 export interface TypedKey {
   key: string
