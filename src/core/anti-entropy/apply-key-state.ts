@@ -128,7 +128,10 @@ export function applyKeyState(
   return result
 }
 
-/** A full replica takes the concurrent values that replace its own together, or none. Returns whether it has skipped them. */
+/**
+ * A full replica takes concurrent values together, or none. With only some, it could not tell which older values they have
+ * replaced, be those here already or still to arrive. Returns whether it has skipped them.
+ */
 function skipSiblingsUnlessAllFit(
   change: Change,
   { held, items }: KeyState,
@@ -143,7 +146,7 @@ function skipSiblingsUnlessAllFit(
   const lacksSibling = held.some(
     (dot) => memory.skipped.has(dot) && isUnseen(dot) && !sent.has(dotToLookupKey(dot)),
   )
-  if ((unseen.length === 1 && !lacksSibling) || findReplaced().length === 0) return false
+  if (unseen.length === 1 && !lacksSibling) return false
   if (memory.admitOrSkipSiblings(change, unseen, findReplaced(), lacksSibling)) return false
   result.itemsSkipped += unseen.length
   return true

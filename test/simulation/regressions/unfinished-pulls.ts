@@ -44,6 +44,12 @@ export const UNFINISHED_PULLS: readonly Story[] = [
       'split 2 | put 0 1 1 4 | pass 500 | only 1 | put 1 1 1 8000 | room 2 2000 | only 1 2 | pass 10000 | only 0 2 | pass 30000',
   },
   {
+    name: 'a full member without a value takes no sibling without the other, after which a stale peer would bring the old one (R19)',
+    nodes: 4,
+    steps:
+      'only 0 1 2 | put 0 1 1 4 | pass 500 | only 0 | put 0 1 1 8000 | put 1 1 1 5 | pass 50 | only 0 1 | pass 5000 | room 3 2000 | only 0 3 | pass 10000 | only 3 | del 3 1 1 | pass 50 | only 2 3 | pass 20000 | room 3 0 | heal | pass 100000',
+  },
+  {
     name: 'a full member takes no sibling without the other, whose delete would uncover the old value (R19)',
     nodes: 3,
     steps:
