@@ -111,9 +111,9 @@ export class WriteOrderMonitor {
     this.#engine.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
   }
 
-  /** Without a link, no other event may come when the wait for a missing write ends. */
+  /** The wait for a missing write ends by a timer. Without a link no other event may come, and that of a reader must not decide. */
   nextWakeupAt(): number {
-    if (this.#engine.peers.size > 0) return Infinity
+    if (this.#noProgressSince.size === 0) return Infinity
     const { mono } = this.#engine.now()
     let at = Infinity
     for (const since of this.#noProgressSince.values()) {
