@@ -88,6 +88,8 @@ export class SkippedItems {
    * from a pull, so every pull resends the other skipped items.
    */
   hasOverflowed = false
+  /** Whether it has lacked room for a dot. The items that peers resend can then be many. */
+  isFull = false
 
   /** How much memory must be free before any skipped item fits. Infinity if none is skipped. */
   get freeBytesNeeded(): number {
@@ -115,6 +117,7 @@ export class SkippedItems {
     const bytesMax = Math.min(Math.max(MEMORY.share * capacity, MEMORY.min), MEMORY.max)
     if (skip.isUnlisted === true || this.#union.dotSetBytes >= bytesMax) {
       this.hasOverflowed = true
+      this.isFull ||= this.#union.dotSetBytes >= bytesMax
       return this.#union.addToTotals(skip, 0)
     }
     const waitsForOthers = skip.freeBytesNeeded === WAITS_FOR_OTHERS
@@ -159,7 +162,7 @@ export class SkippedItems {
     if (groups.length === this.#groups.length && !this.hasOverflowed) return
     this.#groups = groups
     this.#union = new SkippedItemGroup()
-    this.hasOverflowed = false
+    this.hasOverflowed = this.isFull = false
     for (const group of groups) {
       this.#union.addToTotals(group, group.dotSetBytes)
       for (const [actor, set] of group.dots) this.#union.dots.add(actor, set)

@@ -67,6 +67,18 @@ describe('the memory limiter', () => {
     assert.ok(!memory.skipped.has(item))
   })
 
+  it('pulls again as soon as a skipped value fits, although skipped siblings come with each pull', () => {
+    const { memory } = replica
+    bound(-2 * VALUE_BYTES, 0)
+    gossip(itemOf('single', 1, 10))
+    const siblings = [itemOf('both', 2, 5 * VALUE_BYTES), itemOf('both', 3)]
+    assert.ok(!memory.admitOrSkipSiblings(replica, siblings, [], false))
+    assert.ok(memory.mayPull(replica.bytes, 0, true))
+    assert.ok(!memory.mayPull(replica.bytes, 1, true))
+    assert.equal(write({ op: 'delete', key: 'a' }), 'done')
+    assert.ok(memory.mayPull(replica.bytes, 2, true))
+  })
+
   describe('with a limit on real memory', () => {
     const LIMIT = 200_000
     const UNLIMITED = { writes: Infinity, peers: Infinity }
