@@ -71,6 +71,8 @@ interface Fields {
   loss: { daemon: string }
   /** These daemons reach no other, and notice it. Unless `hasPeers`, only one of them is a member. */
   isolation: { daemons: string[]; hasPeers?: boolean }
+  /** The others do not count this daemon as a member, until it has joined them again. */
+  removal: { daemon: string }
   /** Concurrent commands, and the reply that the manual gives for their merge. */
   race: { map: string; key: string; expected: string }
   /** A prefix now has this many keys, which have replaced those of the prefix before. */

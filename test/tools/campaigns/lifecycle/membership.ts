@@ -69,17 +69,19 @@ export const removed: Scenario = {
       return statuses.reduce((sum, { transport }) => sum + transport.peersTurnedAway, 0)
     }
     await cluster.underLoad()
-    for (const one of others) await one.client.changeAllowList({ remove: [out.peerId] })
-    await history.during('isolation', { daemons: [out.name] }, async () => {
-      const before = await refusals()
-      await stage.untilWrites(2, out.name)
-      await eventually('refusals of it', async () => (await refusals()) >= before + REFUSALS)
-      await stage.untilNotComplete(out.name)
-      for (const { name } of daemons) await stage.read(name)
-      assert.equal((await out.client.converged({ timeoutMs: 1_000 })).converged, false)
+    await history.during('removal', { daemon: out.name }, async () => {
+      for (const one of others) await one.client.changeAllowList({ remove: [out.peerId] })
+      await history.during('isolation', { daemons: [out.name] }, async () => {
+        const before = await refusals()
+        await stage.untilWrites(2, out.name)
+        await eventually('refusals of it', async () => (await refusals()) >= before + REFUSALS)
+        await stage.untilNotComplete(out.name)
+        for (const { name } of daemons) await stage.read(name)
+        assert.equal((await out.client.converged({ timeoutMs: 1_000 })).converged, false)
+      })
+      for (const one of others) await one.client.changeAllowList({ add: [out.peerId] })
+      await cluster.settle()
     })
-    for (const one of others) await one.client.changeAllowList({ add: [out.peerId] })
-    await cluster.settle()
   },
 }
 

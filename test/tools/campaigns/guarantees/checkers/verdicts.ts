@@ -42,7 +42,12 @@ export const confirmations: Checker = {
       if (read.after !== undefined) report('after=', read, findLack(history, read, [read.after]))
       if (read.isFresh !== true) continue
       const writes = acknowledgedBefore(history, read.map, read.start)
-      const kept = writes.filter(({ writer }) => !isLost(history, writer))
+      const isRemoved = (daemon: string): boolean =>
+        daemon !== read.daemon &&
+        history
+          .of('removal', { daemon })
+          .some(({ start, end }) => start <= read.end && end >= read.start)
+      const kept = writes.filter(({ writer }) => !isLost(history, writer) && !isRemoved(writer))
       report('max-staleness=', read, findLack(history, read, kept))
     }
   },
