@@ -69,14 +69,25 @@ describe('the memory limiter', () => {
 
   it('pulls again as soon as a skipped value fits, although skipped siblings come with each pull', () => {
     const { memory } = replica
-    bound(-2 * VALUE_BYTES, 0)
-    gossip(itemOf('single', 1, 10))
-    const siblings = [itemOf('both', 2, 5 * VALUE_BYTES), itemOf('both', 3)]
+    bound(-2 * VALUE_BYTES, VALUE_BYTES / 2)
+    gossip(itemOf('single', 1))
+    const siblings = [itemOf('both', 2, 5 * VALUE_BYTES), itemOf('both', 3, 10)]
     assert.ok(!memory.admitOrSkipSiblings(replica, siblings, [], false))
     assert.ok(memory.mayPull(replica.bytes, 0, true))
     assert.ok(!memory.mayPull(replica.bytes, 1, true))
     assert.equal(write({ op: 'delete', key: 'a' }), 'done')
     assert.ok(memory.mayPull(replica.bytes, 2, true))
+  })
+
+  it('is not sent a skipped sibling again that would not fit alone either', () => {
+    const { memory } = replica
+    bound(0, VALUE_BYTES / 2)
+    const siblings = [itemOf('k', 1, 2 * VALUE_BYTES), itemOf('k', 2), itemOf('k', 3, 10)]
+    assert.ok(!memory.admitOrSkipSiblings(replica, siblings, [], false))
+    assert.deepEqual(
+      siblings.map((one) => memory.skipped.has(one)),
+      [true, true, false],
+    )
   })
 
   describe('with a limit on real memory', () => {
