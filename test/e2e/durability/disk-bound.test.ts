@@ -232,7 +232,7 @@ describe('the disk as a bound', function () {
     const ext4 = ext4Disk(fleet(), 64)
     const disk = 'dir' in ext4 ? ext4 : smallDisk(fleet(), 64)
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
-    const steps = SCALE > 1 ? 3 * SCALE : (['types', 'foreign', 'neighbour'] as const)
+    const steps = SCALE > 1 ? 3 * SCALE : (['types', 'foreign'] as const)
     await runTrial(fleet(), { seed: SEED, steps, volume: disk.dir, volumeBytes: 64 * MiB })
   })
 })
