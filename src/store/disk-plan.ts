@@ -29,8 +29,12 @@ export const FREE_IMAGES_MIN = 2
 /** The reserve takes at most this share of a small file system. */
 export const RESERVE_SHARE_MAX = 1 / 16
 
-/** A nearly full volume keeps at most this share of the usable space free for other daemons. */
-const NEIGHBOUR_SHARE_MAX = 1 / 4
+/**
+ * Another daemon on the volume needs free space for a compaction, and for the garbage before it. That is at most
+ * `ofStore` times its size, and `ofCompaction` times the largest compaction. This daemon leaves it at most `shareMax`
+ * of the usable space, so that it can still store something on a nearly full volume.
+ */
+const NEIGHBOUR = { ofStore: 2, ofCompaction: 5 / 4, shareMax: 3 / 4 }
 /** Inodes for logs, the small tables of level 0, and state files that are being replaced. */
 const SPARE_INODES = 16
 
@@ -72,10 +76,12 @@ export interface DiskPlan {
   compactionBytes: number
   /** What stays free for the logs, a flush and one compaction. */
   workingBytes: number
-  /** What stays free for a compaction of another daemon on the volume. */
+  /** What stays free for another daemon on the volume. The other parts divide the rest. */
   neighbourBytes: number
   /** What overwrites and deletes may leave behind in a full store, before they wait for a compaction. */
   garbageBytes: number
+  /** The room for live data. It is negative if the space is too small even for the memtables. */
+  liveBytes: number
 }
 
 /**
@@ -87,16 +93,23 @@ export function planDisk(
   usableBytes: number,
   foreignBytes = 0,
 ): DiskPlan {
-  const memtableBytes = Math.min(Math.max(usableBytes / 64, 64 * KiB), MEMTABLE_BYTES_MAX)
   const compactionBytes = TABLES_PER_COMPACTION * tableBytesOn(volume)
-  const ofLevel0 = (LEVEL_0_TABLES_MAX + 1) * memtableBytes + LEVEL_1_BYTES_MAX
+  const largestWith = (memtableBytes: number): number =>
+    Math.max(compactionBytes, (LEVEL_0_TABLES_MAX + 1) * memtableBytes + LEVEL_1_BYTES_MAX)
+  const neighbourBytes = Math.min(
+    NEIGHBOUR.ofStore * foreignBytes,
+    NEIGHBOUR.ofCompaction * largestWith(memtableBytesIn(usableBytes)),
+    NEIGHBOUR.shareMax * usableBytes,
+  )
+  const ownBytes = usableBytes - neighbourBytes
+  const memtableBytes = memtableBytesIn(ownBytes)
   // No compaction writes more than the store has.
-  const largest = Math.min(Math.max(compactionBytes, ofLevel0), 0.45 * usableBytes)
-  return {
-    memtableBytes,
-    compactionBytes,
-    workingBytes: largest + 2 * memtableBytes,
-    neighbourBytes: Math.min(foreignBytes, largest, NEIGHBOUR_SHARE_MAX * usableBytes),
-    garbageBytes: Math.min(usableBytes / 10, 1024 * MiB),
-  }
+  const workingBytes = Math.min(largestWith(memtableBytes), 0.45 * ownBytes) + 2 * memtableBytes
+  const garbageBytes = Math.min(ownBytes / 10, 1024 * MiB)
+  const liveBytes = ownBytes - workingBytes - garbageBytes
+  return { memtableBytes, compactionBytes, workingBytes, neighbourBytes, garbageBytes, liveBytes }
+}
+
+function memtableBytesIn(bytes: number): number {
+  return Math.min(Math.max(bytes / 64, 64 * KiB), MEMTABLE_BYTES_MAX)
 }

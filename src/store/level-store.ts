@@ -342,6 +342,10 @@ class LevelStore implements Store, StoreSpace {
     return this.#level.compactRange(from, to)
   }
 
+  get hasRunOutOfSpace(): boolean {
+    return this.#failure !== undefined && isDiskFullError(this.#failure)
+  }
+
   get space(): StoreSpace | undefined {
     const isUsable = this.#failure === undefined && this.#closing === undefined
     return isUsable && this.#level.status === 'open' ? this : undefined
@@ -388,7 +392,9 @@ class LevelStore implements Store, StoreSpace {
   }
 
   async settle(): Promise<void> {
-    await waitForCompactions(this.#level, () => this.#inTurn(() => assertWritable(this.#level)))
+    const check = (): Promise<void> => this.#inTurn(() => assertWritable(this.#level))
+    await waitForCompactions(this.#level, check)
+    await check()
   }
 
   async compact({ thorough }: { thorough: boolean }): Promise<boolean> {
@@ -435,7 +441,7 @@ class LevelStore implements Store, StoreSpace {
       const { freeBytes } = await measureVolume(this.#directory)
       if (freeBytes < Math.min(await this.settledBytes(), COMPACTION_BYTES_MAX)) await this.settle()
     } catch (error) {
-      // The store can be read, and its first commit reports the failure. No memtable was flushed since
+      // The store can be read, and is opened again for its first commit. No memtable was flushed since
       // the opening. So a table that did not fit has ended the compaction, and the manifest is whole.
       if (isDiskFullError(error) && innermostErrorText(error).includes('.ldb'))
         await removeOrphanTables(this.#directory).catch(() => undefined)

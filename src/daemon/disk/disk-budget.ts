@@ -20,6 +20,7 @@ import { runEverySecond } from '../base/every-second.ts'
 import { DiskPolicy } from './disk-policy.ts'
 import type { Measurement, StoreState } from './disk-policy.ts'
 import { liveBytesOf, StoreAccount, storedBytesOf } from './store-account.ts'
+import { DIP_MS } from './usable-space.ts'
 import { ValueFileUpkeep } from './value-file-upkeep.ts'
 
 /** A store is measured for this long after its latest commit, because LevelDB may still be compacting it. */
@@ -36,6 +37,8 @@ export interface DiskUser {
   replica(): Pick<Replica, 'bytes' | 'size' | 'memory' | 'diskBytes' | 'compactLog'>
   /** A compaction has failed, so the store takes no commit until it is opened again. */
   onCompactionFailed(): void
+  /** Closes and opens a failed store. It is called only while a commit waits in `admit`. */
+  reopenStore(): Promise<unknown>
 }
 
 export interface DiskShare {
@@ -67,6 +70,8 @@ interface Tenant extends StoreState {
    */
   measureAtBytes: number
   isReopening: boolean
+  /** Whether the disk has lacked room for a compaction since the store was last found writable. */
+  mayHaveFailed: boolean
   /** The store is measured until a measurement has begun after `activeUntil`. Both times are monotonic. */
   activeUntil: number
   measuredAt: number
@@ -129,6 +134,7 @@ export class DiskBudget {
       unmeasuredBytes: 0,
       measureAtBytes: Infinity,
       isReopening: false,
+      mayHaveFailed: false,
       activeUntil: now + ACTIVE_MS,
       measuredAt: -Infinity,
     }
@@ -182,7 +188,12 @@ export class DiskBudget {
     policy.onMeasured(measurement, performance.now())
     this.#creditBytes = policy.creditBytes
     if (this.#valueFile) this.#valueFile.storeWorkingBytes = policy.plan.workingBytes
-    for (const tenant of policy.stores) this.#setLimits(tenant)
+    for (const tenant of policy.stores) {
+      this.#setLimits(tenant)
+      tenant.mayHaveFailed ||= policy.mayFailToCompact(
+        tenant.account.settledBytes + tenant.unmeasuredBytes,
+      )
+    }
     if (this.#stopPolling !== undefined) this.#maintainReserve()
   }
 
@@ -215,12 +226,15 @@ export class DiskBudget {
     const isRead = tenant.space()?.isBeingRead === true
     tenant.writtenBesideReader = isRead ? tenant.writtenBesideReader + bytes : 0
     this.#creditBytes -= bytes
+    tenant.mayHaveFailed ||= tenant.user.store()?.hasRunOutOfSpace === true
+    const hasGrown = tenant.user.replica().bytes > tenant.measureAtBytes
     const mustWait =
       this.#creditBytes < 0 ||
-      tenant.user.replica().bytes > tenant.measureAtBytes ||
+      hasGrown ||
+      tenant.mayHaveFailed ||
       this.#isBehindFlush(tenant, bytes) ||
       this.#mayReopen(tenant)
-    return mustWait ? this.#waitForRoom(tenant, bytes) : undefined
+    return mustWait ? this.#waitForRoom(tenant, bytes, hasGrown) : undefined
   }
 
   #isBehindFlush(tenant: Tenant, bytes: number): boolean {
@@ -228,14 +242,20 @@ export class DiskBudget {
     return (tenant.space()?.unflushedBytes ?? 0) + bytes > this.#policy.plan.memtableBytes
   }
 
-  async #waitForRoom(tenant: Tenant, bytes: number): Promise<void> {
+  async #waitForRoom(tenant: Tenant, bytes: number, hasGrown: boolean): Promise<void> {
     const policy = this.#policy
     if (this.#isBehindFlush(tenant, bytes)) await tenant.flushing
     if (this.#mayReopen(tenant)) await this.#reopen(tenant)
     await this.measure()
+    // The deadline ends the wait if measurements fail.
+    const deadline = performance.now() + (hasGrown ? DIP_MS + STALL_POLL_MS : 0)
+    while (policy.isRoomInDoubt && performance.now() < deadline) {
+      await sleep(STALL_POLL_MS)
+      await this.measure()
+    }
     await this.#interruptCostlyReaders()
-    if (policy.lacksRoom(tenant, bytes)) {
-      await tenant.space()?.settle()
+    if (tenant.mayHaveFailed || policy.lacksRoom(tenant, bytes)) {
+      await this.#settle(tenant)
       await this.measure()
     }
     while (policy.lacksRoom(tenant, bytes) && this.#compactIfDue(true)) {
@@ -246,6 +266,20 @@ export class DiskBudget {
     if (!policy.refusesCommit(bytes)) return
     const message = `the disk of ${this.#directory} has no space for a write of ${Math.ceil(bytes / 1024)} KiB, which takes twice that for a moment: free some space, or write less at once`
     throw new HearsayError('STORE_FAILED', message)
+  }
+
+  /**
+   * Waits for LevelDB's compactions. If one has run out of space, LevelDB fails every write until the store is opened
+   * again, even if the disk has room by now. So that is done here, before the commit is given to the store.
+   */
+  async #settle(tenant: Tenant): Promise<void> {
+    tenant.mayHaveFailed = false
+    // The commit reports any other failure.
+    await tenant
+      .space()
+      ?.settle()
+      .catch(() => undefined)
+    if (tenant.user.store()?.hasRunOutOfSpace === true) await tenant.user.reopenStore()
   }
 
   #mayReopen(tenant: Tenant): boolean {

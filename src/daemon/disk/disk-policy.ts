@@ -80,6 +80,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   #volume = UNLIMITED_VOLUME
   /** The live data may grow by this many bytes. The number is negative if it exceeds its limit already. */
   #roomBytes = Infinity
+  /** `#roomBytes` by the latest measurement alone. It is lower during a fall that `usableSpace` does not believe yet. */
+  #unsmoothedRoomBytes = Infinity
   /**
    * The expected upper bound of the stores' *kept bytes*: their size without garbage. Normally it is the plan's room
    * for live data. While they exceed that, it is their smallest size since then, plus the live data that commits have
@@ -102,16 +104,19 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     const measuredBytes =
       Math.min(freeBytesForStores(before), this.#freeBytes) + reserveTakenBytes + fileBytes
     const steadyBytes = this.usableSpace.update(measuredBytes, this.#plan.workingBytes / 2, now)
-    const usableBytes = Math.max(0, steadyBytes - reserveTakenBytes)
     const ownBytes = fileBytes + otherOwnBytes + this.#sum((account) => account.metadataBytes)
-    const foreignBytes = Math.max(0, Math.min(before.usedBytes, after.usedBytes) - ownBytes)
-    const plan = planDisk(after, usableBytes, foreignBytes)
-    const allowedBytes = usableBytes - plan.workingBytes - plan.neighbourBytes - plan.garbageBytes
+    const foreignBytes = Math.min(before.usedBytes, after.usedBytes) - ownBytes
+    const planFor = (bytes: number, fallBytes = 0): DiskPlan =>
+      planDisk(after, Math.max(0, bytes - reserveTakenBytes), Math.max(0, foreignBytes - fallBytes))
+    // A fall that is not believed yet must not count as the data of others either.
+    const plan = planFor(steadyBytes, steadyBytes > measuredBytes ? steadyBytes - measuredBytes : 0)
+    const allowedBytes = plan.liveBytes
     const keptBytes = this.#sum((account) => account.settledBytes - account.garbageBytesMin)
     invariant(keptBytes >= 0, 'D1 disk-bound', 'a store has more garbage than bytes')
     invariant(!Number.isNaN(allowedBytes), 'D1 disk-bound', 'the bound is not a number')
     this.#plan = plan
     this.#roomBytes = allowedBytes - keptBytes
+    this.#unsmoothedRoomBytes = Math.min(allowedBytes, planFor(measuredBytes).liveBytes) - keptBytes
     const explainedBytes = this.#keptBytesMax + this.#sum((account) => account.takeMeasuredGrowth())
     this.#keptBytesMax = Math.max(allowedBytes, Math.min(explainedBytes, keptBytes))
     this.#overwritesExceedRoom &&= this.#isFarAboveRoom(keptBytes)
@@ -147,7 +152,16 @@ export class DiskPolicy<S extends StoreState = StoreState> {
       commitBytes: Math.max(MiB, garbageBytes / 2, (this.spareBytes + garbageBytes) / 4),
       overwritesExceedRoom: this.#overwritesExceedRoom && !isExhausted,
     }
-    return { limits, measureAtBytes: sizeAt(granted / 4, 0) }
+    const unsmoothed = isExhausted ? Infinity : this.#unsmoothedRoomBytes
+    return { limits, measureAtBytes: sizeAt(Math.min(granted, unsmoothed) / 4, 0) }
+  }
+
+  /**
+   * Whether live data has room only if the latest fall of the usable space is brief. If another daemon has taken that
+   * space for good, growth would leave neither of them room to compact. So growth waits until `usableSpace` has decided.
+   */
+  get isRoomInDoubt(): boolean {
+    return this.#unsmoothedRoomBytes <= 0 && this.#roomBytes > 0
   }
 
   /** The bytes by which all stores together may grow before any map refuses writes. */
@@ -161,6 +175,11 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   get spareBytes(): number {
     const { workingBytes, neighbourBytes, garbageBytes } = this.#plan
     return this.#freeBytes - workingBytes - neighbourBytes - garbageBytes
+  }
+
+  /** Whether a flush or a compaction of a store of this size may run out of space. */
+  mayFailToCompact(storeBytes: number): boolean {
+    return this.#freeBytes < Math.min(storeBytes, this.#plan.compactionBytes)
   }
 
   /** Commits may write this many bytes before the disk must be measured again. */

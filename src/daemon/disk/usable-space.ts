@@ -6,7 +6,7 @@
  * low, because the file system frees a deleted table with a delay.
  */
 
-const DIP_MS = 3_000
+export const DIP_MS = 3_000
 
 export class UsableSpace {
   #previousBytes = Infinity

@@ -1,7 +1,7 @@
 /** A daemon stops growing while its disk has room to delete, to compact and to start, and gives space back. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { rmSync, statSync } from 'node:fs'
+import { readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
 import path from 'node:path'
 import { restoreDataDirectory } from '../../../src/cli/restore/rejoin.ts'
 import { readBackupMaps } from '../../../src/store/backup-dir.ts'
@@ -9,7 +9,7 @@ import { converged, skipBecause, until, useFleet, WAIT_MS } from '../../harness/
 import { SCALE } from '../../harness/scale.ts'
 import { SEED } from '../../harness/seed.ts'
 import { Seeded } from '../../harness/seeded.ts'
-import { ext4Disk, smallDisk } from '../../harness/small-disk.ts'
+import { ext4Disk, fill, smallDisk } from '../../harness/small-disk.ts'
 import { typingAt } from '../../harness/typing.ts'
 import { Account } from '../../tools/campaigns/disk/account.ts'
 import { runTrial } from '../../tools/campaigns/disk/trial.ts'
@@ -60,6 +60,29 @@ describe('the disk as a bound', function () {
     await ofPeer.check(a.client)
     await until('a write', async () => (await own.load(MiB, LARGE)).length === 0)
     assert.deepEqual(a.logged('the store failed'), [])
+  })
+
+  it('takes the first write after another program has filled the disk during a flush, and has freed it', async function () {
+    const disk = smallDisk(fleet(), 64)
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const a = await fleet().start({ data: path.join(disk.dir, 'data') })
+    const own = new Account(a.client, 'k', random)
+    assert.deepEqual(await own.load(0.75 * MiB, LARGE), [])
+    const keys = [...own.shapes.keys()]
+    // What is left takes one more value in the log, but not the table that the log then becomes.
+    const foreign = path.join(disk.dir, 'foreign')
+    await until('the reserve', () => statSync(path.join(a.data, 'reserve')).size > 0.75 * MiB)
+    fill(foreign)
+    truncateSync(foreign, statSync(foreign).size - MiB / 2)
+    await until('a smaller plan', async () => (await a.client.status()).store.roomBytes === 0)
+    assert.deepEqual(await own.overwrite(keys.slice(0, 1)), [])
+    const levelLog = path.join(a.data, 'store', 'LOG')
+    await until('a failed flush', () => readFileSync(levelLog, 'utf8').includes('No space left'))
+
+    rmSync(foreign)
+    assert.deepEqual(await own.delete(keys.slice(1, 3)), [])
+    await a.restart()
+    await own.check()
   })
 
   it('is reported by a leaf to its hub, and makes an append drop the oldest values if asked to', async function () {
@@ -232,7 +255,7 @@ describe('the disk as a bound', function () {
     const ext4 = ext4Disk(fleet(), 64)
     const disk = 'dir' in ext4 ? ext4 : smallDisk(fleet(), 64)
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
-    const steps = SCALE > 1 ? 3 * SCALE : (['types', 'foreign'] as const)
+    const steps = SCALE > 1 ? 3 * SCALE : (['neighbour', 'types', 'foreign'] as const)
     await runTrial(fleet(), { seed: SEED, steps, volume: disk.dir, volumeBytes: 64 * MiB })
   })
 })

@@ -48,15 +48,15 @@ class Daemon {
     this.measure()
   }
 
-  /** Measures until the policy has stopped taking a change for a dip. */
-  measure(): void {
+  /** Measures twice, by default so slowly that the policy believes every change. */
+  measure(intervalMs = 5_000): void {
     const { totalBytes, freeBytes, freeInodes } = this.#disk
     const volume = { totalBytes, freeBytes, freeInodes, usedBytes: totalBytes - freeBytes }
     this.store.account.onMeasured(this.fileBytes, this.fileBytes)
     this.store.account.metadataBytes = this.metadataBytes
     const measurement = { before: volume, after: volume, reserveTakenBytes: 0, otherOwnBytes: 0 }
     for (let count = 0; count < 2; count++)
-      this.policy.onMeasured(measurement, (this.#disk.now += 5_000))
+      this.policy.onMeasured(measurement, (this.#disk.now += intervalMs))
   }
 
   get limits() {
@@ -136,6 +136,30 @@ describe('the policy of a disk', () => {
         `${sizes} bytes leave ${disk.freeBytes} of ${disk.totalBytes}`,
       )
     }
+  })
+
+  it('leaves a full daemon room to compact when a second one fills the rest of the volume', () => {
+    const disk = new Disk(52)
+    const [first, second] = [new Daemon(disk).fill(), new Daemon(disk).fill()]
+    assert.ok(second.liveBytes > MiB)
+    assert.ok(disk.freeBytes > first.policy.plan.workingBytes + second.fileBytes)
+  })
+
+  it('makes growth wait while the room depends on whether a fall of the free space lasts', () => {
+    const disk = new Disk(64)
+    const daemon = new Daemon(disk)
+    daemon.commit(daemon.limits.forecast - 2 * MiB)
+    const isInDoubtWith = (foreignBytes: number, afterMs: number): boolean => {
+      disk.foreignBytes = foreignBytes
+      daemon.measure(afterMs)
+      return daemon.policy.isRoomInDoubt
+    }
+    assert.equal(isInDoubtWith(4 * MiB, 10), true)
+    assert.ok(daemon.policy.roomOfFirstMapToFill > MiB)
+    assert.equal(isInDoubtWith(0, 10), false)
+    assert.equal(isInDoubtWith(4 * MiB, 10), true)
+    assert.equal(isInDoubtWith(4 * MiB, 5_000), false)
+    assert.equal(daemon.policy.roomOfFirstMapToFill, 0)
   })
 
   it('refuses growth before the inodes run out', () => {
