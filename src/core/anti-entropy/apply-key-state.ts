@@ -143,11 +143,11 @@ function skipSiblingsUnlessAllFit(
   const unseen = items.filter(isUnseen)
   if (unseen.length === 0 || unseen.some(({ kind }) => kind !== KIND_REGISTER)) return false
   const sent = new Set(unseen.map(dotToLookupKey))
-  const lacksSibling = held.some(
+  const omitted = held.filter(
     (dot) => memory.skipped.has(dot) && isUnseen(dot) && !sent.has(dotToLookupKey(dot)),
   )
-  if (unseen.length === 1 && !lacksSibling) return false
-  if (memory.admitOrSkipSiblings(change, unseen, findReplaced(), lacksSibling)) return false
+  if (unseen.length === 1 && omitted.length === 0) return false
+  if (memory.admitOrSkipSiblings(change, unseen, findReplaced(), omitted)) return false
   result.itemsSkipped += unseen.length
   return true
 }

@@ -24,6 +24,7 @@ const MEMORY = { share: 1 / 16, min: 256 * 1024, max: 4 * 1024 * 1024 }
 /** Estimated memory of a set of skipped dots: per actor, and per counter interval. */
 const ACTOR_BYTES = 400
 const INTERVAL_BYTES = 32
+const SIBLING_BYTES = 160
 
 /**
  * As `freeBytesNeeded`, it marks an item that was skipped for the gap that its dot would open. Gaps
@@ -41,8 +42,14 @@ export interface SkipDetails {
   freeBytesNeeded: number
   /** Whether it is an expiry record. Without it, a key may only seem expired (E11 collect-then-evict). */
   isTtlChange: boolean
-  /** Whether the next pull must offer the item again, because its fate depends on its siblings. */
-  isUnlisted?: boolean
+}
+
+/** Concurrent values of one key, which are taken together or not at all. Each that dies makes the rest need less room. */
+interface SkippedSiblings {
+  /** The size of the stored values that they replace. */
+  replacedBytes: number
+  /** The size of a sibling that was skipped earlier is not known, and counts as Infinity. */
+  alive: { dot: Dot; bytes: number }[]
 }
 
 /**
@@ -56,6 +63,7 @@ class SkippedItemGroup implements SkipDetails {
   freeBytesNeeded = Infinity
   isTtlChange = false
   dotSetBytes = 0
+  readonly siblings: SkippedSiblings[] = []
 
   addToTotals(skip: SkipDetails, dotSetBytes: number): void {
     this.bytes += skip.bytes
@@ -66,6 +74,17 @@ class SkippedItemGroup implements SkipDetails {
 
   get waitsForOthers(): boolean {
     return this.freeBytesNeeded === WAITS_FOR_OTHERS
+  }
+
+  /** Lowers `freeBytesNeeded` to what the survivors of a set of siblings need. */
+  dropDeadSiblings(isDead: (dot: Dot) => boolean): void {
+    for (const set of this.siblings) {
+      const alive = set.alive.filter(({ dot }) => !isDead(dot))
+      if (alive.length === set.alive.length) continue
+      set.alive = alive
+      const bytes = alive.reduce((sum, one) => sum + one.bytes, -set.replacedBytes)
+      if (alive.length > 0) this.freeBytesNeeded = Math.min(this.freeBytesNeeded, bytes)
+    }
   }
 
   isCoveredBy(context: CausalContextView, dead: MutableDotSet): boolean {
@@ -84,12 +103,10 @@ export class SkippedItems {
    */
   #union = new SkippedItemGroup()
   /**
-   * Whether this cache has not recorded some skipped dots, as when it is full. Peers omit only the recorded dots
+   * Whether this cache has lacked room for some skipped dots. Peers omit only the recorded dots
    * from a pull, so every pull resends the other skipped items.
    */
   hasOverflowed = false
-  /** Whether it has lacked room for a dot. The items that peers resend can then be many. */
-  isFull = false
 
   /** How much memory must be free before any skipped item fits. Infinity if none is skipped. */
   get freeBytesNeeded(): number {
@@ -113,18 +130,56 @@ export class SkippedItems {
   }
 
   add(dot: Dot, skip: SkipDetails, capacity: number): void {
-    if (this.has(dot)) return
+    if (!this.has(dot)) this.#addTo(this.#openGroup(skip.freeBytesNeeded, capacity), dot, skip)
+  }
+
+  /**
+   * Lists concurrent values of one key in one group, so that a retry brings them all.
+   * @param omitted their siblings that are listed already, and were therefore not sent
+   */
+  addSiblings(
+    items: readonly { dot: Dot; bytes: number }[],
+    omitted: readonly Dot[],
+    { freeBytesNeeded, replacedBytes }: { freeBytesNeeded: number; replacedBytes: number },
+    capacity: number,
+  ): void {
+    const unlisted = items.filter(({ dot }) => !this.has(dot))
+    if (unlisted.length === 0) return
+    const alive = [...items, ...omitted.map((dot) => ({ dot, bytes: Infinity }))]
+    const listed = alive.find(({ dot }) => this.has(dot))?.dot
+    const group =
+      listed === undefined || this.#isFull(capacity)
+        ? this.#openGroup(freeBytesNeeded, capacity)
+        : this.#groups.find(({ dots }) => dots.covers(listed.actor, listed.counter))
+    // Beside an omitted sibling they need no less room than that, which its group has recorded.
+    const needed = omitted.length > 0 ? Infinity : freeBytesNeeded
+    for (const { dot, bytes } of unlisted)
+      this.#addTo(group, dot, { bytes, freeBytesNeeded: needed, isTtlChange: false })
+    if (group === undefined) return
+    group.siblings.push({ replacedBytes, alive })
+    for (const target of [group, this.#union]) target.dotSetBytes += alive.length * SIBLING_BYTES
+  }
+
+  #isFull(capacity: number): boolean {
     const bytesMax = Math.min(Math.max(MEMORY.share * capacity, MEMORY.min), MEMORY.max)
-    if (skip.isUnlisted === true || this.#union.dotSetBytes >= bytesMax) {
-      this.hasOverflowed = true
-      this.isFull ||= this.#union.dotSetBytes >= bytesMax
-      return this.#union.addToTotals(skip, 0)
-    }
-    const waitsForOthers = skip.freeBytesNeeded === WAITS_FOR_OTHERS
+    return this.#union.dotSetBytes >= bytesMax
+  }
+
+  /** The group that takes the next items, or undefined if the cache is full. */
+  #openGroup(freeBytesNeeded: number, capacity: number): SkippedItemGroup | undefined {
+    if (this.#isFull(capacity)) return undefined
+    const waitsForOthers = freeBytesNeeded === WAITS_FOR_OTHERS
     let group = this.#groups.findLast((one) => one.waitsForOthers === waitsForOthers)
     if (group === undefined || group.bytes >= Math.max(GROUP_SHARE * capacity, GROUP_BYTES_MIN))
       this.#groups.push((group = new SkippedItemGroup()))
-    const { actor, counter } = dot
+    return group
+  }
+
+  #addTo(group: SkippedItemGroup | undefined, { actor, counter }: Dot, skip: SkipDetails): void {
+    if (group === undefined) {
+      this.hasOverflowed = true
+      return this.#union.addToTotals(skip, 0)
+    }
     const maxCounter = group.dots.maxCounter(actor)
     const dotSetBytes =
       maxCounter === 0 ? ACTOR_BYTES : maxCounter === counter - 1 ? 0 : INTERVAL_BYTES
@@ -152,6 +207,12 @@ export class SkippedItems {
    * After an overflow it forgets all or none, because the totals cover more than the groups.
    */
   prune(context: CausalContextView, dead = new MutableDotSet()): void {
+    const isDead = ({ actor, counter }: Dot): boolean =>
+      context.covers(actor, counter) || dead.covers(actor, counter)
+    for (const group of this.#groups) {
+      group.dropDeadSiblings(isDead)
+      this.#union.freeBytesNeeded = Math.min(this.freeBytesNeeded, group.freeBytesNeeded)
+    }
     const isMissing = (group: SkippedItemGroup): boolean => !group.isCoveredBy(context, dead)
     if (!this.hasOverflowed || !this.#groups.some(isMissing)) this.#retainGroups(isMissing)
   }
@@ -162,7 +223,7 @@ export class SkippedItems {
     if (groups.length === this.#groups.length && !this.hasOverflowed) return
     this.#groups = groups
     this.#union = new SkippedItemGroup()
-    this.hasOverflowed = this.isFull = false
+    this.hasOverflowed = false
     for (const group of groups) {
       this.#union.addToTotals(group, group.dotSetBytes)
       for (const [actor, set] of group.dots) this.#union.dots.add(actor, set)

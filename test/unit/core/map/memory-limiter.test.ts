@@ -2,6 +2,7 @@
  * The memory limit of a map: which local writes it rejects, and which items from peers it skips.
  */
 import assert from 'node:assert/strict'
+import { MutableDotSet } from '../../../../src/core/dots/mutable-sets.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { makeRegister, estimateItemBytes } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
@@ -67,27 +68,56 @@ describe('the memory limiter', () => {
     assert.ok(!memory.skipped.has(item))
   })
 
-  it('pulls again as soon as a skipped value fits, although skipped siblings come with each pull', () => {
-    const { memory } = replica
-    bound(-2 * VALUE_BYTES, VALUE_BYTES / 2)
-    gossip(itemOf('single', 1))
-    const siblings = [itemOf('both', 2, 5 * VALUE_BYTES), itemOf('both', 3, 10)]
-    assert.ok(!memory.admitOrSkipSiblings(replica, siblings, [], false))
-    assert.ok(memory.mayPull(replica.bytes, 0, true))
-    assert.ok(!memory.mayPull(replica.bytes, 1, true))
-    assert.equal(write({ op: 'delete', key: 'a' }), 'done')
-    assert.ok(memory.mayPull(replica.bytes, 2, true))
-  })
+  describe('with concurrent values that do not fit together', () => {
+    const [large, medium, small] = [
+      itemOf('k', 1, 2 * VALUE_BYTES),
+      itemOf('k', 2),
+      itemOf('k', 3, 10),
+    ]
+    const skip = (items: Item[], omitted: Item[] = []): void =>
+      assert.ok(!replica.memory.admitOrSkipSiblings(replica, items, [], omitted))
 
-  it('is not sent a skipped sibling again that would not fit alone either', () => {
-    const { memory } = replica
-    bound(0, VALUE_BYTES / 2)
-    const siblings = [itemOf('k', 1, 2 * VALUE_BYTES), itemOf('k', 2), itemOf('k', 3, 10)]
-    assert.ok(!memory.admitOrSkipSiblings(replica, siblings, [], false))
-    assert.deepEqual(
-      siblings.map((one) => memory.skipped.has(one)),
-      [true, true, false],
-    )
+    /** Returns the values that the pull after these deaths fetches. */
+    function fetchedAfterDeathOf(...items: Item[]): Item[] {
+      const { memory, context, bytes } = replica
+      const dead = new MutableDotSet()
+      for (const { actor, counter } of items) dead.addRange(actor, counter, counter)
+      memory.skipped.prune(context, dead)
+      memory.retrySkippedItems(bytes)
+      return [large, medium, small].filter(
+        (one) => !memory.skipped.has(one) && !items.includes(one),
+      )
+    }
+
+    beforeEach(() => bound(0, VALUE_BYTES / 2))
+
+    it('is sent none of them again, and pulls at the usual rate', () => {
+      skip([large, medium, small])
+      assert.deepEqual(fetchedAfterDeathOf(), [])
+      for (const mono of [0, 1]) assert.ok(replica.memory.mayPull(replica.bytes, mono, true))
+    })
+
+    it('fetches the survivors only when these fit', () => {
+      skip([large, medium, small])
+      assert.deepEqual(fetchedAfterDeathOf(large), [])
+      assert.deepEqual(fetchedAfterDeathOf(large, medium), [small])
+    })
+
+    it('fetches a value that came later when its siblings have died', () => {
+      skip([large, medium])
+      skip([small], [large, medium])
+      assert.deepEqual(fetchedAfterDeathOf(medium), [])
+      assert.deepEqual(fetchedAfterDeathOf(large, medium), [small])
+    })
+
+    it('fetches a value that came later together with its siblings', () => {
+      skip([large, medium])
+      gossip(itemOf('other', 4, 100 * VALUE_BYTES))
+      gossip(itemOf('another', 5, 100 * VALUE_BYTES))
+      skip([small], [large, medium])
+      bound(0, 5 * VALUE_BYTES)
+      assert.deepEqual(fetchedAfterDeathOf(), [large, medium, small])
+    })
   })
 
   describe('with a limit on real memory', () => {
