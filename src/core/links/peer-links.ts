@@ -315,7 +315,7 @@ export class PeerLinks implements Component {
 
   /** The number of dots that are missing here, and that no linked peer can supply. */
   dotsLost(): number {
-    const reports = Array.from(this.peers.values(), ({ gapReport }) => gapReport)
+    const reports = Array.from(this.peers.values(), ({ unfillableGaps }) => unfillableGaps)
     return countLostDots(this.#engine.replica.context, reports)
   }
 

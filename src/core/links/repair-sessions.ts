@@ -18,7 +18,7 @@ import * as intervals from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
 import { MEMBERS_MAX } from '../members/record.ts'
 import type { WriteOrderMonitor } from '../order/write-order-monitor.ts'
-import { findContextGaps } from '../peers/gaps.ts'
+import { findContextGaps, findUnfillableGaps } from '../peers/gaps.ts'
 import { mayContinuePull, decidePullStart } from '../peers/parallel-pulls.ts'
 import { PERSISTENT_DIFFERENCE_MS } from '../peers/peer.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -279,7 +279,7 @@ export class RepairSessions {
         if (part.size > 0) this.#onPeerIsAhead(peer, startedAt)
         const { mono } = this.#engine.now()
         peer.recordMissingDots(part, replica.context, { mono, isPart: !wholeContext })
-        if (wholeContext) peer.gapReport = { gaps, offered: part }
+        if (wholeContext) peer.unfillableGaps = findUnfillableGaps(gaps, replica.context, part)
         const asOf = this.#syncedAsOfAfterPull(peer, startedAt)
         if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
       },

@@ -21,31 +21,36 @@ export function findContextGaps(context: CausalContext): DotsByActor {
   return gaps
 }
 
-/** Which gaps a peer can fill, according to one anti-entropy session with it. */
-export interface GapReport {
-  /** This replica's gaps when the session began. */
-  gaps: DotsByActor
-  /** The dots that this replica lacked and the peer offered. */
-  offered: DotsByActor
+/**
+ * The gaps that a peer cannot fill: those that were open before it was asked, still are, and are not among the dots that
+ * it has offered.
+ */
+export function findUnfillableGaps(
+  earlierGaps: DotsByActor,
+  context: CausalContext,
+  offered: DotsByActor,
+): DotsByActor {
+  const unfillable = new Map<ActorId, Intervals>()
+  for (const [actor, dots] of earlierGaps) {
+    const open = intervals.subtract(dots, context.get(actor))
+    unfillable.set(actor, intervals.subtract(open, intervalsOfActor(offered, actor)))
+  }
+  return unfillable
 }
 
 /**
- * Counts the missing dots that no linked peer can supply. A dot counts only if every peer was asked
- * for it, and no peer offered it.
+ * Counts the missing dots that no linked peer can supply.
+ * @param reports for each peer the gaps that it cannot fill, or undefined if it was not asked yet
  */
 export function countLostDots(
   context: CausalContext,
-  reports: readonly (GapReport | undefined)[],
+  reports: readonly (DotsByActor | undefined)[],
 ): number {
   if (reports.length === 0 || !reports.every((report) => report !== undefined)) return 0
   let count = 0
   for (const [actor, all] of findContextGaps(context)) {
     const lost = reports.reduce(
-      (dots, { gaps, offered }) =>
-        intervals.subtract(
-          intervals.intersect(dots, intervalsOfActor(gaps, actor)),
-          intervalsOfActor(offered, actor),
-        ),
+      (dots, unfillable) => intervals.intersect(dots, intervalsOfActor(unfillable, actor)),
       all,
     )
     count += intervals.count(lost)

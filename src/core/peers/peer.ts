@@ -12,12 +12,11 @@ import type { RepairPlan } from '../anti-entropy/repair-host.ts'
 import type { RepairSession } from '../anti-entropy/repair-session.ts'
 import { toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
-import type { CausalContext } from '../dots/context.ts'
+import type { CausalContext, DotsByActor } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Now } from '../base/now.ts'
 import type * as messages from '../wire/messages.ts'
-import type { GapReport } from './gaps.ts'
 import { OutOfMemorySyncPause } from './full-replica-pause.ts'
 
 /** The delay before a rejected peer is dialled again. */
@@ -202,10 +201,10 @@ export class Peer {
   /** How stale the peer's data was when the peer sent its latest digest, by its own account. */
   age: Digest['age']
   /**
-   * Which gaps in the local causal context this peer can fill, as of the latest full pull. Used to
+   * The gaps in the local causal context that this peer cannot fill, as of the latest full pull. Used to
    * find dots that no peer has.
    */
-  gapReport: GapReport | undefined
+  unfillableGaps: DotsByActor | undefined
   /**
    * The peer's latest report on its write-order watermarks (`map/watermarks/watermarks.ts`).
    * - `askedAt`: when the session that asked for the report began, in monotonic time.
