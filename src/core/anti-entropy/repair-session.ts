@@ -83,6 +83,7 @@ export interface RepairOptions {
 
 export class RepairSession {
   readonly isManual: boolean
+  readonly startTime: Now
   readonly #options: RepairOptions
   readonly #channel: RepairChannel
   readonly #peerView: PeerView
@@ -117,6 +118,7 @@ export class RepairSession {
 
   constructor(host: RepairHost, options: RepairOptions, now: Now) {
     this.isManual = options.isManual
+    this.startTime = now
     this.#options = options
     this.#channel = new RepairChannel(host, options.id, now)
     this.#peerView = new PeerView(host)
@@ -128,10 +130,6 @@ export class RepairSession {
 
   get id(): number {
     return this.#channel.id
-  }
-
-  get startedAt(): number {
-    return this.#channel.startedAt
   }
 
   /** Monotonic time of the session's latest message or commit. */

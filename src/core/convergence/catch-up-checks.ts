@@ -38,7 +38,7 @@ export class CatchUpChecks {
   }
 
   onSessionEnded(peer: Peer, session: RepairSession | undefined, result: RepairResult): void {
-    if (session?.isCaughtUp === true && !session.mayBeStale) peer.caughtUpAt = session.startedAt
+    if (session?.isCaughtUp === true && !session.mayBeStale) peer.caughtUpAt = session.startTime
     const checks = peer.runningChecks.splice(0)
     if (checks.length === 0) return
     const hasSucceeded = result.outcome === 'equal' || result.outcome === 'repaired'

@@ -9,6 +9,7 @@
  * An age of 0 means that this replica has every change that the peer had at the time of the
  * request.
  */
+import type { Now } from '../base/now.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { PeerFreshness } from '../contract/query-results.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -46,16 +47,16 @@ export class StalenessChecker {
    * than `staleMs` ago for some peers, first tries to catch up with them, for at most `withinMs`.
    */
   checkStaleness(id: number, staleMs: number, withinMs: number): void {
-    const { mono } = this.#engine.now()
-    if (this.#waitingClientCount >= WAITING_CLIENTS_MAX) return this.#emitStalenessResult(id, mono)
-    const deadlineAt = mono + withinMs
+    const now = this.#engine.now()
+    if (this.#waitingClientCount >= WAITING_CLIENTS_MAX) return this.#emitStalenessResult(id, now)
+    const deadlineAt = now.mono + withinMs
     const asked = new Set<Peer>()
     // Repeats for the peers that were linked meanwhile, so that a new link does not fail the read.
     const catchUp = (): void => {
-      const stale = this.#stalePeers(staleMs, mono).filter((peer) => !asked.has(peer))
+      const stale = this.#stalePeers(staleMs, now).filter((peer) => !asked.has(peer))
       if (stale.length === 0 || (asked.size > 0 && this.#engine.now().mono >= deadlineAt)) {
         this.#waitingClientCount--
-        return this.#emitStalenessResult(id, mono)
+        return this.#emitStalenessResult(id, now)
       }
       let pendingCount = stale.length
       for (const peer of stale) {
@@ -69,20 +70,25 @@ export class StalenessChecker {
     catchUp()
   }
 
-  #stalePeers(staleMs: number, mono: number): Peer[] {
+  #stalePeers(staleMs: number, requestedAt: Now): Peer[] {
     return [...this.#engine.peers.values()].filter(
-      ({ caughtUpAt: provenAt }) => provenAt === undefined || mono - provenAt > staleMs,
+      ({ caughtUpAt: provenAt }) =>
+        provenAt === undefined || ageMs(provenAt, requestedAt) > staleMs,
     )
   }
 
-  #emitStalenessResult(id: number, requestedAt: number): void {
+  #emitStalenessResult(id: number, requestedAt: Now): void {
     const peers = [...this.#engine.peers.values()].map(
       ({ id: peer, caughtUpAt: provenAt }): PeerFreshness => {
-        return provenAt === undefined
-          ? { peer }
-          : { peer, ageMs: Math.max(0, requestedAt - provenAt) }
+        return provenAt === undefined ? { peer } : { peer, ageMs: ageMs(provenAt, requestedAt) }
       },
     )
     this.#engine.emit({ type: 'freshness', id, peers })
   }
+}
+
+/** The wall clock counts too, because monotonic time leaves out a suspend, which can be too short to be detected. */
+function ageMs(provenAt: Now, requestedAt: Now): number {
+  const elapsedMs = requestedAt.mono - provenAt.mono
+  return elapsedMs <= 0 ? 0 : Math.max(elapsedMs, requestedAt.wall - provenAt.wall)
 }

@@ -80,7 +80,7 @@ export class WriteOrderMonitor {
     actorsAhead: Iterable<ActorId>,
   ): void {
     const { mono } = this.#engine.now()
-    peer.watermarks = { askedAt: peer.session?.startedAt ?? -Infinity, isVerified }
+    peer.watermarks = { askedAt: peer.session?.startTime.mono ?? -Infinity, isVerified }
     for (const actor of actorsAhead)
       if (this.#noProgressSince.has(actor)) this.#noProgressSince.set(actor, mono)
   }

@@ -151,10 +151,10 @@ export class Peer {
   queuedChecks: CatchUpCheck[] = []
   runningChecks: CatchUpCheck[] = []
   /**
-   * The monotonic start time of the latest session that verified that this replica had all of the
-   * peer's changes.
+   * The start time of the latest session that verified that this replica had all of the peer's
+   * changes.
    */
-  caughtUpAt: number | undefined
+  caughtUpAt: Now | undefined
   /**
    * Whether the next pull also fetches dots that are so new that gossip may still deliver them.
    * True for the first pull on a link.

@@ -9,6 +9,7 @@
  * | `session N`                        | the one session reads every key on node N                     |
  * | `fresh N MS`                       | a read with this `--max-staleness` on node N, MS later        |
  * | `pass MS`, `sleep MS`              | time passes; in a sleep all machines are suspended            |
+ * | `suspend N MS`                     | one machine sleeps, while the next steps go on                |
  * | `split 0 2`, `heal`                | these nodes are partitioned from the others; all heals        |
  * | `only 0 2`                         | these nodes are online, and each of the others is alone       |
  * | `gossip P`, `delay MS`             | the loss rate of gossip; the greatest latency of a link       |
@@ -84,6 +85,7 @@ function actionOf(name: string, words: string[], clocks: Map<number, number>): A
     session: { do: 'session', session: 0, node },
     fresh: { do: 'boundedRead', node, staleMs: value },
     sleep: { do: 'suspendAll', ms: amount },
+    suspend: { do: 'sleep', node, ms: value },
     split: { do: 'partition', side: numbers, ms: Infinity },
     only: { do: 'only', online: numbers },
     heal: { do: 'heal' },

@@ -14,6 +14,12 @@ export const VERDICTS: readonly Story[] = [
     steps: `gossip 1 | delay 1000 | ${'put 0 1 1 4 | pass 50 | fresh 1 2000 | pass 650 | '.repeat(40)}pass 5000`,
   },
   {
+    name: 'a read with --max-staleness counts a suspend of less than a second',
+    nodes: 2,
+    steps:
+      'pass 5000 | fresh 0 0 | pass 200 | gossip 1 | put 1 1 1 4 | pass 50 | fresh 0 500 | suspend 0 450 | pass 5000',
+  },
+  {
     name: 'a founder with an empty disk ends its sync only with the values that are older than the loss',
     nodes: 2,
     steps: 'put 1 1 60 8000 | pass 30000 | wipe 0 | line 0 1500 | pass 60000',

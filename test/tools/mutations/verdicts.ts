@@ -20,8 +20,8 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
     name: 'verdict session',
     what: '--max-staleness dates a comparison by its end',
     file: 'convergence/catch-up-checks.js',
-    find: `peer.caughtUpAt = session.startedAt;`,
-    replace: `peer.caughtUpAt = this.#engine.now().mono;`,
+    find: `peer.caughtUpAt = session.startTime;`,
+    replace: `peer.caughtUpAt = this.#engine.now();`,
     features: ['slow links'],
   },
   {
