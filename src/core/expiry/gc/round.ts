@@ -135,6 +135,12 @@ export class GcRoundProtocol {
     const round = this.#createRound(fields, Math.min(wire.withinMs, ROUND_TIMEOUT_MS))
     this.#linkUsedAt.set(peer, round.startedAt)
     this.#deps.onJoinedRemoteRound()
+    // A pull between unchanged replicas would not bring the skipped TTL change that keeps this daemon out of the round.
+    const { skipped } = this.#engine.replica.memory
+    if (skipped.mightIncludeTtlChanges && peer.fullReplicaPause.phase === 'reached') {
+      report([])
+      return true
+    }
     this.#pullItems(peer, round.reportsDueAt, { itemsOnly: false }, (hasItems) => {
       if (hasItems) this.#queryChildren(round)
       else report([])

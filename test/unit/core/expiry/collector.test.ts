@@ -445,6 +445,27 @@ describe('garbage collection', () => {
         [],
       )
     })
+
+    it('does not pull for each round that a skipped TTL keeps it out of, and joins again with room', () => {
+      const world = new ExpiryFixture(2)
+      const [a, b] = world.nodes
+      world.do(a, ...KEYS.map((key) => `SET ${key} v`), 'SET brief v EX 20')
+      fill(b)
+      for (const key of KEYS) world.do(a, `EXPIRE ${key} 86400`)
+      world.fleet.pass(3 * ROUNDS_MS)
+      const received: string[] = []
+      world.fleet.observers.push({
+        before: (node, event) => {
+          const message = node === b && event.type === 'message' && decodeLinkMessage(event.bytes)
+          if (typeof message === 'object') received.push(message.type)
+        },
+      })
+      world.fleet.pass(ROUNDS_MS)
+      assert.ok(received.includes('roundAsk') && !received.includes('pullOpen'), received.join())
+      b.live.replica.memory.set(UNLIMITED)
+      world.fleet.pass(ROUNDS_MS)
+      assert.deepEqual(world.held(), [2 * KEYS.length, 2 * KEYS.length])
+    })
   })
 
   it('does not scan the expiry records that must stay again for each commit', () => {
