@@ -111,15 +111,23 @@ export function checkHasAll(
       `lacks ${short(one)} of ${one.item!.key} and its successors`,
     )
   const { wall } = fleet.now(node)
+  const trueWall = START_WALL_MS + fleet.time
   const isFreedByFastClock = (item: Item): boolean =>
-    hasExpired(item, source.wall) && !hasExpired(item, START_WALL_MS + fleet.time)
+    hasExpired(item, source.wall) && !hasExpired(item, trueWall)
   const wasHeld = (dot: Dot): boolean => source.held.has(dotToLookupKey(dot))
   for (const item of replica.fromDot('', 0)) {
     if (!had(item) || hasExpired(item, wall)) continue
     const mutation = mutations.get(item)
+    // Each daemon hides an expired value by its own clock, and nobody has removed this one.
+    if (mutation?.supersededBy.length === 0 && hasExpired(item, Math.min(source.wall, trueWall)))
+      continue
     const successors = mutation && item.kind !== KIND_COUNTER ? withSuccessors(mutation) : []
     // A value that the source stored beside its successor was not current there.
-    if (wasHeld(item) && !successors.slice(1).some(wasHeld)) continue
+    const beside = successors.slice(1).filter(wasHeld)
+    // A node that stores the same pair is not behind the source.
+    const isStored = ({ actor, counter }: Dot): boolean =>
+      replica.held(actor, counter) !== undefined
+    if (wasHeld(item) && beside.every(isStored)) continue
     const ofRemoval = mutations.excusesOfRemoval(item)
     const excuses: Excuses = {
       ...ofRemoval,

@@ -18,7 +18,7 @@ import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { PERSISTENT_DIFFERENCE_MS } from '../../../src/core/peers/peer.ts'
 import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
-import { RANGE_STEP } from '../faulty-peer.ts'
+import { ofLaterVersion, RANGE_STEP } from '../faulty-peer.ts'
 import type { FleetChecks } from '../fleet-checks.ts'
 import { SETTINGS } from '../fleet-options.ts'
 import type { SimCluster, Observer, SimNode } from '../fleet.ts'
@@ -76,7 +76,8 @@ export class RepairCostWatch implements Observer {
   after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
     for (const effect of effects) {
       if (effect.type !== 'send') continue
-      const { length } = effect.bytes
+      const messages = node.ahead ? ofLaterVersion(effect.bytes) : [effect.bytes]
+      const length = messages.reduce((sum, one) => sum + one.length, 0)
       if (
         node.role === 'reader' ||
         !this.#checks.agreement.members.some(({ id }) => id === effect.peer)
