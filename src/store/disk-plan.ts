@@ -31,10 +31,14 @@ export const RESERVE_SHARE_MAX = 1 / 16
 
 /**
  * Another daemon on the volume needs free space for a compaction, and for the garbage before it. That is at most
- * `ofStore` times its size, and `ofCompaction` times the largest compaction. This daemon leaves it at most `shareMax`
- * of the usable space, so that it can still store something on a nearly full volume.
+ * `ofStore` times its size, and `ofCompaction` times the largest compaction.
  */
-const NEIGHBOUR = { ofStore: 2, ofCompaction: 5 / 4, shareMax: 3 / 4 }
+const NEIGHBOUR = { ofStore: 2, ofCompaction: 5 / 4 }
+/**
+ * On a nearly full volume a daemon still takes this share of the usable space. But a daemon that has filled the volume
+ * alone can spare only a little of its room for garbage, which is `ofForeign` times its size.
+ */
+const OWN_SPACE_MIN = { ofUsable: 1 / 4, ofForeign: 1 / 32 }
 /** Inodes for logs, the small tables of level 0, and state files that are being replaced. */
 const SPARE_INODES = 16
 
@@ -99,7 +103,8 @@ export function planDisk(
   const neighbourBytes = Math.min(
     NEIGHBOUR.ofStore * foreignBytes,
     NEIGHBOUR.ofCompaction * largestWith(memtableBytesIn(usableBytes)),
-    NEIGHBOUR.shareMax * usableBytes,
+    usableBytes -
+      Math.min(OWN_SPACE_MIN.ofUsable * usableBytes, OWN_SPACE_MIN.ofForeign * foreignBytes),
   )
   const ownBytes = usableBytes - neighbourBytes
   const memtableBytes = memtableBytesIn(ownBytes)

@@ -248,8 +248,8 @@ export class DiskBudget {
     if (this.#mayReopen(tenant)) await this.#reopen(tenant)
     await this.measure()
     // The deadline ends the wait if measurements fail.
-    const deadline = performance.now() + (hasGrown ? DIP_MS + STALL_POLL_MS : 0)
-    while (policy.isRoomInDoubt && performance.now() < deadline) {
+    const deadline = performance.now() + DIP_MS + STALL_POLL_MS
+    while (policy.mustAwaitFall(tenant, bytes, hasGrown) && performance.now() < deadline) {
       await sleep(STALL_POLL_MS)
       await this.measure()
     }

@@ -80,8 +80,11 @@ export class DiskPolicy<S extends StoreState = StoreState> {
   #volume = UNLIMITED_VOLUME
   /** The live data may grow by this many bytes. The number is negative if it exceeds its limit already. */
   #roomBytes = Infinity
-  /** `#roomBytes` by the latest measurement alone. It is lower during a fall that `usableSpace` does not believe yet. */
-  #unsmoothedRoomBytes = Infinity
+  /**
+   * `#plan` and `#roomBytes` by the latest measurement alone, with the part of a fall of the usable space that
+   * `usableSpace` does not believe yet.
+   */
+  #unsmoothed = { plan: this.#plan, roomBytes: Infinity, fallBytes: 0 }
   /**
    * The expected upper bound of the stores' *kept bytes*: their size without garbage. Normally it is the plan's room
    * for live data. While they exceed that, it is their smallest size since then, plus the live data that commits have
@@ -106,17 +109,23 @@ export class DiskPolicy<S extends StoreState = StoreState> {
     const steadyBytes = this.usableSpace.update(measuredBytes, this.#plan.workingBytes / 2, now)
     const ownBytes = fileBytes + otherOwnBytes + this.#sum((account) => account.metadataBytes)
     const foreignBytes = Math.min(before.usedBytes, after.usedBytes) - ownBytes
-    const planFor = (bytes: number, fallBytes = 0): DiskPlan =>
-      planDisk(after, Math.max(0, bytes - reserveTakenBytes), Math.max(0, foreignBytes - fallBytes))
+    const planFor = (bytes: number, ignoredBytes = 0): DiskPlan =>
+      planDisk(
+        after,
+        Math.max(0, bytes - reserveTakenBytes),
+        Math.max(0, foreignBytes - ignoredBytes),
+      )
     // A fall that is not believed yet must not count as the data of others either.
-    const plan = planFor(steadyBytes, steadyBytes > measuredBytes ? steadyBytes - measuredBytes : 0)
+    const fallBytes = steadyBytes > measuredBytes ? steadyBytes - measuredBytes : 0
+    const plan = planFor(steadyBytes, fallBytes)
+    const latest = fallBytes > 0 ? planFor(measuredBytes) : plan
     const allowedBytes = plan.liveBytes
     const keptBytes = this.#sum((account) => account.settledBytes - account.garbageBytesMin)
     invariant(keptBytes >= 0, 'D1 disk-bound', 'a store has more garbage than bytes')
     invariant(!Number.isNaN(allowedBytes), 'D1 disk-bound', 'the bound is not a number')
     this.#plan = plan
     this.#roomBytes = allowedBytes - keptBytes
-    this.#unsmoothedRoomBytes = Math.min(allowedBytes, planFor(measuredBytes).liveBytes) - keptBytes
+    this.#unsmoothed = { plan: latest, roomBytes: latest.liveBytes - keptBytes, fallBytes }
     const explainedBytes = this.#keptBytesMax + this.#sum((account) => account.takeMeasuredGrowth())
     this.#keptBytesMax = Math.max(allowedBytes, Math.min(explainedBytes, keptBytes))
     this.#overwritesExceedRoom &&= this.#isFarAboveRoom(keptBytes)
@@ -149,19 +158,35 @@ export class DiskPolicy<S extends StoreState = StoreState> {
       peers,
       exempt,
       forecast: sizeAt(room, margins.writes),
-      commitBytes: Math.max(MiB, garbageBytes / 2, (this.spareBytes + garbageBytes) / 4),
+      commitBytes: this.#commitBytes,
       overwritesExceedRoom: this.#overwritesExceedRoom && !isExhausted,
     }
-    const unsmoothed = isExhausted ? Infinity : this.#unsmoothedRoomBytes
+    const unsmoothed = isExhausted ? Infinity : this.#unsmoothed.roomBytes
     return { limits, measureAtBytes: sizeAt(Math.min(granted, unsmoothed) / 4, 0) }
   }
 
   /**
-   * Whether live data has room only if the latest fall of the usable space is brief. If another daemon has taken that
-   * space for good, growth would leave neither of them room to compact. So growth waits until `usableSpace` has decided.
+   * A commit is built before the measurement that shows what another daemon has written meanwhile, so both can exceed
+   * their room by a commit or two. Commits are therefore smaller on a volume whose margin is mostly for others.
    */
-  get isRoomInDoubt(): boolean {
-    return this.#unsmoothedRoomBytes <= 0 && this.#roomBytes > 0
+  get #commitBytes(): number {
+    const { workingBytes, garbageBytes, neighbourBytes } = this.#unsmoothed.plan
+    const marginBytes = this.#freeBytes - workingBytes - neighbourBytes
+    const bytes = Math.max(garbageBytes / 2, marginBytes / 4)
+    const ownShare = neighbourBytes > 0 ? garbageBytes / (garbageBytes + neighbourBytes) : 1
+    return Math.max(MiB, ownShare * bytes)
+  }
+
+  /**
+   * Whether a commit must wait until the latest fall of the usable space has ended, or is believed. A lasting fall may
+   * leave a growing map no room, because another daemon grows too. A brief one is the compaction of another daemon,
+   * beside which that of this store may not fit.
+   */
+  mustAwaitFall({ account }: S, bytes: number, isGrowing: boolean): boolean {
+    const { roomBytes, fallBytes } = this.#unsmoothed
+    if (isGrowing && roomBytes <= 0 && this.#roomBytes > 0) return true
+    const neededBytes = Math.min(account.settledBytes, this.#plan.compactionBytes) + 2 * bytes
+    return this.#freeBytes < neededBytes && this.#freeBytes + fallBytes >= neededBytes
   }
 
   /** The bytes by which all stores together may grow before any map refuses writes. */
@@ -189,7 +214,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
 
   /** Whether so much is free that the temporary files of a running compaction cannot affect any decision. */
   isAmple(volume: Volume): boolean {
-    return freeBytesForStores(volume) > 4 * (this.#plan.workingBytes + this.#plan.garbageBytes)
+    const { workingBytes, neighbourBytes, garbageBytes } = this.#plan
+    return freeBytesForStores(volume) > 4 * (workingBytes + neighbourBytes + garbageBytes)
   }
 
   /** Whether a write of `bytes` would leave too little free space for LevelDB's next compaction. */

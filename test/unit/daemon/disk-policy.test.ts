@@ -141,8 +141,8 @@ describe('the policy of a disk', () => {
   it('leaves a full daemon room to compact when a second one fills the rest of the volume', () => {
     const disk = new Disk(52)
     const [first, second] = [new Daemon(disk).fill(), new Daemon(disk).fill()]
-    assert.ok(second.liveBytes > MiB)
-    assert.ok(disk.freeBytes > first.policy.plan.workingBytes + second.fileBytes)
+    assert.ok(second.liveBytes > 256 * KiB)
+    assert.ok(disk.freeBytes > first.policy.plan.workingBytes + 4 * MiB)
   })
 
   it('makes growth wait while the room depends on whether a fall of the free space lasts', () => {
@@ -152,7 +152,7 @@ describe('the policy of a disk', () => {
     const isInDoubtWith = (foreignBytes: number, afterMs: number): boolean => {
       disk.foreignBytes = foreignBytes
       daemon.measure(afterMs)
-      return daemon.policy.isRoomInDoubt
+      return daemon.policy.mustAwaitFall(daemon.store, KiB, true)
     }
     assert.equal(isInDoubtWith(4 * MiB, 10), true)
     assert.ok(daemon.policy.roomOfFirstMapToFill > MiB)
@@ -160,6 +160,17 @@ describe('the policy of a disk', () => {
     assert.equal(isInDoubtWith(4 * MiB, 10), true)
     assert.equal(isInDoubtWith(4 * MiB, 5_000), false)
     assert.equal(daemon.policy.roomOfFirstMapToFill, 0)
+  })
+
+  it('makes an overwrite wait while the compaction of another daemon leaves its own no room', () => {
+    const disk = new Disk(64)
+    const daemon = new Daemon(disk).fill()
+    const waitsWith = (foreignBytes: number): boolean => {
+      disk.foreignBytes = foreignBytes
+      daemon.measure(10)
+      return daemon.policy.mustAwaitFall(daemon.store, KiB, false)
+    }
+    assert.deepEqual([2 * MiB, 12 * MiB, 0].map(waitsWith), [false, true, false])
   })
 
   it('refuses growth before the inodes run out', () => {

@@ -7,7 +7,7 @@ import { HearsayError } from '../../../../src/errors.ts'
 import type { Seeded } from '../../../harness/seeded.ts'
 
 const ABSENT = -1
-const REQUEST = { bytes: 2 * 1024 * 1024, keys: 2_000 }
+const REQUEST_KEYS = 2_000
 
 export interface Shape {
   valueBytes: number
@@ -24,6 +24,8 @@ export class Account {
   readonly #possible = new Map<string, number[]>()
   /** The keys whose latest acknowledged write is a put without a TTL. */
   readonly shapes = new Map<string, Shape>()
+  /** The writes of one request are pipelined, so the daemon can put them into large commits. */
+  requestBytes = 2 * 1024 * 1024
   #count = 0
 
   constructor(client: ControlClient, prefix: string, random: Seeded) {
@@ -56,7 +58,7 @@ export class Account {
     const refusals: HearsayError[] = []
     while (writes.length > 0 && refusals.length === 0) {
       let [count, bytes] = [0, 0]
-      while (count < Math.min(writes.length, REQUEST.keys) && bytes < REQUEST.bytes)
+      while (count < Math.min(writes.length, REQUEST_KEYS) && bytes < this.requestBytes)
         bytes += writes[count++]![1]?.valueBytes ?? 0
       await this.#request(writes.splice(0, count), refusals)
     }

@@ -254,11 +254,15 @@ class Trial {
       data,
     })
     const account = new Account(neighbour.client, 'n', this.#random)
-    const [filled] = await Promise.all([this.#fill(account), this.#fill(this.#own[0]!)])
+    const own = this.#own[0]!
+    const { requestBytes } = own
+    own.requestBytes = account.requestBytes = 16 * MiB
+    const [filled] = await Promise.all([this.#fill(account), this.#fill(own)])
     const refusals = await Promise.all([
       this.#overwriteAll(),
       account.overwrite([...account.shapes.keys(), ...account.shapes.keys()]),
     ])
+    own.requestBytes = requestBytes
     assert.deepEqual(refusals.flat(), [], 'overwrites are refused')
     await account.check()
     assert.deepEqual(neighbour.logged('the store failed;'), [], 'the two have filled the disk')
