@@ -28,7 +28,7 @@ import { applyDelta, applyDeltas, findItemsByDots } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import { isActorInOrder } from '../map/watermarks/watermarks.ts'
 import type { WriteSpan } from '../map/watermarks/watermarks.ts'
-import { admitOutOfOrderWrite } from './out-of-order-puts.ts'
+import { admitOutOfOrderWrite, isOvertaken } from './out-of-order-puts.ts'
 
 /**
  * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is
@@ -154,7 +154,8 @@ export class HoldBackQueue {
     deltas: readonly Delta[],
   ): boolean {
     if (!isNextInOrder(change, span, deltas)) return false
-    return hasWholePast(change, deltas) || this.#admitOutOfOrder(change, author, deltas)
+    const isPlain = hasWholePast(change, deltas) && !isOvertaken(change, deltas)
+    return isPlain || this.#admitOutOfOrder(change, author, deltas)
   }
 
   #admitOutOfOrder(change: Change, author: string, deltas: readonly Delta[]): boolean {
@@ -279,7 +280,7 @@ export class HoldBackQueue {
     if (!isOverdue && watermarks.isWriteOrderKnown && isActorInOrder(watermarks.forActor(actor)))
       return false
     for (const { counter } of messages.values()) watermarks.markVisibleUpTo({ actor, counter })
-    const writes = [...hidden.keys()]
+    const writes = [...hidden.keys()].sort((a, b) => a.span.first - b.span.first)
     hidden.clear()
     for (const write of writes) {
       const deltas = deltasInOrder(write)

@@ -38,13 +38,24 @@ export function admitOutOfOrderWrite(
     const hints = isLeaf && id !== author ? undefined : session?.activePull?.hints
     if (hints !== undefined) pulls.push(hints)
   }
-  const isNewKey = ({ item, supersedes }: Put): boolean =>
-    supersedes.length === 0 && item.kind !== KIND_COUNTER
+  const ofNewKeys = puts.filter(
+    ({ item, supersedes }) => supersedes.length === 0 && item.kind !== KIND_COUNTER,
+  )
   const isAdmitted =
     puts.every(createExactReplacementTest(change, deltas)) &&
-    puts.filter(isNewKey).every(({ item }) => pulls.every((one) => one.tryMarkOvertaken(item.key)))
+    (ofNewKeys.length === 0 || !isOvertaken(change, deltas)) &&
+    ofNewKeys.every(({ item }) => pulls.every((one) => one.tryMarkOvertaken(item.key)))
   if (!isAdmitted) for (const hints of pulls) hints.add(puts)
   return isAdmitted
+}
+
+/**
+ * Whether later writes of the same run may have been visible here. A key that has nothing stored may then have been written
+ * and deleted again, so that this write would bring an older value back.
+ */
+export function isOvertaken(change: Change, write: readonly Delta[]): boolean {
+  const { actor, counter } = write.at(-1)!.dot
+  return change.watermarks.forActor(actor).exposed > counter
 }
 
 /** Returns a test of whether a put of this write replaces exactly the values that its key has here. */

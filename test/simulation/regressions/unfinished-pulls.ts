@@ -1,5 +1,6 @@
 /** Stories of pulls that break off or leave items out (R3, R5), in the notation of `story.ts`. */
 import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
+import { CALM } from '../../harness/fleet-options.ts'
 import type { Story } from './story.ts'
 
 /** Node 0 has key 1. Node 1, alone, writes 240 kB and then overwrites that key. */
@@ -138,7 +139,22 @@ function deletesDuringCatchUp(): Story[] {
   const deleted =
     'put 0 1 1 6 | pass 6000 | session 1 | del 0 1 1 | pass 1000 | session 1 | pass 30000'
   const lost = (step: string): string => `gossip 1 | ${step} | pass 50 | gossip 0`
-  return Object.entries({
+  const rewritten = (key: number): string =>
+    [`put 0 ${key} 1 4`, `del 0 ${key} 1`, `put 0 ${key} 1 5`, `del 0 ${key} 1`].join(
+      ' | pass 10 | ',
+    )
+  const reordered: Story = {
+    name: 'gossip that is reordered during a catch-up brings no deleted value back (O12)',
+    nodes: 2,
+    repair: { bytesPerSecond: 6000 },
+    world: { faults: { ...CALM, gossipDelay: [1, 400] } },
+    steps: [
+      behind('pass 0'),
+      ...Array.from({ length: 60 }, (_, key) => rewritten(key + 2)),
+      'pass 1000',
+    ].join(' | '),
+  }
+  const stories = Object.entries({
     'was overwritten twice': `${behind('put 0 1 1 5')} | ${deleted}`,
     'was deleted and written again': `${behind('del 0 1 1')} | ${deleted}`,
     'was deleted, and written again after a restart': `${behind('del 0 1 1 | pass 50 | stop 0 | start 0')} | ${deleted}`,
@@ -150,6 +166,7 @@ function deletesDuringCatchUp(): Story[] {
     repair: { bytesPerSecond: 6000 },
     steps,
   }))
+  return [...stories, reordered]
 }
 
 /** Node 3 gets the new value of key 1 from node 2, whose pull from node 1 broke off. Node 0 has the old one. */

@@ -153,7 +153,7 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O9 time',
     what: 'the report that offers writes counts as proof of their loss',
     file: 'order/write-order-monitor.js',
-    find: `askedAt: peer.session?.startedAt ?? -Infinity`,
+    find: `askedAt: peer.session?.startTime.mono ?? -Infinity`,
     replace: `askedAt: mono + 1`,
   },
   {
@@ -199,6 +199,13 @@ const MUTATIONS: readonly Mutation[] = [
     file: 'order/out-of-order-puts.js',
     find: `puts.every(createExactReplacementTest(change, deltas))`,
     replace: `true`,
+  },
+  {
+    name: 'O12 late',
+    what: 'gossip writes a key that later writes have deleted',
+    file: 'order/out-of-order-puts.js',
+    find: `change.watermarks.forActor(actor).exposed > counter`,
+    replace: `false`,
   },
   {
     name: 'O12 overtaken',
