@@ -468,4 +468,16 @@ export const ALARMS: Regression[] = [
       ],
     ),
   ],
+  [
+    'a hash of format 1 is not counted after its last field, which was written beside an extension',
+    formedScenario(9100088, { format: 'upgrade', applications: ['profile'], endMs: 20_000 }, [
+      [8, 696, command(1, 'HINCRBY profile b *')],
+      [9, 708, command(1, 'PEXPIRE profile 1000 NX')],
+      [11, 863, command(0, 'HSET profile c *; PEXPIRE profile 3000')],
+      [13, 867, command(0, 'HDEL profile c')],
+      [14, 867, command(1, 'HSET profile a *')],
+      [15, 1_048, command(1, 'HDEL profile b')],
+      [16, 2_000, command(1, 'SET other *')],
+    ]),
+  ],
 ]

@@ -129,8 +129,12 @@ function lastTombstoneExpiry(replica: Replica, key: string, wallMs: number): num
 function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): number {
   let moment = notBeforeMs
   while (visibleKeyType(view, key, moment) !== undefined) {
-    const ttl = keyExpiryTime(view, key, moment) || lastValueEnd(view, key, moment)
-    const expiry = Math.min(ttl, nextSiblingExpiryInFormat1(view, key, moment))
+    const ttl = keyExpiryTime(view, key, moment)
+    // In data format 1, the elements that were written beside an extension keep the earlier deadline.
+    const lastsUntilTtl =
+      ttl !== 0 && (view.format > 1 || visibleKeyType(view, key, ttl - 1) !== undefined)
+    const end = lastsUntilTtl ? ttl : Math.min(ttl || NEVER, lastValueEnd(view, key, moment))
+    const expiry = Math.min(end, nextSiblingExpiryInFormat1(view, key, moment))
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
   }
