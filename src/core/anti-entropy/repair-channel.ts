@@ -10,6 +10,7 @@ import type { Now } from '../base/now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { emptyRepairResult } from '../contract/repair-result.ts'
 import type { RepairResult } from '../contract/repair-result.ts'
+import { OvertakenKeys } from './overtaken-keys.ts'
 import type { RepairHost } from './repair-host.ts'
 
 export class RepairChannel {
@@ -27,6 +28,7 @@ export class RepairChannel {
    * reported once their commit is done.
    */
   readonly conflicts: { kept: Item; lost: Item | undefined }[] = []
+  readonly overtaken: OvertakenKeys
   #pendingCommitCount = 0
   #afterCommits: (() => void) | undefined
   #hasEnded = false
@@ -34,6 +36,7 @@ export class RepairChannel {
   constructor(host: RepairHost, id: number, now: Now) {
     this.host = host
     this.id = id
+    this.overtaken = new OvertakenKeys(host.replica.memory.plan.sessionKeys)
     this.now = now
     this.startedAt = now.mono
     this.lastActivityAt = now.mono

@@ -41,6 +41,7 @@ import type { LinkBodies, LinkMessage } from '../wire/link.ts'
 import { RepairChannel } from './repair-channel.ts'
 import { compareDigests, decodeDigest, encodeDigest, makeDigest } from './digest.ts'
 import type { Digest } from './digest.ts'
+import type { OvertakenKeys } from './overtaken-keys.ts'
 import { PeerView } from './peer-view.ts'
 import { PullPhase } from './pull/pull-phase.ts'
 import { RangeReconciliationPhase } from './ranges/range-reconciliation-phase.ts'
@@ -144,6 +145,10 @@ export class RepairSession {
 
   get activePull(): PullPhase | undefined {
     return this.#pullPhase?.isInProgress === true ? this.#pullPhase : undefined
+  }
+
+  get overtaken(): OvertakenKeys {
+    return this.#channel.overtaken
   }
 
   get hasReconciledRanges(): boolean {

@@ -8,7 +8,7 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
-import type { HintedKeys } from '../anti-entropy/pull/hinted-keys.ts'
+import type { RepairSession } from '../anti-entropy/repair-session.ts'
 import { isPlainIncrementOf } from '../data-types/hooks/item-rules.ts'
 import { hasElementsOfAnotherType } from '../data-types/hooks/type-changes.ts'
 import type { Change } from '../map/change.ts'
@@ -32,11 +32,10 @@ export function admitOutOfOrderWrite(
   if (puts.length === 0) return true
   // A hint would bring the put without the removal of those elements (O13 type-change).
   if (puts.some(({ item }) => hasElementsOfAnotherType(change, item.key))) return false
-  const pulls: HintedKeys[] = []
+  const sessions: RepairSession[] = []
   for (const { id, isLeaf, session } of peers) {
     // A leaf gets the writes of others from this daemon, so it need not be asked for them.
-    const hints = isLeaf && id !== author ? undefined : session?.activePull?.hints
-    if (hints !== undefined) pulls.push(hints)
+    if (session !== undefined && (!isLeaf || id === author)) sessions.push(session)
   }
   const ofNewKeys = puts.filter(
     ({ item, supersedes }) => supersedes.length === 0 && item.kind !== KIND_COUNTER,
@@ -44,8 +43,8 @@ export function admitOutOfOrderWrite(
   const isAdmitted =
     puts.every(createExactReplacementTest(change, deltas)) &&
     (ofNewKeys.length === 0 || !isOvertaken(change, deltas)) &&
-    ofNewKeys.every(({ item }) => pulls.every((one) => one.tryMarkOvertaken(item.key)))
-  if (!isAdmitted) for (const hints of pulls) hints.add(puts)
+    ofNewKeys.every(({ item }) => sessions.every((one) => one.overtaken.tryAdd(item.key)))
+  if (!isAdmitted) for (const { activePull } of sessions) activePull?.hints.add(puts)
   return isAdmitted
 }
 

@@ -166,7 +166,19 @@ function deletesDuringCatchUp(): Story[] {
     repair: { bytesPerSecond: 6000 },
     steps,
   }))
-  return [...stories, reordered]
+  const rewrittenAfterLostDelete = (key: number): string =>
+    `${lost(`del 0 ${key} 1`)} | put 0 ${key} 1 6 | pass 50 | del 0 ${key} 1 | pass 50`
+  const overtaking: Story = {
+    name: 'gossip that overtakes the response for a hinted key brings no deleted value back (O12)',
+    nodes: 2,
+    repair: { bytesPerSecond: 6000 },
+    steps: [
+      `${behind('pass 0')} | ${lost('put 0 2 40 4')} | delay 3000 | put 0 2 40 5 | pass 100`,
+      ...Array.from({ length: 40 }, (_, at) => rewrittenAfterLostDelete(at + 2)),
+      'pass 5000',
+    ].join(' | '),
+  }
+  return [...stories, reordered, overtaking]
 }
 
 /** Node 3 gets the new value of key 1 from node 2, whose pull from node 1 broke off. Node 0 has the old one. */

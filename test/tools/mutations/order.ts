@@ -210,8 +210,8 @@ const MUTATIONS: readonly Mutation[] = [
   {
     name: 'O12 overtaken',
     what: 'a chunk brings an older value of a key that gossip has written since',
-    file: 'anti-entropy/pull/hinted-keys.js',
-    find: `if (this.#overtakenBytes === 0)`,
+    file: 'anti-entropy/overtaken-keys.js',
+    find: `if (this.#bytes === 0)`,
     replace: `if (true)`,
   },
   {

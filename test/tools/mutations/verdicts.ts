@@ -6,13 +6,13 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
     name: 'verdict age',
     what: '--max-staleness takes any earlier comparison for a recent one',
     file: 'convergence/staleness-checker.js',
-    find: `mono - provenAt > staleMs`,
+    find: `ageMs(provenAt, requestedAt) > staleMs`,
     replace: `false`,
     also: [
       {
         file: 'convergence/staleness-checker.js',
-        find: `Math.max(0, requestedAt - provenAt)`,
-        replace: `0`,
+        find: `ageMs: ageMs(provenAt, requestedAt)`,
+        replace: `ageMs: 0`,
       },
     ],
   },

@@ -1,15 +1,10 @@
 /**
- * The keys of one pull that gossip has touched out of order (O12 exact-replacement).
- *
- * - A *hinted* key has a put that could not be applied. The pull requests the key ahead of its backlog.
- * - An *overtaken* key has got a value since the pull began. A chunk that was built before may still
- *   bring an older one, so the items of that key are left to key reconciliation. So are those of the
- *   other types of its user key (O13 type-change).
+ * The keys of which gossip has brought a put that could not be applied out of order (O12 exact-replacement). The pull
+ * requests these *hinted* keys ahead of its backlog.
  *
  * Rules: docs/internals/order.md#the-rules
  */
 import { typedKeyOf } from '../../data-types/hooks/type-changes.ts'
-import type { TypedKey } from '../../data-types/hooks/type-changes.ts'
 import type { Change } from '../../map/change.ts'
 import { dotToLookupKey } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
@@ -20,8 +15,6 @@ import type { RepairChannel } from '../repair-channel.ts'
 import type { KeyContext } from './key-contexts.ts'
 
 const ENTRY_BYTES = 96
-/** No user key is empty. This one stands for all those whose type there was no room to remember. */
-const EVERY_KEY = ''
 /** The least time between two requests, and before the first. Each response costs a commit and a record. */
 const REQUEST_INTERVAL_MS = 500
 
@@ -40,18 +33,19 @@ interface Hint {
   supersedes: readonly Dot[]
 }
 
+interface Request {
+  /** See `OvertakenKeys`. */
+  number: number
+  hints: ReadonlyMap<string, Hint>
+}
+
 export class HintedKeys {
   readonly #hints = new Map<string, Hint>()
-  readonly #overtaken = new Set<string>()
-  /** By user key, the types that have got a value. A string in `#overtaken` needs no entry. */
-  readonly #overtakenTypes = new Map<string, Set<TypedKey['tag']>>()
   readonly #channel: RepairChannel
   readonly #deps: Dependencies
-  /** The memory for each of the two kinds of keys. */
   readonly #bytesMax: number
   #hintBytes = 0
-  #overtakenBytes = 0
-  #requested: Map<string, Hint> | undefined
+  #requested: Request | undefined
   /** Monotonic time from which a request may be sent. Infinity while none may. */
   #requestAt = Infinity
   #hasResponse = false
@@ -109,7 +103,7 @@ export class HintedKeys {
       if (!host.replica.context.covers(hint.dot.actor, hint.dot.counter)) hints.set(key, hint)
     }
     if (hints.size === 0) return
-    this.#requested = hints
+    this.#requested = { number: this.#channel.overtaken.numberRequest(), hints }
     // A full batch shows that hints come faster than one batch for each interval.
     if (this.#hints.size === 0) this.#requestAt = host.mono() + REQUEST_INTERVAL_MS
     const request = encodeKeyStateRequest(host.replica, id, [...hints.keys()], [], false)
@@ -117,8 +111,8 @@ export class HintedKeys {
   }
 
   onResponse(wire: Resolved): void {
-    const [hints, next] = [this.#requested, this.#onResponse]
-    if (hints === undefined) return
+    const [request, next] = [this.#requested, this.#onResponse]
+    if (request === undefined) return
     const response = decodeKeyStateResponse(wire, this.#channel.host.hash)
     if (response === undefined) return this.#channel.abortAsMalformed('resolved')
     const { states, contexts } = response
@@ -127,8 +121,8 @@ export class HintedKeys {
     this.#hasResponse = contexts.length > 0
     if (!this.#hasResponse) this.#requestAt = Infinity
     else {
-      for (const [key, hint] of [...hints].slice(wire.answered)) this.#remember(key, hint)
-      this.#channel.commit(0, (change) => this.#merge(change, states, contexts, hints))
+      for (const [key, hint] of [...request.hints].slice(wire.answered)) this.#remember(key, hint)
+      this.#channel.commit(0, (change) => this.#merge(change, states, contexts, request))
     }
     if (next === undefined) this.requestIfDue()
     else next()
@@ -138,10 +132,11 @@ export class HintedKeys {
     change: Change,
     states: readonly KeyState[],
     contexts: readonly KeyContext[],
-    hints: ReadonlyMap<string, Hint>,
+    { number, hints }: Request,
   ): void {
+    const { overtaken } = this.#channel
     const isSeen = ({ actor, counter }: Dot): boolean => change.covers(actor, counter)
-    const whole = states.filter(({ held, items }) => {
+    const whole = overtaken.withoutItems(states, number).filter(({ held, items }) => {
       const sent = new Set(items.map(dotToLookupKey))
       return held.every((dot) => isSeen(dot) || sent.has(dotToLookupKey(dot)))
     })
@@ -149,43 +144,10 @@ export class HintedKeys {
     for (const { key, held } of whole) {
       if (held.length === 0 || !held.every(isSeen)) continue
       const typed = this.#deps.isAtomic() ? typedKeyOf(key) : undefined
-      if (typed !== undefined) this.#markType(typed)
+      if (typed !== undefined) overtaken.addType(typed, number)
       for (const dot of hints.get(key)?.supersedes ?? [])
         if (this.#deps.responderCovers(dot)) change.markSeenIfRoom(dot)
     }
-  }
-
-  /** Returns false if there is no room for the key. It must then not get a value. */
-  tryMarkOvertaken(key: string): boolean {
-    if (this.#overtaken.has(key)) return true
-    if (this.#overtakenBytes >= this.#bytesMax) return false
-    const typed = typedKeyOf(key)
-    if (typed?.tag !== undefined) this.#markType(typed)
-    this.#overtaken.add(key)
-    this.#overtakenBytes += ENTRY_BYTES + key.length
-    return true
-  }
-
-  #markType({ key, tag }: TypedKey): void {
-    const isKnown = this.#overtakenTypes.has(key)
-    const name = isKnown || this.#overtakenBytes < this.#bytesMax ? key : EVERY_KEY
-    if (!isKnown && name === key) this.#overtakenBytes += 2 * ENTRY_BYTES + key.length
-    this.#overtakenTypes.set(name, (this.#overtakenTypes.get(name) ?? new Set()).add(tag))
-  }
-
-  #isOvertaken(internalKey: string): boolean {
-    if (this.#overtaken.has(internalKey)) return true
-    const { key, tag } = typedKeyOf(internalKey) ?? {}
-    if (key === undefined) return false
-    const hasOtherType = (name: string): boolean =>
-      [...(this.#overtakenTypes.get(name) ?? [])].some((other) => other !== tag)
-    return this.#overtaken.has(key) || hasOtherType(key) || hasOtherType(EVERY_KEY)
-  }
-
-  /** Takes the items of overtaken keys out of the states of a chunk. */
-  withoutOvertakenItems(states: readonly KeyState[]): readonly KeyState[] {
-    if (this.#overtakenBytes === 0) return states
-    return states.map((state) => (this.#isOvertaken(state.key) ? { ...state, items: [] } : state))
   }
 }
 

@@ -100,6 +100,8 @@ export class PullPhase {
   /** What stays known of the delivered keys if the dead dots are not taken. */
   readonly evidence: PullEvidence
   readonly hints: HintedKeys
+  /** See `OvertakenKeys`. */
+  readonly #requestNumber: number
   readonly #concurrentTypes: ReadonlySet<string>
   #hasChunk = false
   /**
@@ -122,6 +124,7 @@ export class PullPhase {
     this.#options = options
     this.startedAt = channel.host.mono()
     this.#onDone = onDone
+    this.#requestNumber = channel.overtaken.numberRequest()
     this.#deadDots = new DeadDots(peerView)
     this.evidence = new PullEvidence(peerView)
     this.#concurrentTypes = new Set(channel.host.concurrentTypes)
@@ -323,7 +326,7 @@ export class PullPhase {
   }
 
   #applyChunk(change: Change, pull: PullInitiator, chunk: ReceivedChunk): MergeResult {
-    const states = this.hints.withoutOvertakenItems(chunk.states)
+    const states = this.#channel.overtaken.withoutItems(chunk.states, this.#requestNumber)
     const recorded = this.evidence.recordChunk(change, states, chunk.ranges, chunk.contexts)
     const result = this.#mergeStates(change, pull, states, recorded)
     this.#deadDots.addRanges(chunk.ranges, groupRangesByActor(result.undelivered.map(dotToRange)))

@@ -28,6 +28,8 @@ export class KeyReconciliationPhase {
   readonly #types: TypeComparison
   #pull: PullPhase | undefined
   #requested: { keys: RequestedKey[]; dots: Dot[]; asOfPull?: boolean } = { keys: [], dots: [] }
+  /** See `OvertakenKeys`. */
+  #requestNumber = 0
 
   constructor(
     channel: RepairChannel,
@@ -55,6 +57,7 @@ export class KeyReconciliationPhase {
     const asOfPull = pull?.isAnyDotStillMissing === false
     const [chosen, unknown] = [this.#types.chooseKeys(keys, count), dots.slice(0, count)]
     this.#requested = { keys: chosen, dots: unknown, asOfPull }
+    this.#requestNumber = this.#channel.overtaken.numberRequest()
     const named = chosen.map(({ key }) => key)
     this.#channel.sendRequest(
       'resolve',
@@ -92,7 +95,8 @@ export class KeyReconciliationPhase {
           : states.map((one) => this.#excludeItemsOfUnknownPast(one))
     this.#channel.commit(0, (change) => {
       const before = this.#progress.changedItemCount
-      this.#mergeKeyStates(change, accepted, contexts, wire.catchingUp, answered)
+      const current = this.#channel.overtaken.withoutItems(accepted, this.#requestNumber)
+      this.#mergeKeyStates(change, current, contexts, wire.catchingUp, answered)
       if (this.#progress.changedItemCount === before) return
       if (peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
       else peerWatermarks.markPeerWritesVisible(change)
