@@ -32,6 +32,8 @@ const options = program(
     program?: string
   }>()
 
+// Commands run in this process, and would take its `exitCode` for their own.
+let hasFailed = false
 for (let seed = options.seed; seed < options.seed + options.seeds; seed++) {
   const mib = new Seeded(seed, 'volume').pick(options.mib)
   const rootPercent = new Seeded(seed, 'root').pick([0, 40])
@@ -51,11 +53,12 @@ for (let seed = options.seed; seed < options.seed + options.seeds; seed++) {
     })
   } catch (error) {
     console.error(`${await fleet.report()}\nseed ${seed} FAILED:`, error)
-    process.exitCode = 1
+    hasFailed = true
   } finally {
     await fleet.close().catch((error: unknown) => {
       console.error(error)
-      process.exitCode = 1
+      hasFailed = true
     })
   }
 }
+if (hasFailed) process.exitCode = 1
