@@ -104,6 +104,16 @@ describe('a map whose measured bound falls far below its size', () => {
     world.fleet.agree()
   })
 
+  it('takes overwrites after a start beyond that bound', () => {
+    const world = worldAfterFall()
+    const [a] = world.nodes
+    world.fleet.crash(a)
+    world.fleet.restart(a)
+    fall(a.live.replica)
+    world.do(a, ...UPDATE)
+    assert.deepEqual(world.refusals(), [])
+  })
+
   it('grows by less than a hundredth, and by no more after a restart', () => {
     const world = new ExpiryFixture(1)
     const [a] = world.nodes
