@@ -85,7 +85,7 @@ describe('the memory limiter', () => {
       memory.skipped.prune(context, dead)
       memory.retrySkippedItems(bytes)
       return [large, medium, small].filter(
-        (one) => !memory.skipped.has(one) && !items.includes(one),
+        (one) => !memory.skipped.has(one) && !dead.covers(one.actor, one.counter),
       )
     }
 
