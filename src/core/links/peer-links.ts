@@ -329,9 +329,16 @@ export class PeerLinks implements Component {
     return [...this.peers.values()].every((peer) => !peer.shouldWaitForMissingDots(context, mono))
   }
 
+  /**
+   * Whether this replica has caught up with a peer, and no member that has finished its initial sync
+   * is ahead. A founder must sync from such a member like any other daemon.
+   */
   isCaughtUpWithAnyPeer(): boolean {
-    return [...this.peers.values()].some((peer) =>
-      peer.hasLocalReplicaEverCaughtUp(this.#engine.replica.context),
+    const { context } = this.#engine.replica
+    const peers = [...this.peers.values()]
+    return (
+      peers.some((peer) => peer.hasLocalReplicaEverCaughtUp(context)) &&
+      !peers.some((peer) => peer.complete && !peer.isLeaf && peer.mayHaveUnpulledDots(context))
     )
   }
 

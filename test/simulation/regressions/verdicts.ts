@@ -25,6 +25,12 @@ export const VERDICTS: readonly Story[] = [
     steps: 'put 1 1 60 8000 | pass 30000 | wipe 0 | line 0 1500 | pass 60000',
   },
   {
+    name: 'a full founder stays "syncing" while members that have synced are ahead',
+    nodes: 4,
+    world: { isFormed: false },
+    steps: 'room 0 600 | put 2 1 30 100 | pass 18000 | split 1 | pass 300000 | heal | pass 200000',
+  },
+  {
     name: 'pending writes are not declared lost during a sync of several minutes (O9)',
     nodes: 2,
     steps: `${BACKLOG} | line 1 1500 | start 1 | pass 60000 | stop 1 | start 1 | pass 150000 | put 0 1 1 4 | pass 50 | ask 0 wait | pass 20000`,
