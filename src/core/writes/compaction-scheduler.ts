@@ -271,7 +271,7 @@ export class CompactionScheduler {
 
   /**
    * In data format 1, an expired key's values are hidden by the item that stores its TTL. If
-   * purging `item` would reveal them, schedules `cleanUpExpiredKeyTtl` and returns true.
+   * purging `item` would reveal them, returns true, and schedules `cleanUpExpiredKeyTtl` if that is safe.
    */
   shouldDeferPurge(item: Item, dueAt: number, { wall }: Now): boolean {
     const subkey = isSubkey(item.key) ? parseSubkey(item.key) : undefined
@@ -281,6 +281,9 @@ export class CompactionScheduler {
       !shouldCleanUpExpiredKeyTtl(createCommittedView(this.#engine.replica), key, item, wall, dueAt)
     )
       return false
+    // The missing part of a write may be a later TTL of the key, and the deletes would reach every daemon.
+    const { memory, watermarks } = this.#engine.replica
+    if (memory.isSkippingItems || watermarks.outOfOrderActors.length > 0) return true
     if (!this.#keysBeingCleanedUp.has(key)) {
       this.#keysBeingCleanedUp.add(key)
       this.#writes.submitMaintenanceWrite((txn) => {
