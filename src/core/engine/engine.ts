@@ -63,6 +63,9 @@ export class Engine extends EngineView {
     if (latest === undefined || replica.watermarks.state.removalCredit === Infinity)
       replica.unfinishedPulls.clear()
     replica.watermarks.initializeAtStartup(latest !== undefined, replica.size, engine.peerHash)
+    // The record of the watermarks can be lost before the peers have sent back what the store lost.
+    if (meta.lossAt > 0 && !replica.watermarks.state.isVerified)
+      replica.watermarks.setState({ ...replica.watermarks.state, isDamaged: true })
     const components = createEngineComponents(engine, meta, (keys) => this.#notifyWatchers(keys))
     super(components, engine)
     this.replica = replica

@@ -386,13 +386,14 @@ export class RepairSessions {
   }
 
   /**
-   * Logs an error if a peer has writes of this daemon that the local store lacks. Skipped after a
-   * loss detected at startup (R8 loss-detection), which is already reported.
+   * Logs an error if a peer has writes of this daemon that the local store lacks, unless a loss
+   * detected at startup (R8 loss-detection) is already reported.
    */
   #detectRollback(peer: Peer, missingDots: DotsByActor): void {
-    if (this.#engine.loss.isRecovering || this.#engine.policy.isReadOnly) return
-    const { wall } = this.#engine.now()
-    if (!this.rollback.detect(missingDots, this.#deps.writes.writerState?.actor, wall)) return
+    if (this.#engine.policy.isReadOnly) return
+    const actor = this.#deps.writes.writerState?.actor
+    if (this.#engine.loss.isRecovering) return void this.rollback.noteLostRuns(missingDots, actor)
+    if (!this.rollback.detect(missingDots, actor, this.#engine.now().wall)) return
     this.#engine.count('storeRolledBack', 1)
     this.#engine.emit({
       type: 'log',

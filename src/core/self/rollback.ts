@@ -45,14 +45,20 @@ export class RollbackDetector {
    * them. Returns true only for the first detection.
    */
   detect(missingDots: DotsByActor, currentActor: ActorId | undefined, wall: number): boolean {
+    const dots = this.noteLostRuns(missingDots, currentActor)
+    if (dots === 0 || this.#wasEmptied || this.#rollback !== undefined) return false
+    this.#rollback = { at: wall, dots }
+    return true
+  }
+
+  /** Records the earlier runs of this daemon that have dots in `missingDots`, and counts those dots. */
+  noteLostRuns(missingDots: DotsByActor, currentActor: ActorId | undefined): number {
     let dots = 0
     for (const [actor, seen] of missingDots) {
       if (!actor.endsWith(this.#peerHash) || actor === currentActor || seen.length === 0) continue
       this.#lostRuns.add(actor)
       dots += intervals.count(seen)
     }
-    if (dots === 0 || this.#wasEmptied || this.#rollback !== undefined) return false
-    this.#rollback = { at: wall, dots }
-    return true
+    return dots
   }
 }

@@ -141,4 +141,54 @@ export const DISKS_AND_CLOCKS: Regression[] = [
       ],
     ),
   ],
+  [
+    'a damaged store that is then rolled back does not vouch for the rest of its last run (O9)',
+    formedScenario(
+      1,
+      { nodes: 2, writers: 0, isFormed: false, joiners: 1, endMs: 58_522, orderWait: 0 },
+      [
+        [2, 5_649, write(0, ...puts(1, 2, 4))],
+        [61, 6_577, { do: 'damage', node: 0, how: 'lose', records: 1, downMs: 1 }],
+        [34, 32_606, write(0, put(3, 4))],
+        [65, 33_250, { do: 'copyDisk', node: 0 }],
+        [60, 33_541, { do: 'churn', node: 0, counters: 60 }],
+        [64, 42_622, { do: 'damage', node: 0, how: 'lose', records: 1, downMs: 500 }],
+        [71, 45_208, { do: 'join', node: 1 }],
+        [66, 58_522, { do: 'restoreDisk', node: 0, copy: 65, downMs: 1 }],
+      ],
+    ),
+  ],
+  [
+    'a damaged store that then loses its logs does not vouch for half of a write (O9)',
+    formedScenario(2, { nodes: 2, endMs: 10_000 }, [
+      [0, 0, { do: 'partition', side: [0], ms: 5_000 }],
+      [1, 100, write(0, ...puts(1, 2, 4))],
+      [2, 1_000, { do: 'damage', node: 0, how: 'lose', records: 1, downMs: 1 }],
+      [3, 2_000, { do: 'loseLogs', node: 0 }],
+    ]),
+  ],
+  [
+    'a full daemon with half of a PERSIST in format 1 does not delete the elements (K10)',
+    formedScenario(
+      9_501_342,
+      {
+        nodes: 2,
+        format: 'upgrade',
+        endMs: 15_805,
+        faults: { gossipDelay: [1, 3_000] },
+        repair: { interval: 30_000 },
+        expiry: { grace: 2_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+      },
+      [
+        [3, 2_288, { do: 'command', node: 0, line: 'SET sensor * PX 4000' }],
+        [5, 5_494, { do: 'command', node: 0, line: 'SADD presence a; PEXPIRE presence 8000' }],
+        [12, 5_502, { do: 'copyDisk', node: 0 }],
+        [6, 5_830, { do: 'command', node: 1, line: 'PERSIST presence' }],
+        [13, 5_940, { do: 'restoreDisk', node: 0, copy: 12, downMs: 500 }],
+        [15, 6_570, { do: 'crash', node: 1, downMs: 5_521 }],
+        [18, 7_880, { do: 'command', node: 0, line: 'PEXPIRE presence 2000' }],
+        [21, 7_880, { do: 'limitMemory', node: 0, bytes: 600 }],
+      ],
+    ),
+  ],
 ]

@@ -125,9 +125,8 @@ function isLocalActorWithoutGaps(
   gaps = intervals.gaps(context.get(actor)),
 ): boolean {
   const { isDamaged, lastRun } = watermarks.state
-  if (watermarks.rolledBackRuns.has(actor)) return false
-  if (isDamaged) return actor === lastRun
-  return peerHashOfActor(actor) === peerHash && gaps.length === 0
+  if (watermarks.rolledBackRuns.has(actor) || gaps.length > 0) return false
+  return isDamaged ? actor === lastRun : peerHashOfActor(actor) === peerHash
 }
 
 function hasGapUpTo(change: Change, actor: ActorId, counter: number): boolean {
