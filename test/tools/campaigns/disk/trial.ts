@@ -80,6 +80,7 @@ class Trial {
   readonly #typed: TypedKeys
   #leaf: TestDaemon | undefined
   #memoryLimit: string
+  #memoryLimitMax: string
 
   constructor(
     fleet: ProcessCluster,
@@ -88,7 +89,7 @@ class Trial {
     random: Seeded,
     options: TrialOptions & { memory: string },
   ) {
-    this.#memoryLimit = options.memory
+    this.#memoryLimit = this.#memoryLimitMax = options.memory
     this.#fleet = fleet
     this.#typed = new TypedKeys(typingAt(daemon.socket))
     this.#daemon = daemon
@@ -334,7 +335,16 @@ class Trial {
       const keys = this.#someKeys(account, 1 / 2)
       return account.overwrite([...keys, ...account.shapes.keys()])
     })
-    return (await Promise.all(rounds)).flat()
+    return (await Promise.all(rounds)).flat().filter((one) => !this.#isShortOfBoth(one))
+  }
+
+  /** A known limit: after a start with less memory than before, the value file can need more than the disk has. */
+  #isShortOfBoth({ code, message }: HearsayError): boolean {
+    return (
+      this.#memoryLimit !== this.#memoryLimitMax &&
+      code === 'MEMORY_FULL' &&
+      message.includes('The disk has no room for the values that have left memory')
+    )
   }
 
   async #restartAndCheck() {
@@ -345,6 +355,8 @@ class Trial {
     if (daemon.running) await (kills ? daemon.kill() : daemon.stop())
     await daemon.start(changesLimits ? { limits } : {})
     if (changesLimits) this.#memoryLimit = limits.memory
+    if (MEMORY_LIMITS.indexOf(this.#memoryLimit) > MEMORY_LIMITS.indexOf(this.#memoryLimitMax))
+      this.#memoryLimitMax = this.#memoryLimit
     for (const account of this.#own) await account.check()
     await this.#typed.check()
     const status = await daemon.client.status()
