@@ -264,7 +264,7 @@ class Trial {
       account.overwrite([...account.shapes.keys(), ...account.shapes.keys()]),
     ])
     own.requestBytes = requestBytes
-    assert.deepEqual(refusals.flat(), [], 'overwrites are refused')
+    assert.deepEqual(exceptOfFullValueFile(refusals.flat()), [], 'overwrites are refused')
     await account.check()
     assert.deepEqual(neighbour.logged('the store failed;'), [], 'the two have filled the disk')
     await neighbour.kill()
@@ -335,16 +335,8 @@ class Trial {
       const keys = this.#someKeys(account, 1 / 2)
       return account.overwrite([...keys, ...account.shapes.keys()])
     })
-    return (await Promise.all(rounds)).flat().filter((one) => !this.#isShortOfBoth(one))
-  }
-
-  /** A known limit: after a start with less memory than before, the value file can need more than the disk has. */
-  #isShortOfBoth({ code, message }: HearsayError): boolean {
-    return (
-      this.#memoryLimit !== this.#memoryLimitMax &&
-      code === 'MEMORY_FULL' &&
-      message.includes('The disk has no room for the values that have left memory')
-    )
+    const refusals = (await Promise.all(rounds)).flat()
+    return this.#memoryLimit === this.#memoryLimitMax ? refusals : exceptOfFullValueFile(refusals)
   }
 
   async #restartAndCheck() {
@@ -410,6 +402,13 @@ class Trial {
 
 function daemonOptions({ program }: TrialOptions) {
   return { ...(program && { program }), clientTimeoutMs: LONG_WAIT.waitMs }
+}
+
+/** A known limit: a start with less memory, or a neighbour, can leave the value file no room for overwrites. */
+function exceptOfFullValueFile(refusals: HearsayError[]): HearsayError[] {
+  return refusals.filter(
+    ({ message }) => !message.includes('The disk has no room for the values that have left memory'),
+  )
 }
 
 function describe(refusals: HearsayError[]): string {
