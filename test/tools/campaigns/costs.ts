@@ -36,6 +36,8 @@ const SIZES = [Number(values.small), Number(values.large)] as const
 /** For a logarithm, cache misses and noise. */
 const GROWTH_MAX = 4
 const STALL_MS_MAX = 50
+/** A command of seconds meets a garbage collection. It still works in steps if no stall exceeds this share of it. */
+const STALL_SHARE_MAX = 1 / 10
 /** Less is noise. */
 const CPU_MS_MIN = 0.1
 /** A garbage collection or a compaction of the store can fall into any measurement. */
@@ -44,7 +46,8 @@ const TRIES = 3
 function cliffOf({ cost }: Row, small: Usage, large: Usage): string | undefined {
   const mayGrow = cost === 'flat' || cost === 'session' ? 1 : SIZES[1] / SIZES[0]
   if (large.cpuMs > GROWTH_MAX * mayGrow * Math.max(small.cpuMs, CPU_MS_MIN)) return 'CLIFF'
-  return cost !== 'linear' && large.stallMs > STALL_MS_MAX ? 'STALL' : undefined
+  const stallMsMax = Math.max(STALL_MS_MAX, STALL_SHARE_MAX * large.cpuMs)
+  return cost !== 'linear' && large.stallMs > stallMsMax ? 'STALL' : undefined
 }
 
 function columns(name: string, where: string, cells: string[], remark = ''): string {
