@@ -22,6 +22,8 @@ const SCENARIOS: Record<string, Scenario> = {
 }
 const NAMES = Object.keys(SCENARIOS)
 const CHECK_EVERY_MS = 1_000
+/** A check reads the whole history and blocks the scenario, so the pause after it grows with its length. */
+const PAUSE_FACTOR = 9
 
 const { daemons, rounds, seed, only, selfTest } = program(
   'npm run campaign -- lifecycle',
@@ -49,11 +51,16 @@ function play(name: string): Promise<boolean> {
         { ...subject, check: () => cluster.check() },
         async (isDecided) => {
           const played = scenario.run(cluster, rounds)
+          let pauseMs = CHECK_EVERY_MS
           const hasEnded = () =>
-            Promise.race([played.then(() => true), sleep(CHECK_EVERY_MS, false)])
+            Promise.race([played.then(() => true), sleep(pauseMs, false, { ref: false })])
           try {
             // With a planted bug the scenario may wait for something that never comes.
-            while (!(await hasEnded())) if (selfTest && isDecided()) return
+            while (!(await hasEnded())) {
+              const began = performance.now()
+              if (selfTest && isDecided()) return
+              pauseMs = Math.max(CHECK_EVERY_MS, PAUSE_FACTOR * (performance.now() - began))
+            }
           } finally {
             await cluster.end()
           }
