@@ -1,6 +1,6 @@
 /** Disks that are full or fail, memory that flips, clocks that are wrong (R12, R13). */
 import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
-import { put, puts } from '../scenario.ts'
+import { DAY_MS, put, puts } from '../scenario.ts'
 import { blind, formedScenario, lease, scenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
@@ -188,6 +188,28 @@ export const DISKS_AND_CLOCKS: Regression[] = [
         [15, 6_570, { do: 'crash', node: 1, downMs: 5_521 }],
         [18, 7_880, { do: 'command', node: 0, line: 'PEXPIRE presence 2000' }],
         [21, 7_880, { do: 'limitMemory', node: 0, bytes: 600 }],
+      ],
+    ),
+  ],
+  [
+    'a recreated key gives no TTL to its old incarnation, whose cancelled counter was rewritten after a suspend (E1)',
+    formedScenario(
+      9_607_211,
+      {
+        nodes: 6,
+        writers: 1,
+        isFormed: false,
+        endMs: 4_596,
+        expiry: { grace: 2_000, hold: 15_000 },
+      },
+      [
+        [1, 0, { do: 'command', node: 1, line: 'ZINCRBY k *.25 b' }],
+        [22, 145, { do: 'partition', side: [5], ms: Infinity }],
+        [23, 230, { do: 'suspendAll', ms: 2 * DAY_MS }],
+        [2, 296, { do: 'command', node: 5, line: 'ZINCRBY k * a; PEXPIRE k 5000 NX' }],
+        [3, 305, { do: 'command', node: 2, line: 'DEL k' }],
+        [4, 608, { do: 'command', node: 0, line: 'ZINCRBY k * b; PEXPIRE k 18000 NX' }],
+        [6, 2_367, { do: 'command', node: 2, line: 'ZREM k b' }],
       ],
     ),
   ],

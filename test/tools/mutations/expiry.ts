@@ -24,6 +24,13 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     replace: `: best.deadline === 0 || deadline < best.deadline;`,
   },
   {
+    name: 'E1 cancelled',
+    what: 'an incarnation whose increments are all cancelled counts as visible',
+    file: 'data-types/read/reading.js',
+    find: `candidates.length > 1 ?`,
+    replace: `new Set(candidates.map(({ deadline }) => deadline)).size > 1 ?`,
+  },
+  {
     name: 'E1 copy',
     what: 'a copy of an item leaves its incarnation',
     file: 'data-types/write/item-rewrite.js',

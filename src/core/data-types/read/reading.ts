@@ -208,9 +208,10 @@ export function expiryTimesByIncarnation(
   if (string !== undefined && !COLLECTION_TYPES.some(isTypeVisible)) return deadlines
   const isLive = ({ deadline, counts }: KeyIncarnationSummary): boolean =>
     deadline > wallMs && counts.format2Count > 0
-  // An incarnation whose items are all cancelled matters only if its deadline differs.
-  const liveDeadlines = new Set(incarnations.filter(isLive).map(({ deadline }) => deadline))
-  const cancelled = liveDeadlines.size > 1 ? cancelledItems(view, key, wallMs) : []
+  // An incarnation whose items are all cancelled is left out, or a write could join it and expire
+  // with it (E1 incarnation-per-value). A sole candidate needs no scan, because the key exists.
+  const candidates = incarnations.filter((one) => isLive(one) || one.counts.format1Count > 0)
+  const cancelled = candidates.length > 1 ? cancelledItems(view, key, wallMs) : []
   for (const incarnation of incarnations) {
     const { id, deadline, counts } = incarnation
     const cancelledCount = cancelled.filter((item) => item.incarnation === id).length
