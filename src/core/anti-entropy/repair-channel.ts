@@ -17,8 +17,7 @@ export class RepairChannel {
   readonly id: number
   readonly host: RepairHost
   readonly result = emptyRepairResult()
-  /** Monotonic time when the session began. */
-  readonly startedAt: number
+  readonly startTime: Now
   /** The current time, as of the session's latest event: its start, a message, or an abort. */
   now: Now
   /** Monotonic time of the latest message or commit. */
@@ -38,7 +37,7 @@ export class RepairChannel {
     this.id = id
     this.overtaken = new OvertakenKeys(host.replica.memory.plan.sessionKeys)
     this.now = now
-    this.startedAt = now.mono
+    this.startTime = now
     this.lastActivityAt = now.mono
   }
 
@@ -109,7 +108,7 @@ export class RepairChannel {
     this.#hasEnded = true
     this.result.outcome = outcome
     if (reason !== undefined) this.result.reason = reason
-    this.result.durationMs = this.now.mono - this.startedAt
+    this.result.durationMs = this.now.mono - this.startTime.mono
     this.host.onFinished(this.result)
   }
 }

@@ -84,7 +84,6 @@ export interface RepairOptions {
 
 export class RepairSession {
   readonly isManual: boolean
-  readonly startTime: Now
   readonly #options: RepairOptions
   readonly #channel: RepairChannel
   readonly #peerView: PeerView
@@ -119,7 +118,6 @@ export class RepairSession {
 
   constructor(host: RepairHost, options: RepairOptions, now: Now) {
     this.isManual = options.isManual
-    this.startTime = now
     this.#options = options
     this.#channel = new RepairChannel(host, options.id, now)
     this.#peerView = new PeerView(host)
@@ -145,6 +143,10 @@ export class RepairSession {
 
   get activePull(): PullPhase | undefined {
     return this.#pullPhase?.isInProgress === true ? this.#pullPhase : undefined
+  }
+
+  get startTime(): Now {
+    return this.#channel.startTime
   }
 
   get overtaken(): OvertakenKeys {

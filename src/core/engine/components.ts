@@ -214,7 +214,7 @@ export function createEngineComponents(
   }
 
   function assumeFullySyncedIfAllowed({ wall, mono }: Now): void {
-    const mayAssumeSynced = completeness.mayAssumeFullySynced(() => links.isCaughtUpWithAnyPeer())
+    const mayAssumeSynced = completeness.mayAssumeFullySynced(() => links.hasCaughtUpAsFounder())
     if (mayAssumeSynced && !links.isCatchingUp()) completeness.assumeFullySynced(wall, mono)
   }
 

@@ -62,10 +62,12 @@ export class Engine extends EngineView {
     // A release that stores no removal credit keeps no account of unfinished pulls either.
     if (latest === undefined || replica.watermarks.state.removalCredit === Infinity)
       replica.unfinishedPulls.clear()
-    replica.watermarks.initializeAtStartup(latest !== undefined, replica.size, engine.peerHash)
-    // The record of the watermarks can be lost before the peers have sent back what the store lost.
-    if (meta.lossAt > 0 && !replica.watermarks.state.isVerified)
-      replica.watermarks.setState({ ...replica.watermarks.state, isDamaged: true })
+    replica.watermarks.initializeAtStartup({
+      areStoredValid: latest !== undefined,
+      hasLostData: meta.lossAt > 0,
+      itemCount: replica.size,
+      peerHash: engine.peerHash,
+    })
     const components = createEngineComponents(engine, meta, (keys) => this.#notifyWatchers(keys))
     super(components, engine)
     this.replica = replica

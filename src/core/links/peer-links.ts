@@ -333,7 +333,7 @@ export class PeerLinks implements Component {
    * Whether this replica has caught up with a peer, and no member that has finished its initial sync
    * is ahead. A founder must sync from such a member like any other daemon.
    */
-  isCaughtUpWithAnyPeer(): boolean {
+  hasCaughtUpAsFounder(): boolean {
     const { context } = this.#engine.replica
     const peers = [...this.peers.values()]
     return (

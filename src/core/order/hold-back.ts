@@ -28,7 +28,7 @@ import { applyDelta, applyDeltas, findItemsByDots } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import { isActorInOrder } from '../map/watermarks/watermarks.ts'
 import type { WriteSpan } from '../map/watermarks/watermarks.ts'
-import { admitOutOfOrderWrite, isOvertaken } from './out-of-order-puts.ts'
+import { admitOutOfOrderWrite, areLaterWritesExposed } from './out-of-order-puts.ts'
 
 /**
  * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is
@@ -154,7 +154,7 @@ export class HoldBackQueue {
     deltas: readonly Delta[],
   ): boolean {
     if (!isNextInOrder(change, span, deltas)) return false
-    const isPlain = hasWholePast(change, deltas) && !isOvertaken(change, deltas)
+    const isPlain = hasWholePast(change, deltas) && !areLaterWritesExposed(change, deltas)
     return isPlain || this.#admitOutOfOrder(change, author, deltas)
   }
 

@@ -42,7 +42,7 @@ export function admitOutOfOrderWrite(
   )
   const isAdmitted =
     puts.every(createExactReplacementTest(change, deltas)) &&
-    (ofNewKeys.length === 0 || !isOvertaken(change, deltas)) &&
+    (ofNewKeys.length === 0 || !areLaterWritesExposed(change, deltas)) &&
     ofNewKeys.every(({ item }) => sessions.every((one) => one.overtaken.tryAdd(item.key)))
   if (!isAdmitted) for (const { activePull } of sessions) activePull?.hints.add(puts)
   return isAdmitted
@@ -52,7 +52,7 @@ export function admitOutOfOrderWrite(
  * Whether later writes of the same run may have been visible here. A key that has nothing stored may then have been written
  * and deleted again, so that this write would bring an older value back.
  */
-export function isOvertaken(change: Change, write: readonly Delta[]): boolean {
+export function areLaterWritesExposed(change: Change, write: readonly Delta[]): boolean {
   const { actor, counter } = write.at(-1)!.dot
   return change.watermarks.forActor(actor).exposed > counter
 }

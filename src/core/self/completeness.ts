@@ -152,11 +152,11 @@ export class CompletenessTracker {
    * header). Peer discovery must have finished. If the assumption was withdrawn because a peer had
    * more changes, the replica must also have caught up with a peer, or be the last member.
    */
-  mayAssumeFullySynced(isCaughtUpWithAnyPeer: () => boolean): boolean {
+  mayAssumeFullySynced(hasCaughtUpAsFounder: () => boolean): boolean {
     if (!this.#isDiscoveryDone) return false
     return (
       this.#assumption === 'waits' ||
-      (this.#assumption === 'withdrawn' && (this.isLastMember || isCaughtUpWithAnyPeer()))
+      (this.#assumption === 'withdrawn' && (this.isLastMember || hasCaughtUpAsFounder()))
     )
   }
 

@@ -193,13 +193,23 @@ export class WriteOrderWatermarks {
    * credit is at most the number of dead dots, which also stands in for an unknown credit. A
    * store that was restored from another daemon has no run of this one.
    */
-  initializeAtStartup(areStoredValid: boolean, itemCount: number, peerHash: string): void {
+  initializeAtStartup(store: {
+    areStoredValid: boolean
+    hasLostData: boolean
+    itemCount: number
+    peerHash: string
+  }): void {
+    const { areStoredValid, hasLostData, itemCount, peerHash } = store
     const { dots } = this.#context
-    const { lastRun = '' } = this.#state
+    const { lastRun = '', isDamaged } = this.#state
     const storedCredit = areStoredValid ? this.#state.removalCredit : Infinity
+    const { marks, isVerified } =
+      dots > 0 && areStoredValid ? this.#state : { marks: NO_WATERMARKS, isVerified: dots === 0 }
     this.setState({
-      ...this.#state,
-      ...((dots === 0 || !areStoredValid) && { marks: NO_WATERMARKS, isVerified: dots === 0 }),
+      marks,
+      isVerified,
+      // The record of the watermarks can be lost before the peers have sent back what the store lost.
+      isDamaged: isDamaged || (hasLostData && !isVerified),
       lastRun: peerHashOfActor(lastRun) === peerHash ? lastRun : undefined,
       removalCredit: Math.min(storedCredit, dots - itemCount),
     })

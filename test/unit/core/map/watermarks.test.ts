@@ -31,7 +31,12 @@ describe('watermarks that are not verified', () => {
       const actor = 'a'.repeat(16)
       context.add(actor, [1, 1])
       watermarks.setState({ ...watermarks.state, lastRun: actor })
-      watermarks.initializeAtStartup(false, 1, peerHash)
+      watermarks.initializeAtStartup({
+        areStoredValid: false,
+        hasLostData: false,
+        itemCount: 1,
+        peerHash,
+      })
       assert.equal(watermarks.covers({ actor, counter: 1 }), isCovered)
     })
   }

@@ -11,6 +11,7 @@ import { hash } from '../../../harness/fleet.ts'
 import { item } from '../../../harness/wary-fleet.ts'
 
 const HOUR_MS = 3_600_000
+const SOUND_STORE = { areStoredValid: true, hasLostData: false, itemCount: 0, peerHash: 'own peer' }
 
 /** By default the commit has no credit. */
 function claim(
@@ -24,7 +25,7 @@ function claim(
 
 function replicaOf(keys: number): Replica {
   const replica = new Replica(hash)
-  replica.watermarks.initializeAtStartup(true, 0, 'own peer')
+  replica.watermarks.initializeAtStartup(SOUND_STORE)
   for (let counter = 1; counter <= keys; counter++) replica.insert(item(counter))
   if (keys > 0) replica.context.add(item(1).actor, [1, keys])
   return replica
@@ -111,7 +112,7 @@ describe('the credit for missed mutations (R13)', () => {
 
   function restart(record: Uint8Array): void {
     replica.watermarks.loadFromStore(record)
-    replica.watermarks.initializeAtStartup(true, replica.size, 'own peer')
+    replica.watermarks.initializeAtStartup({ ...SOUND_STORE, itemCount: replica.size })
     guard = new RemovalGuard(replica, { removalsMax: 0, removalHold: 6 * HOUR_MS }, 0)
   }
 
