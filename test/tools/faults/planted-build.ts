@@ -12,14 +12,15 @@ import { sandboxed } from './sandbox.ts'
 const NOT_SHELL = /^src\/(core|web-ui|build)\//
 const NOT_OF_SHELL =
   /^test\/(unit\/core|harness|simulation|tools\/(fuzz|mutations|faults)|integration\/net\/dissemination)/
+/** The path is absolute, because some tests run a copy of `dist/src`. */
+const SWITCH_MODULE = path.join(PROJECT_ROOT, 'dist/test/tools/faults/switch.js')
 
 export function makePlantedBuild(build: string): Fault[] {
   cpSync(path.join(PROJECT_ROOT, 'dist'), build, { recursive: true })
   const shell = filesIn('src', '.ts').filter((file) => !NOT_SHELL.test(file))
   const all = shell.flatMap((file) => {
     const source = readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
-    const switchModule = path.relative(path.dirname(file), 'test/tools/faults/switch.ts')
-    const { code, faults } = plant(file, source, switchModule)
+    const { code, faults } = plant(file, source, SWITCH_MODULE)
     const compiled = transformSync(code, { loader: 'ts', target: 'node20', sourcefile: file }).code
     const linked = compiled.replaceAll(/("\.\.?\/[\w./-]+)\.ts"/g, '$1.js"')
     writeFileSync(path.join(build, compiledName(file)), linked)

@@ -12,6 +12,8 @@ export function sandboxed(build: string, script: string, bind = '--ro-bind'): st
     ['--ro-bind', '/', '/', '--dev', '/dev', '--proc', '/proc'],
     ['--perms', '1777', '--tmpfs', '/tmp', '--tmpfs', '/run', '--setenv', 'TMPDIR', '/tmp'],
     ['--dir', '/tmp/home', '--setenv', 'HOME', '/tmp/home'],
+    // Node and the checkout may be below the real `/tmp`.
+    ['--ro-bind', process.execPath, process.execPath],
     ['--ro-bind', PROJECT_ROOT, PROJECT_ROOT, bind, build, dist, '--chdir', PROJECT_ROOT],
     ['--unshare-net', '--unshare-pid', '--die-with-parent'],
     [process.execPath, path.join(dist, script)],
