@@ -40,7 +40,10 @@ export const PARTS: readonly Part[] = [
   campaign('forward'),
   campaign('fuzz --minutes 20'),
   { name: 'mutations', command: ['dist/test/tools/mutations/mutations.js'] },
-  { name: 'simulate', command: ['dist/test/simulation/simulate.js', '--seeds', '10000'] },
+  {
+    name: 'simulate',
+    command: ['dist/test/simulation/simulate.js', '--seeds', '10000', '--failures', '10'],
+  },
   campaign('large-fleet'),
   campaign('faults --sample 20'),
   campaign('damage --count 50'),
