@@ -177,6 +177,13 @@ export const EXCUSES = {
     limit: 'a-key-is-missing-beside-an-old-member',
     mutant: 'R3 actors',
   },
+  'older-paged-pull': {
+    checkers: ['commits'],
+    covers:
+      'the predecessors of one value that a node has pulled in pages, over a link with an older release',
+    limit: 'an-old-value-returns',
+    mutant: 'R3 replaced',
+  },
 
   // Members.
 
@@ -275,6 +282,13 @@ export const EXCUSES = {
       'a counter whose tombstone is freed, or has expired on one node, after a clock was wrong by seven days',
     limit: 'a-deleted-counter-gets-a-part-of-its-total-back',
     mutant: 'K18 repeat',
+  },
+  'slow-clock': {
+    checkers: ['kept', 'catching-up', 'confirmations'],
+    covers:
+      'one deleted value with its own expiry time, which the true clock has passed by over `expiry.skew`',
+    limit: 'a-slow-clock-shows-a-deleted-key',
+    mutant: 'R12 purges',
   },
   'dated-ahead': {
     checkers: ['recovery'],

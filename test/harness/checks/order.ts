@@ -291,12 +291,14 @@ export class OrderOracle implements Observer {
   /** The items that a mutation has superseded and that a client still sees, each with what may excuse that. */
   #leftBy(node: SimNode, mutation: Mutation): [Mutation, Excuses][] {
     const { wall } = this.#fleet.now(node)
+    const slowestRightWall = START_WALL_MS + this.#fleet.time - this.#fleet.settings.expiry.skew
     return mutation.supersedes.flatMap((old): [Mutation, Excuses][] => {
       const item = node.live.replica.held(old.actor, old.counter)
       if (item === undefined || hasExpired(item, wall)) return []
       const excuses = {
         ...this.#fleet.mutations.excusesOfRemoval(old),
         'reader-retains': mayBeRetained(node, item),
+        'slow-clock': hasExpired(item, slowestRightWall),
         ...this.#excusesOfAlarms([mutation]),
       }
       return [[old, excuses]]

@@ -1,6 +1,6 @@
 /** Histories at the edge of what a checker knows or excuses. */
 import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
-import { put, puts, remove, removes } from '../scenario.ts'
+import { DAY_MS, put, puts, remove, removes } from '../scenario.ts'
 import { formedScenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
@@ -364,5 +364,47 @@ export const EDGES_OF_CHECKS: Regression[] = [
       [23, 1_837, { do: 'churn', node: 0, counters: 60 }],
       [24, 3_842, { do: 'damage', node: 2, how: 'flip', records: 1, downMs: 500 }],
     ]),
+  ],
+  [
+    'a paged pull from an older release can leave a replaced value, which a delete uncovers',
+    formedScenario(
+      47_886_891,
+      {
+        nodes: 5,
+        format: 'upgrade',
+        kinds: ['older release'],
+        endMs: 5_000,
+        faults: { linkDelay: [1, 5], bandwidth: 50_000 },
+        sizes: { ...SIZES, actorsInline: 1, actorsPerPull: 1 },
+      },
+      [
+        [140, 525, write(3, put(12, 20_000), put(5, 20_000))],
+        [142, 935, write(1, put(12, 8))],
+        [50, 1_021, write(1, put(5, 8), put(1, 20_000))],
+        [144, 1_379, write(4, put(5, 8), put(12, 8))],
+        [58, 2_271, write(2, remove(12))],
+      ],
+    ),
+  ],
+  [
+    'a member whose clock stood still for days keeps order, and shows a deleted counter of format 1',
+    formedScenario(
+      47_889_072,
+      {
+        nodes: 3,
+        format: 'format 1',
+        logBytes: 0,
+        skewMs: 600_000,
+        faults: { gossipLoss: 1 },
+        endMs: 60_000,
+      },
+      [
+        [11, 8_553, { do: 'command', node: 0, line: 'INCRBY k *; PEXPIRE k 19000' }],
+        [123, 10_194, { do: 'clockRate', node: 2, rate: 0, ms: 79_268 }],
+        [119, 12_814, { do: 'suspendAll', ms: 2 * DAY_MS }],
+        [14, 32_965, { do: 'command', node: 1, line: 'INCRBY k *; PEXPIRE k 1000 NX' }],
+        [17, 32_998, { do: 'command', node: 1, line: 'DEL k' }],
+      ],
+    ),
   ],
 ]
