@@ -6,7 +6,7 @@ import { transformSync } from 'esbuild'
 import { PROJECT_ROOT } from '../../harness/test-daemon.ts'
 import { plant } from './plant.ts'
 import type { Fault } from './plant.ts'
-import { sandboxed } from './sandbox.ts'
+import { makeTmpDir, sandboxed } from './sandbox.ts'
 
 /** The core has `npm run mutations`, the web UI runs in a browser, and the build is not shipped. */
 const NOT_SHELL = /^src\/(core|web-ui|build)\//
@@ -26,7 +26,8 @@ export function makePlantedBuild(build: string): Fault[] {
     writeFileSync(path.join(build, compiledName(file)), linked)
     return faults
   })
-  execFileSync('bwrap', sandboxed(build, 'src/build/bundle.js', '--bind'), { stdio: 'inherit' })
+  const bundle = sandboxed(build, makeTmpDir(build), 'src/build/bundle.js', '--bind')
+  execFileSync('bwrap', bundle, { stdio: 'inherit' })
   return all
 }
 

@@ -1,7 +1,8 @@
 /** One worker in its sandbox. It is replaced when it hangs or ends. */
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import { sandboxed } from './sandbox.ts'
+import { rmSync } from 'node:fs'
+import { makeTmpDir, sandboxed } from './sandbox.ts'
 import type { FileReach, Order, Report } from './worker.ts'
 
 const LOAD_MS = 60_000
@@ -26,11 +27,7 @@ export class Runner {
   /** @param timeoutMs how long the worker may be silent when this number of tests has passed */
   run(order: Order, timeoutMs: (passed: number) => number): Promise<Result> {
     if (++this.#orders > ORDERS_MAX || this.#worker?.connected === false) this.stop()
-    const worker = (this.#worker ??= spawn(
-      'bwrap',
-      sandboxed(this.#build, 'test/tools/faults/worker.js'),
-      { stdio: ['ignore', 'ignore', 'ignore', 'ipc'] },
-    ))
+    const worker = (this.#worker ??= this.#startWorker())
     return new Promise((resolve) => {
       const result: Result = { passed: 0, failures: [] }
       const finish = (): void => {
@@ -57,6 +54,17 @@ export class Runner {
       // If the worker has just ended, its exit tells so.
       worker.send(order, () => undefined)
     })
+  }
+
+  #startWorker(): ChildProcess {
+    const tmpDir = makeTmpDir(this.#build)
+    const worker = spawn('bwrap', sandboxed(this.#build, tmpDir, 'test/tools/faults/worker.js'), {
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    })
+    // The processes of a killed sandbox can still write for a moment.
+    return worker.on('close', () =>
+      rmSync(tmpDir, { recursive: true, force: true, maxRetries: 10 }),
+    )
   }
 
   /** The next order gets a new worker. */
