@@ -88,8 +88,9 @@ describe('Redis clients of a fleet', () => {
       assert.match(await clients[at]!.say('TTL n'), /^:[56]\d\d$/)
       const hearsay = (command: string) =>
         run(process.execPath, [HEARSAY, '--socket', daemon.socket, command])
-      // It rejects unless the exit code is 0.
-      const doctor = (await hearsay('doctor')).stdout.replaceAll(/\s+/g, ' ')
+      // The data can be equal before a comparison has confirmed it, and `doctor` fails until then.
+      const passed = await until('doctor to pass', () => hearsay('doctor').catch(() => undefined))
+      const doctor = passed.stdout.replaceAll(/\s+/g, ' ')
       assert.match(doctor, /1 time since the start, SET NX .* to "lock"\. .*two holders/)
       assert.match(doctor, /BLPOP \(1 time\): .*Keep job queues on Redis/)
       const { stdout } = await hearsay('metrics')

@@ -211,9 +211,7 @@ describe('store integrity:', () => {
     const config = { ...defaultConfig(path.join(directory, 'other')), store: { scrubInterval: 1 } }
     const daemon = await createDaemon(config, { log: silent })
     assert.deepEqual((await daemon.verify()).damage, [])
-    const underWay = daemon.verify()
-    await daemon.stop()
-    await assert.rejects(underWay, { code: 'STOPPING' })
+    await Promise.all([assert.rejects(daemon.verify(), { code: 'STOPPING' }), daemon.stop()])
     await assert.rejects(daemon.verify(), { code: 'STOPPING' })
   })
 
