@@ -122,4 +122,17 @@ describe("when root runs hearsay in another user's data directory,", () => {
     assert.ok(existsSync(home.path('d/identity.key')))
     assert.deepEqual(filesOfRoot(), [])
   })
+
+  it('an extra socket in a directory of root works, and the user still owns all data files afterwards', async () => {
+    mkdirSync(home.path('of-root'), { mode: 0o700 })
+    const socket = home.path('of-root/s')
+    writeFileSync(
+      home.path('extra.json'),
+      JSON.stringify({ extraSockets: [{ path: socket, access: 'full' }] }),
+    )
+    const daemon = await RunningDaemon.start(home, ['--config', home.path('extra.json')])
+    await home.ok('--socket', socket, 'put', 'k', 'v')
+    assert.equal(await daemon.stop(), 0)
+    assert.deepEqual(filesOfRoot(), [])
+  })
 })

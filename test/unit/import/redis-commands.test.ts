@@ -405,6 +405,12 @@ describe('import of Redis commands', () => {
       { s: ['m'.repeat(1000)] },
     ],
     [
+      'skips a sorted set only if a member exceeds 960 bytes',
+      [`ZADD fits 1 ${'m'.repeat(960)}`, `ZADD long 1 ${'m'.repeat(961)}`],
+      { fits: [`${'m'.repeat(960)}:1`] },
+      ['1 sorted set with a member of more than 960 bytes'],
+    ],
+    [
       'skips a value that exceeds 16 MiB',
       ['SETRANGE a 16777216 x', 'APPEND a y'],
       {},

@@ -95,7 +95,8 @@ describe('a rejected Redis command', () => {
     assert.equal(lines(), 0)
     redis.clock.tick(1)
     await client.say('FCALL a 0')
-    assert.equal(redis.log.take('warn', /FCALL/)['suppressed'], 3)
+    const second = redis.log.take('warn', /FCALL/)
+    assert.deepEqual([second['suppressed'], second['client']], [3, first['client']])
   })
 
   it('is not logged beyond the limit of 20 distinct commands per minute', async () => {

@@ -188,6 +188,22 @@ describe('the health checks report', () => {
       { completeness: { state: 'complete-as-of', asOf: NOW }, peers: [] },
       /"hearsay connect ADDRESS"\.$/,
     ],
+    [
+      'a device whose ticket a removed machine has made, and the command that renews that ticket',
+      {
+        roster: {
+          admin: 'label',
+          isAdmin: true,
+          needsRestart: false,
+          counts: { members: 2, invited: 0, removed: 1, pending: 0 },
+          pending: [],
+          invited: [],
+          removed: [],
+          refused: [{ kind: 'ticket', id: 'ab12', name: 'pump' }],
+        },
+      },
+      /made on a removed machine\. If it is yours: "hearsay fleet invite pump --refused ab12"\.$/,
+    ],
     ['an unfinished initial sync', { completeness: { state: 'syncing' } }, /is copying from it\.$/],
     [
       'anti-entropy that is stuck without an error',
