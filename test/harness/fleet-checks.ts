@@ -142,6 +142,8 @@ export class FleetChecks implements Observer {
       })
       check(node.live.lossAt > 0, 'damage', () => `${node.id} has lost records and is silent`)
     }
+    // The store of an old fleet has no removal credit, and begins with one for each dead dot (R13).
+    if (node.run === 1) account.untold += replica.context.dots - replica.size
     account.context = new Map(replica.context)
     account.summaries = new Map([[batch, summary]])
     this.#known.twins.started(node)

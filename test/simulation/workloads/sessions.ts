@@ -123,8 +123,10 @@ export class Sessions implements Observer {
         !this.#causes.forgotten.has(one) && !silent.some(({ record }) => record.peer === one.id),
     )
     // Gossip shows before its fsync (R18), so the end of a run can leave it only on its writer's disk.
-    const isLostWithWriter = (dot: Dot): boolean =>
-      seen.node.run !== seen.run && fleet.mutations.get(dot)!.writer.lostDataAt >= seen.at
+    const isLostWithWriter = (dot: Dot): boolean => {
+      const { writer, at } = fleet.mutations.get(dot)!
+      return seen.node.run !== seen.run && writer.lostDataAt >= at
+    }
     const isAwayAndLostByWriter = (dot: Dot): boolean => {
       const { writer } = fleet.mutations.get(dot)!
       const answering = [...componentOf(fleet.network, node)].filter(
