@@ -178,10 +178,9 @@ export class RepairSessions {
     // If no session with this peer is running, start a session from these two digests. That saves a
     // second exchange in the other direction.
     if (peer.session === undefined) {
-      // The digest may have waited on a slow link. Only the peer's clock shows that, so it is
-      // believed for as long as a session may wait.
-      const { sessionTimeout } = this.#engine.settings.repair
-      const wall = Math.min(now.wall, Math.max(theirs.clock, now.wall - sessionTimeout))
+      // The digest may have waited on a slow link, and only the peer's clock shows for how long. A
+      // slow clock merely makes the sync look older. The time stays positive, as 0 means unsynced.
+      const wall = Math.max(1, Math.min(now.wall, theirs.clock))
       const mode = { isManual: false, isCatchUpCheck: false }
       const session = this.#createSession(peer, mode, { ...now, wall })
       session.mayBeStale = now.mono < this.#stalledAt + STALE_AFTER_STALL_MS

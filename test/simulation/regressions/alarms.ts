@@ -209,6 +209,22 @@ export const ALARMS: Regression[] = [
     ]),
   ],
   [
+    "a leaf dates its member's digest by that clock, also if the digest has waited longer than a session",
+    formedScenario(366_878_337, { nodes: 3, readers: 2, endMs: 352_531 }, [
+      [6, 312, write(1, ...puts(10_000, 30, 4))],
+      [7, 2_312, { do: 'restart', node: 0, downMs: 6_000 }],
+      [8, 3_312, write(1, ...puts(10_000, 30, 0).map(({ key }) => remove(key)))],
+      [34, 3_812, write(1, put(10_060, 4))],
+      [9, 4_312, write(1, ...puts(10_030, 5, 8_000))],
+      [10, 4_362, write(1, ...puts(10_035, 5, 8_000))],
+      [11, 4_412, write(1, ...puts(10_040, 5, 8_000))],
+      [14, 4_562, write(1, ...puts(10_055, 5, 8_000))],
+      [15, 4_812, { do: 'restart', node: 1, downMs: 1 }],
+      [16, 5_312, { do: 'throttle', node: 0, bandwidth: 745 }],
+      [37, 116_841, write(0, remove(10_060))],
+    ]),
+  ],
+  [
     'a first daemon is not complete as of the moment when it loses a peer that it has not compared with',
     formedScenario(204301682, { isFormed: false, faults: { linkDelay: [1, 60] }, endMs: 60_000 }, [
       [32, 14, { do: 'deafen', from: 1, to: 0 }],
