@@ -117,7 +117,9 @@ export class Sessions implements Observer {
     const { role, gone } = seen.node
     // A member that has been silent for `members.forgetAfter` is forgotten too.
     const judge = isLeaf(node) ? node.member : node
-    const silent = judge?.awake === true ? fleet.roster.lists.of(judge).silent() : []
+    const list = judge?.awake === true ? fleet.roster.lists.of(judge) : undefined
+    const overdue = [...(list?.entries() ?? [])].filter(({ isOverdue }) => isOverdue)
+    const silent = [...(list?.silent() ?? []), ...overdue]
     const remembered = fleet.nodes.filter(
       (one) =>
         !this.#causes.forgotten.has(one) && !silent.some(({ record }) => record.peer === one.id),
