@@ -94,8 +94,10 @@ export class Engine extends EngineView {
     if (lateMs >= STALL_MS_MIN) {
       links.restartTimeouts()
       reportGuard.postponeTimeouts(lateMs)
+      completeness.onPaused(now.wall)
     }
     if (clock.detectJumpOrSuspend(now)) {
+      completeness.onPaused(now.wall)
       completeness.markLastSyncOutdated(now.wall)
       convergence.staleness.invalidateSyncConfirmations()
       sessions.recordProcessStall()

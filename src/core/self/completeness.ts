@@ -143,6 +143,11 @@ export class CompletenessTracker {
     if (this.#assumption === 'waits') this.#assumeOnlyEarlierSync(wall)
   }
 
+  /** After a stall or a suspend, any peer may have been lost, and the event of that may still be queued. */
+  onPaused(wall: number): void {
+    if (!this.#isAlone) this.onPeerLost(wall)
+  }
+
   markDiscoveryDone(): void {
     this.#isDiscoveryDone = true
   }

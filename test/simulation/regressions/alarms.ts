@@ -209,6 +209,14 @@ export const ALARMS: Regression[] = [
     ]),
   ],
   [
+    'a founder that was paused before the end of its search is not complete without its peer',
+    formedScenario(424_062_240, { nodes: 2, isFormed: false, endMs: 100_000 }, [
+      [12, 0, { do: 'restartAll', downMs: 500 }],
+      [15, 1_937, { do: 'sleep', node: 0, ms: 68_986 }],
+      [19, 11_518, write(1, put(1, 4))],
+    ]),
+  ],
+  [
     "a leaf dates its member's digest by that clock, also if the digest has waited longer than a session",
     formedScenario(366_878_337, { nodes: 3, readers: 2, endMs: 352_531 }, [
       [6, 312, write(1, ...puts(10_000, 30, 4))],
