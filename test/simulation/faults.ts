@@ -137,6 +137,8 @@ export class FaultInjector implements Observer {
         this.#parts.commands.copied(this.#fleet.nodes[step.node]!)
         return this.#damage.inject(step)
       case 'restoreDisk':
+        this.#parts.commands.restoringCopy()
+        return this.#damage.inject(step)
       case 'wipeDisk':
       case 'putBack':
       case 'loseItems':

@@ -172,6 +172,11 @@ export class CommandClients implements Observer {
     if (running !== undefined && running.batch <= node.disk.batches) running.isCopied = true
   }
 
+  /** A node that starts from a copy can show a command whose client still waits, so the oracle lacks it. */
+  restoringCopy(): void {
+    for (const [node, running] of this.#busy) if (running?.isCopied) this.#doubtCommandsOf(node)
+  }
+
   /** Call it when the disk has what the node's next run will find. */
   crashed(node: SimNode): void {
     const { batch = Infinity, isCopied = false } = this.#busy.get(node) ?? {}
