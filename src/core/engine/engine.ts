@@ -225,6 +225,7 @@ export class Engine extends EngineView {
    * change only after `#onCommitted`.
    */
   #beginCommit(now: Now): void {
+    this.replica.memory.onCommitBegun()
     const change = new Change(this.replica, now.wall)
     const { policy } = this.#engine
     const { writes, holdBack, format, metaWriter, reader, reportGuard } = this.#components

@@ -104,6 +104,22 @@ describe('a map whose measured bound falls far below its size', () => {
     world.fleet.agree()
   })
 
+  it('takes overwrites and a TTL if the bound has fallen during a large commit', () => {
+    const world = new ExpiryFixture(1)
+    const [a] = world.nodes
+    const { replica } = a.live
+    const roomy = { writes: 2 * BALLAST_BYTES, peers: 2 * BALLAST_BYTES + MARGIN }
+    replica.memory.set({ writes: Infinity, peers: Infinity }, roomy)
+    world.do(a, ...CREATE)
+    world.fleet.send(a, [['SET', 'ballast', 'v'.repeat(BALLAST_BYTES)]], () => undefined)
+    assert.ok(replica.bytes < BALLAST_BYTES)
+    fall(replica)
+    world.fleet.pass(200)
+    assert.ok(replica.bytes > BALLAST_BYTES)
+    world.do(a, ...UPDATE, 'EXPIRE s 3600')
+    assert.deepEqual(world.refusals(), [])
+  })
+
   it('takes overwrites after a start beyond that bound', () => {
     const world = worldAfterFall()
     const [a] = world.nodes
