@@ -111,7 +111,10 @@ export class GarbageChecker {
   /** How much later than usual an item may be freed. */
   #datedAheadMs(): number {
     const { hadWrongClock, clockErrorMs } = this.#sim.causes
-    return this.#fleet.audit.excuses({ 'dated-ahead': hadWrongClock }) ? clockErrorMs : 0
+    const { audit, mutations, nodes } = this.#fleet
+    if (!audit.excuses({ 'dated-ahead': hadWrongClock })) return 0
+    // A clock that runs fast also gains during a suspend, which `clockErrorMs` does not count.
+    return Math.max(clockErrorMs, ...nodes.map((node) => mutations.aheadMs(node)))
   }
 
   #expired(node: SimNode): number {

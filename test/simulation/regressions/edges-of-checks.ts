@@ -407,4 +407,13 @@ export const EDGES_OF_CHECKS: Regression[] = [
       ],
     ),
   ],
+  [
+    'a key that was dated by a clock that ran fast during a suspend is freed once that date has passed',
+    formedScenario(401_569_884, { nodes: 3, format: 'format 1', endMs: 100_000 }, [
+      [48, 5_076, { do: 'clockRate', node: 0, rate: 30, ms: 36_013 }],
+      [50, 16_282, { do: 'suspendAll', ms: 2 * DAY_MS }],
+      [18, 66_619, { do: 'command', node: 0, line: 'HSET profile c *; PEXPIRE profile 174000' }],
+      [29, 83_292, { do: 'command', node: 0, line: 'PERSIST profile' }],
+    ]),
+  ],
 ]
