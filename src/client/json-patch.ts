@@ -84,8 +84,8 @@ export class JsonPatch {
     const origins = own ? [atPath.find(({ seen }) => seen === value) ?? own] : atPath
     const same = origins.find((one) => this.#isUnchanged(one, value))
     // An unchanged part is written whole, with its stored text. But if the key's stored JSON has rounded numbers,
-    // objects and arrays are written piece by piece. A number in a stripped field then does not set `roundedAt`, and so
-    // does not make the update fail.
+    // objects and arrays are written piece by piece. A number in a stripped field then does not set `roundedAt`, which
+    // would forbid the fallback to `JSON.stringify`.
     if (same?.stored !== undefined && !(this.#rounded.size > 0 && isTraced(same))) {
       const text = formatStored(same.stored)
       if (this.#rounded.size > 0 && findRoundedNumbers(text).length > 0) this.roundedAt ??= path

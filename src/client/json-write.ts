@@ -40,8 +40,8 @@ export async function textOfUpdate(
     const added = findAddedFields(JSON.parse(formatJson(result)), output)
     const revealedAt = added.find((path) => partAt(stored, path) !== undefined)
     if (revealedAt !== undefined) throw refusal(key, revealedAt, DIFFERS)
-    // A field that `merge` removed may reappear as a default, but not with a value that is derived from a stripped
-    // field.
+    // The schema is allowed to give a default to a field that `merge` removed. If it computes the field from a stored
+    // one that it strips, the removal would have no effect, so the update is refused.
     const returned = removed.filter((path) => partAt(output, path) !== undefined)
     const json: unknown = returned.length > 0 && JSON.parse(complete)
     const computed = returned.filter((path) => partAt(json, path) === undefined)

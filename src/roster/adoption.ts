@@ -79,8 +79,8 @@ export class RosterExchanger {
   }
 
   /**
-   * For each recovery key, the highest-ranking lineage that a peer has shown since this daemon started. A change signed
-   * with that recovery key must outrank it (A14 recovery-file-suffices).
+   * For each recovery key, the highest-ranking lineage that a peer has shown since this daemon started. A recovery that
+   * is made here is built to outrank that lineage, or the peer would not adopt it (A14 recovery-file-suffices).
    */
   get shownRecoveryKeys(): ReadonlyMap<string, Certified> {
     return this.#shownRecoveryKeys
@@ -135,8 +135,8 @@ export class RosterExchanger {
         // Only `removed` is a removal. `unlisted` may mean that the successor's signer has never heard of this daemon.
         result.wasRemoved ||= standing === 'removed' && own.membershipOf(peer) === 'member'
         result.wasRemoved &&= removedSigner === undefined
-        // If the successor was not adopted, the result says that all of `own` was sent. The peer merges no record of
-        // another admin key, so offering the records again would be useless.
+        // If the successor was not adopted, the result reports the current revision of `own` as sent: the peer merges
+        // no record of another admin key, so offering the records again would be useless.
         const revision = since === 'no receipts' ? 0 : own.revision
         return result.roster === this.#host.roster() ? result : { ...result, roster: own, revision }
       }
@@ -186,8 +186,8 @@ export class RosterExchanger {
   }
 
   /**
-   * Adds the peer's certificate and lineage to `shownRecoveryKeys` if a later recovery here may need them: if the
-   * roster has no recovery key, or if the lineage has the roster's recovery key and outranks the roster's lineage.
+   * Remembers the peer's certificate and lineage in `shownRecoveryKeys`, so that a later recovery here can outrank
+   * them. That is needless if the roster has a recovery key, and the peer's is another or its lineage ranks no higher.
    */
   async #noteCertificate(lineage: Lineage, shown: Signed | undefined): Promise<void> {
     const own = this.#host.roster()!
@@ -274,8 +274,8 @@ function mayAdopt(own: Roster, offered: Lineage, peer: PeerId): boolean {
 
 /**
  * Finds a daemon that is removed in `own`, has since signed a key change with the admin key, and is still a member in
- * the successor (A16 removed-cannot-administer). While records of the successor are missing, the signer is assumed to
- * be a member, because they never arrive if the successor does not list this daemon.
+ * the successor (A16 removed-cannot-administer). While the successor is incomplete, the signer counts as a member.
+ * Waiting is no option, because a daemon that the successor does not list is never sent the rest.
  */
 function removedSignerOf(own: Roster, lineage: Lineage, successor: Roster): PeerId | undefined {
   if (!lineage.hasSameRecovery(own.lineage)) return undefined

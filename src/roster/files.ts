@@ -46,8 +46,8 @@ const Content = z.object({
   version: z.literal(1),
   admin: z.hex().length(64),
   /**
-   * The network key was created with this roster, so the next start must take the existing store into the new cluster,
-   * as the setting `adopt` does. This is unrelated to a change of the admin key.
+   * The network key was created with this roster, and has a new cluster id. The next start must then accept the
+   * existing store, although that has the previous id. This is unrelated to a change of the admin key.
    */
   adopts: z.boolean(),
   /**
@@ -82,7 +82,10 @@ export interface RosterState {
   pendingTicket?: string | undefined
   /** A member has said that this daemon was removed. A join or a new roster clears the flag. */
   wasRemoved?: true | undefined
-  /** When this member first saved each member, leaf and grant. A leaf keeps no such times. */
+  /**
+   * When each machine and each right to a map first appeared in this file. A key change can leave out what a thief has
+   * added since a given time. A leaf keeps no such times.
+   */
   firstSeen?: FirstSeen | undefined
   /**
    * The changes, such as removals, that this daemon or a reporting peer knew and that the roster lacks
@@ -93,7 +96,8 @@ export interface RosterState {
   lacksLineage?: true | undefined
   /**
    * The removals of peers and drops of maps that this member knew and that the successor lacked when the member
-   * switched to it, and any competing admin key that it gave up then. The member announces them to the other members.
+   * switched to it. If two key changes were concurrent, it also names the admin key that the member gave up. The member
+   * announces these to the other members.
    */
   losses?: Losses | undefined
   /**
@@ -198,7 +202,10 @@ export class RosterFiles {
     return writeSecretKeyFile(file, formatAdminKey(key, lineage))
   }
 
-  /** The lineage in `admin.key`. Undefined if the file does not say whether the key has one. Throws NO_ADMIN_KEY. */
+  /**
+   * The lineage in `admin.key`, which is empty for a fleet's first key. It is undefined if it is unknown, as when only
+   * the line with the key was kept. Throws NO_ADMIN_KEY.
+   */
   async readLineage(key: PrivateKey): Promise<Lineage | undefined> {
     const lineage = await parseAdminLineage(await readFile(this.adminKey, 'utf8'), key)
     if (lineage !== 'damaged') return lineage === 'missing' ? undefined : lineage
@@ -216,8 +223,8 @@ export class RosterFiles {
   }
 
   /**
-   * Renames `admin.next.key` to `admin.key` if the key belongs to `roster`. Otherwise its successor was never saved,
-   * and the file is deleted. Throws STORE_FAILED.
+   * Renames `admin.next.key` to `admin.key` if the key belongs to `roster`. Otherwise a crash came before that key's
+   * roster was saved, and the file is deleted. Throws STORE_FAILED.
    */
   async settleAdminKey(roster: Roster): Promise<void> {
     const next = this.#nextAdminKey

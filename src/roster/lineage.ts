@@ -1,7 +1,8 @@
 /**
  * A *lineage* is the chain of *endorsements*, the signed key changes that lead from a fleet's first admin key to a
- * later one. A *planned* change is signed by the previous admin key. A *recovery* is signed by the offline recovery
- * key, which an admin key has named in a *certificate*. Each change begins a roster. A *label* is a key's fingerprint.
+ * later one. Each admin key signs a *roster* of its own, the list of the fleet's machines and maps.
+ * A *planned* change is signed by the previous admin key. A *recovery* is signed by the offline recovery key, which an
+ * admin key has named in a *certificate*. A *label* is a key's fingerprint.
  * Rules: docs/internals/admin-key.md#the-lineage
  */
 import type { PrivateKey } from '@libp2p/interface'
@@ -44,7 +45,10 @@ const Body = z.object({
 })
 type Step = z.infer<typeof Body> & { signed: Signed }
 
-/** The certificate of a recovery key, with a lineage that contains the certificate or whose last key has signed it. */
+/**
+ * The certificate of a recovery key, and a lineage that proves it: either an endorsement contains the certificate, or
+ * the lineage's last key has signed it.
+ */
 export interface Certified {
   lineage: Lineage
   certificate: Signed
@@ -120,8 +124,8 @@ export class Lineage {
   }
 
   /**
-   * Whether every endorsement since `other` names its signer. Then none was signed by release 0.7.0, whose new rosters
-   * drop the ids of access grants (A9 successor-content).
+   * Whether every endorsement since `other` names its signer. Then none was signed by release 0.7.0, and each right to
+   * a map has kept its id from roster to roster (A9 successor-content).
    */
   namesSignersSince(other: Lineage): boolean {
     return !this.signersSince(other).includes(undefined)
@@ -187,8 +191,9 @@ export class Lineage {
 
   /**
    * Whether this lineage is above `other` in the total order of lineages with the same first key (A4 only-upward). One
-   * with a certificate ranks above one without, then the later recovery wins, then the longer lineage, then the greater
-   * last key. A daemon switches only to a higher lineage, so all end up with the same key.
+   * with a certificate ranks above one without. Then the later recovery wins, and the greater text if two have the same
+   * time; then the longer lineage, then the greater last key. A daemon switches only to a higher lineage, so all end up
+   * with the same key.
    */
   outranks(other: Lineage): boolean {
     const [own, theirs] = [this.#rank(), other.#rank()]
@@ -207,7 +212,7 @@ export class Lineage {
   }
 
   /**
-   * Returns the lineage of the key `next.admin`, whose roster begins with it and `next.statements` more records.
+   * Returns the lineage of the key `next.admin`. Its roster begins with that lineage and `next.statements` records.
    * @param signer the last admin key, or the recovery key if `recoveredAt` is given
    * @param certificate the roster's certificate of the recovery key, which this lineage may not contain yet
    */

@@ -32,8 +32,8 @@ const Content = z.object({
 const withoutNuls = (text: string): string => text.replaceAll('\0', '')
 
 /**
- * The private key in lower-case hexadecimal. A key on one line is preferred, because two other numbers can look like a
- * wrapped key.
+ * The private key in lower-case hexadecimal. A key on one line is preferred to one that is wrapped over several,
+ * because two unrelated hexadecimal numbers in the file can together have the length of a key.
  */
 function privateKeyDigits(file: string): string {
   const text = withoutNuls(file)

@@ -29,7 +29,7 @@ const Invite = z.object({
   name: Name,
   uses: Count,
   expiresAt: Count,
-  /** Whether the ticket is only for the peer that has this name already. */
+  /** Whether the ticket is only for the listed peer that has this name, which then joins again. */
   forListed: z.boolean(),
   /** The first redeemer. Releases up to 0.4.0 omit it, and do not derive their ticket secrets from the admin key. */
   inviter: Peer.optional(),
@@ -70,8 +70,8 @@ const MapStatement = z.discriminatedUnion('type', [
    */
   z.object({ type: z.literal('ungrant'), grant: Hash }),
   /**
-   * `wasOwn` marks a map that an earlier roster created for a leaf that is now removed. Releases up to 0.8.0 ignore the
-   * field.
+   * `wasOwn` marks a map that an earlier roster created for a leaf that is now removed. Such a map does not count as in
+   * use unless another leaf may write it. Releases up to 0.8.0 ignore the field.
    */
   z.object({
     type: z.literal('map'),
@@ -104,8 +104,8 @@ export const Statement = z.discriminatedUnion('type', [
   /** The operator has decided not to restore a lost change (A8 report-losses). */
   z.object({ type: z.literal('dismiss'), change: Label }),
   /**
-   * The concatenated ids of the removals, undone grants and dismissals that are too old for a successor to copy as
-   * records (A9 successor-content).
+   * A successor copies only the latest removals, undone grants and dismissals as records. These are the concatenated
+   * ids of the earlier ones, so that they are not taken for lost changes (A9 successor-content).
    */
   z.object({ type: z.literal('retired'), ids: z.string().regex(/^(?:[0-9a-f]{16})+$/) }),
   /** A signed change of the admin key. It counts only at the very start of a roster (A1 lineage-first). */

@@ -64,8 +64,8 @@ export class Roster {
   /** Counts the changes of records and receipts. */
   revision = 0
   /**
-   * Counts only the changes that a leaf needs soon. Otherwise each of a thousand joins would be sent to a thousand
-   * leaves.
+   * A member sends the roster to its leaves when this count rises. It leaves out the changes that no leaf needs soon,
+   * or each of a thousand joins would be sent to a thousand leaves.
    */
   revisionForLeaves = 0
   bytes = 0

@@ -1,6 +1,7 @@
 /**
- * What a daemon refuses although its roster allows it, because it knows of its own removal or of *lost changes*: those
- * that a restore or a new admin key has dropped from the roster, and that await the operator's decision.
+ * A daemon refuses some things that its roster allows: to administer the fleet once it knows that it was removed, and
+ * to act against a *lost change*. That is a change, such as a removal, which the roster lacks since a backup was
+ * restored or the admin key was replaced. It counts until the operator restores or dismisses it.
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import { matchesMapPattern } from '../api/maps.ts'

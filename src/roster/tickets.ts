@@ -159,7 +159,8 @@ export async function issueTicket(
     )
   }
   const forListed = namesake !== undefined
-  // A ticket of several uses may be meant for listed peers, so the limits on peers and maps are checked at each use.
+  // Listed peers that join again do not grow the roster, and a ticket of several uses may be meant for them. Its limits
+  // on peers and maps are therefore checked at each use.
   assertRosterCanGrow(
     roster,
     uses === 1 && !forListed ? rosterAdditionsForInvite(roster, leaf, name, ownMapBytes) : {},
@@ -303,8 +304,8 @@ function assertMayTakeOver(roster: Roster, self: PeerId, { ticket, name }: Invit
 }
 
 /**
- * Adds the peer to the roster, and makes `self` the ticket's redeemer, because the device accepts an answer only from a
- * redeemer (F6 one-redeemer). Throws NOT_READY, and the errors of `admitPeerWithTicket`.
+ * Adds the joining peer to the roster. `self` becomes the ticket's redeemer, because the peer accepts the answer to its
+ * join request only from a redeemer (F6 one-redeemer). Throws NOT_READY, and the errors of `admitPeerWithTicket`.
  */
 export async function redeemTicket(
   state: RosterState,
@@ -369,7 +370,8 @@ export async function admitPeerWithTicket(
       `the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${NEW_TICKET_ADVICE}`,
     )
   }
-  // A peer that has joined before needs only the network key file, so it consumes no use of a ticket that has several.
+  // A peer that has joined before is listed already, and only fetches the fleet's secrets again. It therefore consumes
+  // no use of a ticket that has several.
   const hasJoined =
     roster.removalReceiptOf(peer) !== undefined || roster.maps.leaf(peer)?.joined === true
   if (invite.uses > 1 && hasJoined) return

@@ -65,8 +65,8 @@ interface Tenant extends StoreState {
   writtenBesideReader: number
   unmeasuredBytes: number
   /**
-   * The disk is measured again when the map exceeds this size. The written bytes alone would not do: a small item
-   * counts several times as much in the map as on the disk.
+   * The disk is measured again when the map exceeds this size, so that the map's size limit is raised in time. The
+   * bytes written would not show that: a small item adds several times as much to the map's size as to the store.
    */
   measureAtBytes: number
   isReopening: boolean

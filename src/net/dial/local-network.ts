@@ -22,7 +22,10 @@ export function sampleMachine(): MachineSample {
   return { addresses: localAddresses(), wallMs: Date.now(), cpuMs: (user + system) / 1_000 }
 }
 
-/** The IP addresses of the interfaces that are up and have a carrier. Link-local IPv6 addresses lead to no peer. */
+/**
+ * The IP addresses of the interfaces that are up and have a carrier. Link-local IPv6 addresses, which have a scope id,
+ * are left out because they lead to no peer.
+ */
 function localAddresses(): ReadonlySet<string> {
   const now = performance.now()
   if (now < listing.freshUntil) return listing.addresses

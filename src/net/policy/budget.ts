@@ -8,7 +8,7 @@ import type { BackoffTuning } from './targets.ts'
 
 /** A SYN has this size with IPv6, and less with IPv4. */
 const SYN_BYTES = 94
-/** The bucket drains this many SYNs in each `dialBackoffMinMs`, which is four a second by default. */
+/** The bucket drains this many SYNs in each `dialBackoffMinMs`. With its default of 500 ms that is four a second. */
 const SYNS_PER_BACKOFF_MIN = 2
 const BURST_SYNS = 20
 /**

@@ -52,8 +52,8 @@ const PROBE_INTERVAL_SHARE = 1 / 1_200
 /** When its path returns, a stalled link gets this time plus a round trip to recover before it is replaced. */
 const REPLACE_GRACE_MS = 50
 /**
- * A new link takes this many round trips. TCP retransmits after about as long again as a link has been silent, so a
- * link with a shorter silence recovers sooner than it could be replaced.
+ * A new link takes this many round trips. TCP's next retransmission comes after about as long as the link has been
+ * silent already, so a link that has been silent for fewer round trips recovers before it could be replaced.
  */
 const DIAL_ROUND_TRIPS = 8
 /** A metered daemon probes only for this long after its network changes, since a new route can take seconds. */
@@ -136,8 +136,8 @@ export class DialPolicy {
   /** When the machine woke up, or got an address while it was cut off. */
   #returnedAt = -Infinity
   /**
-   * The machine has just woken up or got an address. The next step pings the links, because only it has fresh samples
-   * of them.
+   * The machine has just woken up or got an address. The links are pinged in the next step, which brings fresh samples
+   * of their state.
    */
   #hasJustReturned = false
 
@@ -512,8 +512,8 @@ export class DialPolicy {
       if (awaited.includes('handshake')) return
       this.#cancel(dial)
     }
-    // Until `freshUntil`, another answered probe does not cancel this dial. That time includes three round trips,
-    // because a WebSocket with TLS needs that many to connect.
+    // Until `freshUntil`, another answered probe does not cancel the dial that begins here. That time includes three
+    // round trips, which a WebSocket with TLS needs before libp2p's handshake can begin.
     const { roundTripMs = 0 } = this.#losses.get(missing.peer ?? '') ?? {}
     const { address } = missing
     const record = this.#begin(missing.dialNow(address, !this.#backoff.has(address)))

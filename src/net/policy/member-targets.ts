@@ -62,8 +62,8 @@ const UNLISTED_MAX = 1024
 /** While there is a link, rounds of fallback addresses are this far apart, because most of these addresses are dead. */
 const FALLBACK_LINKED_MS = 10 * 60_000
 /**
- * A longer list of bootstrap addresses counts as a *directory* of the fleet. Its untried entries are not searched,
- * because most lead to members that are reachable already.
+ * A longer list of bootstrap addresses counts as a *directory* of the fleet. Its untried entries are not dialled in
+ * search of a partition, because most lead to members that are reachable already.
  */
 const SEARCHED_BOOTSTRAP_MAX = 16
 /** For how long two peers that pruned their link do not dial each other, while another path joins them. */
