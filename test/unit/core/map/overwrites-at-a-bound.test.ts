@@ -146,3 +146,51 @@ describe('a map whose measured bound falls far below its size', () => {
     assert.equal(takeTtls(world, keys.slice(-10)), 0)
   })
 })
+
+describe('a map whose heap is full, and whose size is mostly outside of the heap', () => {
+  const HEAP_SHARE_BYTES = 1_000
+  const keys = Array.from({ length: 200 }, (_, at) => `k${at}`)
+
+  function worldWithValues(): ExpiryFixture {
+    const world = new ExpiryFixture(2)
+    world.do(world.nodes[0], ...CREATE, ...keys.map((key) => `SET ${key} ${'v'.repeat(10_000)}`))
+    world.fleet.agree()
+    return world
+  }
+
+  /** Sets the limits of a measurement that finds so many bytes free on the heap. */
+  function measure({ bytes, memory }: Replica, freeBytes: number): void {
+    const peers = bytes - memory.overcountBytes + freeBytes
+    const limits = { writes: peers - HEAP_SHARE_BYTES, peers }
+    memory.heapShareBytes = HEAP_SHARE_BYTES
+    memory.set({ writes: Infinity, peers: Infinity }, limits, limits)
+  }
+
+  for (const [source, full] of [
+    ['its clients', 0],
+    ['a peer', 1],
+  ] as const) {
+    it(`takes TTLs of ${source} up to a share of the heap, not of its size`, () => {
+      const world = worldWithValues()
+      const { replica } = world.nodes[full].live
+      const before = replica.bytes - replica.memory.overcountBytes
+      measure(replica, 0)
+      for (const key of keys) world.do(world.nodes[0], `EXPIRE ${key} 3600`)
+      world.fleet.pass(10_000)
+      const growth = replica.bytes - replica.memory.overcountBytes - before
+      assert.ok(growth > 0 && growth < 4 * HEAP_SHARE_BYTES, `${growth} bytes`)
+    })
+  }
+
+  it('takes overwrites but no TTL after deletes that have freed no heap', () => {
+    const world = worldWithValues()
+    const [a] = world.nodes
+    measure(a.live.replica, 0)
+    world.do(a, ...keys.slice(100).map((key) => `DEL ${key}`))
+    measure(a.live.replica, -3 * HEAP_SHARE_BYTES)
+    world.do(a, ...UPDATE)
+    assert.deepEqual(world.refusals(), [])
+    world.do(a, 'EXPIRE k0 3600')
+    assert.equal(world.refusals().length, 1)
+  })
+})
