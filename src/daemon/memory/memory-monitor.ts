@@ -8,8 +8,8 @@
  * V8 keeps the young generation of the heap as large as it was at the busiest moment: up to 32 MB. It only makes it smaller in a full
  * collection while little is allocated, and that hardly ever happens by itself. So this class requests one when the daemon is idle.
  *
- * Two things kill the process: a full heap (V8 gives up when more than four fifths stay in use and collecting frees little),
- * and a machine or container without free memory. Items are outside of the heap, and their indexes are on it.
+ * Two things kill the process: a full heap, and a machine or container without free memory. By default V8 counts a heap as full
+ * when more than four fifths stay in use and collecting frees little. Items are outside of the heap, and their indexes are on it.
  */
 import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
 import {

@@ -40,7 +40,28 @@ for (let i = 0; i < 10_000; i++) {
 gc()
 console.log(peak / oldBytes(), batches.length)`
 
+/** Keeps 85 % of a heap of 64 MiB alive, in objects that are slow to mark, and replaces some of them all the time. */
+const NEARLY_FULL = `
+import { getHeapStatistics } from 'node:v8'
+import { setV8FlagsAfterStartup } from ${moduleUrl('cli/hearsayd/engine-flags.js')}
+setV8FlagsAfterStartup()
+const batch = () => Array.from({ length: 2_000 }, (_, i) => ({ i }))
+const batches = []
+while (getHeapStatistics().used_heap_size < 0.85 * 64 * ${MiB}) {
+  for (let i = 0; i < 10; i++) batches.push(batch())
+  gc()
+}
+for (let i = 0; i < 2_000; i++) batches[i % batches.length] = batch()
+console.log('survived')`
+
 describe('the V8 old generation of a daemon', () => {
+  it('can be more than four fifths full under load', async () => {
+    const sizes = [`--max-old-space-size=${IS_KNOWN_V8 ? 64 : 128}`, '--max-semi-space-size=1']
+    const args = [...sizes, '--expose-gc', '--input-type=module', '--eval', NEARLY_FULL]
+    const { stdout } = await promisify(execFile)(process.execPath, args)
+    assert.equal(stdout, 'survived\n')
+  })
+
   it('stays below three times its live objects', async () => {
     const args = ['--expose-gc', '--single-threaded-gc', '--input-type=module', '--eval', CHURN]
     const { stdout } = await promisify(execFile)(process.execPath, args)
