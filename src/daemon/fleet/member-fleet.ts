@@ -195,7 +195,7 @@ export class MemberFleet implements Fleet {
     const names = formatTruncatedList(older.map(({ name }) => name))
     throw new HearsayError(
       'NEEDS_UPGRADE',
-      `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names}. Upgrade and start them, or remove each that will not return: "hearsay remove --revoke ${formatPeerArgument(older[0]!)}"`,
+      `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names}. If they have just joined, try again. Otherwise upgrade and start them, or remove each that will not return: "hearsay remove --revoke ${formatPeerArgument(older[0]!)}"`,
     )
   }
 
