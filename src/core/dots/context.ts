@@ -225,27 +225,36 @@ export class CausalContext extends CausalContextView {
     this.#storeSeenCounters(actor, superset)
     if (!this.#lastHashedCounters.has(actor)) this.#lastHashedCounters.set(actor, before)
     if (this.#lastHashedCounters.size > PENDING_HASHES_MAX) this.#updateHashes()
-    if (
-      this.#gaplessActorCount >
-      Math.max(GAPLESS_ACTORS_MAX, this.packed.actorCount * GAPLESS_ACTORS_SHARE)
-    )
-      this.#packGaplessActors()
   }
 
   /**
-   * Removes all dots of the given actors. The version vector `packed` is immutable, so this clears
-   * the context and adds the other actors back.
+   * Removes all dots of the given actors. The version vector `packed` is immutable, so this stores
+   * the other actors again. Their hashes are not recomputed, which would hide a flipped bit from
+   * `isBucketIntact` (R15 far-range).
    */
   remove(actors: { has(actor: ActorId): boolean }): void {
-    const others = [...this].filter(([actor]) => !actors.has(actor))
-    this.open.fill(undefined)
-    this.packed = PackedVersionVector.EMPTY
-    this.dotCount = this.missingCount = this.#gaplessActorCount = this.#openBytes = 0
-    this.#gapRanges = 0
+    this.#updateHashes()
+    const all = [...this]
+    this.#clearDots()
+    for (const [actor, seen] of all) {
+      if (actors.has(actor)) {
+        this.#addToHashSums(actor, seen, -1)
+      } else {
+        this.#updateCounts(actor, intervals.EMPTY, seen, intervals.count(seen))
+        this.#storeSeenCounters(actor, seen)
+      }
+    }
+  }
+
+  /**
+   * Removes all dots, and resets the hashes.
+   * @internal
+   */
+  clear(): void {
+    this.#clearDots()
     this.#lastHashedCounters.clear()
-    for (const numbers of [this.actorCounts, this.#bucketHashSums, this.#totalHashSum])
-      numbers.fill(0)
-    for (const [actor, seen] of others) this.grow(actor, seen)
+    this.#bucketHashSums.fill(0)
+    this.#totalHashSum.fill(0)
   }
 
   snapshot(): CausalContextSnapshot {
@@ -303,6 +312,14 @@ export class CausalContext extends CausalContextView {
     return encoded
   }
 
+  #clearDots(): void {
+    this.open.fill(undefined)
+    this.packed = PackedVersionVector.EMPTY
+    this.actorCounts.fill(0)
+    this.dotCount = this.missingCount = 0
+    this.#gaplessActorCount = this.#openBytes = this.#gapRanges = 0
+  }
+
   #updateCounts(actor: ActorId, before: Intervals, after: Intervals, gained: number): void {
     if (before.length === 0) this.actorCounts[bucketOf(actor)]!++
     this.dotCount += gained
@@ -319,6 +336,11 @@ export class CausalContext extends CausalContextView {
       estimateEntryMemoryBytes(counters) -
       (before === undefined ? 0 : estimateEntryMemoryBytes(before))
     bucket.set(actor, counters)
+    if (
+      this.#gaplessActorCount >
+      Math.max(GAPLESS_ACTORS_MAX, this.packed.actorCount * GAPLESS_ACTORS_SHARE)
+    )
+      this.#packGaplessActors()
   }
 
   #packGaplessActors(): void {

@@ -565,7 +565,8 @@ export class Change {
     this.replica.settle()
     this.subkeys.updateIndexesAfterApply(this.#removals, this.wall)
     const { contextUpdates } = this
-    if (this.forgetsDots) this.replica.context.remove(contextUpdates)
+    if (this.#isContextReset) this.replica.context.clear()
+    else if (this.forgetsDots) this.replica.context.remove(contextUpdates)
     this.replica.storedContext.onCommitted()
     for (const [actor, after] of contextUpdates) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.secondHandRemovals) this.replica.hearsay.add(actor, dots)

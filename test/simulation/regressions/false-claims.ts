@@ -1,5 +1,5 @@
 /** What a peer claims because of a flipped bit deletes nothing (R15). */
-import { put, puts, remove } from '../scenario.ts'
+import { DAY_MS, put, puts, remove } from '../scenario.ts'
 import { blind, formedScenario, scenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
@@ -165,5 +165,18 @@ export const FALSE_CLAIMS: Regression[] = [
         [42, 80_575, write(2, put(10_000, 4))],
       ],
     ),
+  ],
+  [
+    'a peer does not prove a corrupt counter after it has revoked a purge (R15, E19)',
+    formedScenario(42_594_088, { nodes: 3, endMs: 35_351, expiry: { grace: 2_000 } }, [
+      [0, 0, { do: 'command', node: 2, line: 'SET quota * KEEPTTL' }],
+      [1, 2_415, { do: 'command', node: 2, line: 'PEXPIRE quota 117000 LT' }],
+      [3, 2_472, { do: 'command', node: 0, line: 'INCRBY quota *' }],
+      [20, 8_918, { do: 'partition', side: [2], ms: 14_260 }],
+      [22, 8_918, { do: 'clockJump', node: 2, ms: DAY_MS }],
+      [23, 8_918, { do: 'limitMemory', node: 2, bytes: 600 }],
+      [24, 9_118, { do: 'command', node: 2, line: 'SET filler *' }],
+      [19, 13_503, { do: 'flipContext', node: 2, bit: 49, ms: 103_407 }],
+    ]),
   ],
 ]

@@ -307,4 +307,52 @@ describe('the causal context', () => {
     for (let counter = 5001; counter <= 10_000; counter++) add(pool[0]!, counter)
     assert.equal(packings, before)
   })
+
+  describe('with three actors', () => {
+    const [a, b, c] = [pool[0]!, pool[2]!, pool[4]!]
+
+    function filled(): CausalContext {
+      const context = new CausalContext(hash)
+      for (const actor of [a, b, c]) context.add(actor, [1, 2])
+      return context
+    }
+
+    function flip(context: CausalContext, actor: ActorId): void {
+      context.hash()
+      ;(context.get(actor) as number[])[1]! += 2 ** 40
+    }
+
+    it('has the dots and hashes of the others when one is removed', () => {
+      const context = filled()
+      context.remove(new Set([a]))
+      const oracle: Oracle = new Map()
+      for (const actor of [b, c]) addTo(oracle, actor, 1, 2)
+      check(context, oracle)
+      assert.deepEqual([...context.hash()], [...hashesOf(oracle).total])
+      assert.ok([a, b, c].every((actor) => context.isBucketIntact(bucketOf(actor))))
+    })
+
+    it('has the hashes of an empty context when it is cleared, also after a flipped bit', () => {
+      const context = filled()
+      flip(context, a)
+      context.clear()
+      check(context, new Map())
+      assert.deepEqual(context.hash(), new Uint8Array(16))
+      assert.ok(context.isBucketIntact(bucketOf(a)))
+    })
+
+    for (const [which, removed] of [
+      ['that actor', a],
+      ['another actor', b],
+    ] as const) {
+      it(`still notices a flipped bit after the dots of ${which} were replaced (R15)`, () => {
+        const context = filled()
+        flip(context, a)
+        const fewer = intervals.subtract(context.get(removed), [1, 1])
+        context.remove(new Set([removed]))
+        context.grow(removed, fewer)
+        assert.ok(!context.isBucketIntact(bucketOf(a)))
+      })
+    }
+  })
 })
