@@ -72,7 +72,7 @@ export const EXCUSES = {
     mutant: 'R14',
   },
   'lost-disk': {
-    checkers: [...HAS_ALL, 'confirmations', 'alarms', 'commits', 'recovery'],
+    checkers: [...HAS_ALL, ...ORDER, 'alarms', 'commits', 'recovery'],
     covers:
       'a write of a node that has lost its disk, while the node under check lacks it; a removal that a damaged store has forgotten; the alarm for a dot of whose two contents that disk had one',
     limit: 'a-disk-is-lost-before-its-writes-have-spread',

@@ -142,6 +142,13 @@ export class Mutations implements Observer {
     return { ...this.excusesOfMissing(old), 'lost-disk': this.#forgottenByDamage.has(old) }
   }
 
+  /** Whether a damaged store has forgotten that it removed a value, and none of `nodes` knows of the removal (R8). */
+  isRemovalLost(old: Mutation, nodes: readonly SimNode[]): boolean {
+    const hasRemoved = (node: SimNode): boolean =>
+      covers(node, old) && node.live.replica.held(old.actor, old.counter) === undefined
+    return this.#forgottenByDamage.has(old) && !nodes.some(hasRemoved)
+  }
+
   /** A replica has lost these items from its memory, and kept their dots. */
   lostInMemory(dots: readonly Dot[]): void {
     for (const mutation of dots.flatMap((dot) => this.get(dot) ?? []))

@@ -297,6 +297,7 @@ export class OrderOracle implements Observer {
       if (item === undefined || hasExpired(item, wall)) return []
       const excuses = {
         ...this.#fleet.mutations.excusesOfRemoval(old),
+        'lost-disk': this.#fleet.mutations.isRemovalLost(old, this.#fleet.running),
         'reader-retains': mayBeRetained(node, item),
         'slow-clock': hasExpired(item, slowestRightWall),
         ...this.#excusesOfAlarms([mutation]),

@@ -416,4 +416,16 @@ export const EDGES_OF_CHECKS: Regression[] = [
       [29, 83_292, { do: 'command', node: 0, line: 'PERSIST profile' }],
     ]),
   ],
+  [
+    'a daemon that says `kept` holds an overwritten TTL, whose removal only a damaged store had',
+    formedScenario(42_598_290, { nodes: 3, hidden: 2, endMs: 180_000, kinds: ['older release'] }, [
+      [15, 0, { do: 'partition', side: [1, 0], ms: 180_000 }],
+      [22, 10, { do: 'restartAll', downMs: 500 }],
+      [6, 6_643, { do: 'command', node: 1, line: 'ZINCRBY leaderboard *.25 c' }],
+      [12, 7_078, { do: 'command', node: 0, line: 'PEXPIRE leaderboard 2000' }],
+      [13, 7_128, { do: 'partition', side: [0], ms: 7_433 }],
+      [14, 7_128, { do: 'command', node: 0, line: 'PERSIST leaderboard' }],
+      [20, 8_552, { do: 'damage', node: 0, how: 'lose', records: 1, downMs: 3_000 }],
+    ]),
+  ],
 ]
