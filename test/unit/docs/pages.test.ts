@@ -161,6 +161,16 @@ describe('documentation pages', () => {
     )
   })
 
+  it('list at most 40 changes for each release in the changelog', () => {
+    const releases = read('CHANGELOG.md').split(/^## /m).slice(1)
+    assert.equal(releases.length, new Set([...VERSIONS, VERSION]).size)
+    const tooLong = releases.filter((text) => (text.match(/^- /gm) ?? []).length > 40)
+    assert.deepEqual(
+      tooLong.map((text) => text.split('\n')[0]),
+      [],
+    )
+  })
+
   it('exist at every path that the source code and the configuration refer to', () => {
     const files = [
       ...filesOf('src', '.ts'),
