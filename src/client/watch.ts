@@ -56,8 +56,8 @@ export async function* watchKeyChanges(
       const { notice, key, entry, cursor, order, wasSeen } = event
       if (order !== undefined) yield { order }
       if (notice === 'caught-up') isCaughtUp = true
-      // The notice `caught-up` ends the listing of the existing keys. Before it, only a change that is made during the
-      // listing has a cursor, the position from which a watch can resume.
+      // The daemon lists the existing keys without a cursor, the position from which a watch can resume. It then sends
+      // the keys that have changed meanwhile, each with a cursor, and then the notice `caught-up`.
       const isFirst = !isCaughtUp && cursor === undefined
       const shown = entry?.siblings[0]
       const verdict = versions?.compare(event)

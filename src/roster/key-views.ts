@@ -54,8 +54,9 @@ export function lossesViewOf(
   const lostChanges = lostChangeViews(state)
   const nameOf = (peer: PeerId): string => roster.nameOf(peer) ?? peer
   const signer = laterKey?.removedSigner
-  // A roster that was begun from a key file without a lineage gets a second root record when a peer sends the key's
-  // original roster. A lineage in that roster would have cleared `lacksLineage`, so the key is the fleet's first.
+  // `lacksLineage` means that this daemon began its roster from a key file that names no lineage. A second record
+  // without parents shows that it has since merged the fleet's roster of the same key. A lineage from the fleet would
+  // have cleared the flag, so the key is the fleet's first, and needs none.
   const isFirstKey = (): boolean =>
     roster.recordsMissingFrom([]).filter(({ parents }) => parents.length === 0).length > 1
   return {

@@ -137,7 +137,7 @@ export class MapAccessTable {
     return this.#writers.get(map) ?? []
   }
 
-  /** Whether a write grant matches a leaf of this name. Other leaves may write the granted map too. */
+  /** Whether any grant lets a leaf of this name write a map. */
   hasWriteGrant(name: string): boolean {
     return [...this.#grants.values()].some(
       ({ pattern, access }) => access === 'write' && matchesMapPattern(pattern, name),
