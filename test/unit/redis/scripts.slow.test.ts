@@ -51,9 +51,15 @@ describe('a Lua script', () => {
   })
 
   it('adds less than 32 MiB to the reported memory use, although Lua reserves a larger heap', async () => {
-    const before = processMemory.external()
+    // V8 counts a dead buffer, such as the Lua heap of an earlier test, until the next collection begins.
+    const liveBytes = (): number => {
+      processMemory.collect()
+      processMemory.collect()
+      return processMemory.external()
+    }
+    const before = liveBytes()
     assert.equal(await evaluate(redis.client(), 'return 1'), ':1')
-    assert.ok(processMemory.external() - before < 32 * 1024 * 1024)
+    assert.ok(liveBytes() - before < 32 * 1024 * 1024)
   })
 
   it('can set a TTL that expires', async () => {
