@@ -411,6 +411,12 @@ describe('import of Redis commands', () => {
       ['1 sorted set with a member of more than 960 bytes'],
     ],
     [
+      'applies the same limit to a member that ZINCRBY adds',
+      [`ZINCRBY fits 1 ${'m'.repeat(960)}`, `ZINCRBY long 1 ${'m'.repeat(961)}`],
+      { fits: [`${'m'.repeat(960)}:1`] },
+      ['1 sorted set with a member of more than 960 bytes'],
+    ],
+    [
       'skips a value that exceeds 16 MiB',
       ['SETRANGE a 16777216 x', 'APPEND a y'],
       {},
