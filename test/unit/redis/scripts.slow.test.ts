@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { Lua } from '../../../src/redis/scripts/lua.ts'
 import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
+import { collectGarbage } from '../../harness/live-memory.ts'
 import { encodeCommand } from '../../harness/redis.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
@@ -51,15 +52,12 @@ describe('a Lua script', () => {
   })
 
   it('adds less than 32 MiB to the reported memory use, although Lua reserves a larger heap', async () => {
-    // V8 counts a dead buffer, such as the Lua heap of an earlier test, until the next collection begins.
-    const liveBytes = (): number => {
-      processMemory.collect()
-      processMemory.collect()
-      return processMemory.external()
-    }
-    const before = liveBytes()
+    // The Lua heap of an earlier test counts as external memory until it is collected.
+    collectGarbage()
+    const before = processMemory.external()
     assert.equal(await evaluate(redis.client(), 'return 1'), ':1')
-    assert.ok(liveBytes() - before < 32 * 1024 * 1024)
+    collectGarbage()
+    assert.ok(processMemory.external() - before < 32 * 1024 * 1024)
   })
 
   it('can set a TTL that expires', async () => {
