@@ -14,7 +14,7 @@
 name: hearsay
 
 x-daemon: &daemon
-  image: hearsay:0.9.0
+  image: hearsay:0.10.0
   pull_policy: never
   # Compose mounts a secret with the owner and mode that it has on the host.
   user: ${SECRETS_OWNER:?the user id that owns the files in SECRETS_DIR}

@@ -1,2 +1,2 @@
 /** That of package.json, as a test checks. It is not read from there: a bundled application has no such file, or its own. */
-export const VERSION: string = '0.9.0'
+export const VERSION: string = '0.10.0'

@@ -25,7 +25,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: hearsay
-          image: registry.example/hearsay:0.9.0
+          image: registry.example/hearsay:0.10.0
           # A sidecar: it starts before the application, and stops after it.
           restartPolicy: Always
           args: [--bootstrap, /dns4/hearsay-peers/tcp/4001]
@@ -64,7 +64,7 @@ spec:
             - { name: secrets, mountPath: /etc/hearsay, readOnly: true }
       containers:
         - name: app
-          image: registry.example/hearsay:0.9.0
+          image: registry.example/hearsay:0.10.0
           command: [hearsay, watch, config/]
           env:
             - { name: HEARSAY_SOCKET, value: /run/hearsay/hearsay.sock }

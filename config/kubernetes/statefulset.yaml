@@ -75,7 +75,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: hearsay }
       containers:
         - name: hearsay
-          image: registry.example/hearsay:0.9.0
+          image: registry.example/hearsay:0.10.0
           args: [--bootstrap, /dns4/hearsay-peers/tcp/4001, --bootstrap-expect, '3']
           env:
             - { name: HEARSAY_METRICS_LISTEN, value: '0.0.0.0:9464' }

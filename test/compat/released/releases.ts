@@ -8,6 +8,7 @@ export const RELEASES = [
   { version: '0.6.0', commit: '3fd2143b' },
   { version: '0.7.0', commit: '90ac8cb8' },
   { version: '0.8.0', commit: '2412e65b' },
+  { version: '0.9.0', commit: '670a8625' },
 ]
 
 export const VERSIONS = RELEASES.map(({ version }) => version)
