@@ -3,9 +3,9 @@ import { CommanderError } from 'commander'
 import type { Command } from 'commander'
 
 import { HearsayError } from '../errors.ts'
-import { EXIT, exitCodeOf, formatErrorLine } from './exit.ts'
+import { EXIT, exitCodeOf, formatErrorLine } from '../terminal/exit.ts'
 import { rejectFlagsAsValues } from './options/flag-values.ts'
-import { printToStderr } from './output/output.ts'
+import { printToStderr } from '../terminal/output.ts'
 
 /** Returns the exit code. */
 export async function execute(hearsay: Command, args: readonly string[]): Promise<number> {

@@ -2,7 +2,7 @@
 import '../util/with-resolvers.ts'
 
 import { flushOutput } from './output/flush.ts'
-import { exitOnBrokenPipe } from './output/output.ts'
+import { exitOnBrokenPipe } from '../terminal/output.ts'
 import { run } from './run.ts'
 
 exitOnBrokenPipe()

@@ -8,8 +8,8 @@ import { HearsayError } from '../errors.ts'
 import { withClient, withExamples } from './command.ts'
 import type { GlobalOptions } from './command.ts'
 import { readStdinArgument } from './input-value.ts'
-import { formatKey, encodingOf, parseKey, withEncodingOptions } from './options/bytes.ts'
-import type { Encoding, EncodingOptions } from './options/bytes.ts'
+import { formatKey, encodingOf, parseKey, withEncodingOptions } from '../terminal/bytes.ts'
+import type { Encoding, EncodingOptions } from '../terminal/bytes.ts'
 import { parseIndex, parseScore } from './options/numbers.ts'
 import { parseCursor } from './options/score-cursor.ts'
 import {
@@ -23,7 +23,7 @@ import {
   printIfTerminal,
   warnIfNotFullySynced,
   warnIfClockSuspect,
-} from './output/output.ts'
+} from '../terminal/output.ts'
 import { printCollection } from './output/print-collection.ts'
 
 /** An argument or an option, as commander takes it. */

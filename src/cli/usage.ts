@@ -1,7 +1,7 @@
 /** The text after a wrong command line: the error of the parser, a hint, and how to use the command. */
 import type { Command, CommanderError } from 'commander'
 
-import { printToStderr } from './output/output.ts'
+import { printToStderr } from '../terminal/output.ts'
 
 const STOPPING =
   'Ctrl-C stops a daemon that runs on a terminal, and "systemctl stop hearsayd" one of the system'

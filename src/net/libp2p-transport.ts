@@ -8,7 +8,7 @@
  * | `assemble.ts`           | how the parts are connected                                  |
  * | `upkeep.ts`             | periodic maintenance                                         |
  * | `link-event-handler.ts` | what the parts do when a link changes                        |
- * | `leaves/`               | the connection of a leaf, at both ends                       |
+ * | `leaf-links/`           | the connection of a leaf, at both ends                       |
  * | `channels/`             | the links and the gossip of named maps, and of readers       |
  * | `dial/`                 | carries out the policy, and remembers why dials failed       |
  * | `discovery/`            | how peers are found                                          |
@@ -44,7 +44,7 @@ import type { FleetTransport, Libp2pTransportOptions } from './fleet-transport.t
 import type { ReportedLiveness } from './member-view.ts'
 import { FleetGate } from './admission/gate.ts'
 import { callCatchingErrors } from './guard.ts'
-import { LeafServer } from './leaves/leaf-server.ts'
+import { LeafServer } from './leaf-links/leaf-server.ts'
 import { SelfConnectionDetector } from './admission/self-connection-detector.ts'
 import type { Running, TransportHost } from './running.ts'
 import { createStartNonce } from './admission/start-nonce.ts'

@@ -1,4 +1,4 @@
-/** What the transport needs of the roster (`roster/network.ts`). Until it is in force, nothing changes on the wire. */
+/** What the transport needs of the roster (`roster/protocol/network.ts`). Until it is in force, nothing changes on the wire. */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { IdentifyPush } from '@libp2p/identify'
 import type { ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interface'
@@ -22,7 +22,7 @@ export interface RosterPort {
   attach(node: RosterNode): Promise<void>
 }
 
-/** What the links between leaves and members need of the roster, at both ends (`roster/leaf-roster-sync.ts`). */
+/** What the links between leaves and members need of the roster, at both ends (`roster/protocol/leaf-roster-sync.ts`). */
 export interface LeafRosterPort extends Pick<
   RosterPort,
   'addressesFromJoinTickets' | 'memberAddresses'

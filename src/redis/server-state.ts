@@ -1,5 +1,5 @@
 /** What all Redis clients of one map share. */
-import type { RequestMemoryBudget } from '../core/map/request-memory.ts'
+import type { RequestMemoryBudget } from '../core/memory/request-memory.ts'
 import type { Log } from '../log.ts'
 import { AccessEvents } from './pubsub/access-events.ts'
 import { SetNxConflictDetector } from './monitoring/set-nx-conflict-detector.ts'

@@ -40,9 +40,9 @@ import {
   isLoopbackOnly,
   withPublicListenFlag,
   chooseTicketAddresses,
-} from './addresses.ts'
-import { formatRosterCopy } from './files.ts'
-import type { RosterState } from './files.ts'
+} from './tickets/addresses.ts'
+import { formatRosterCopy } from './files/files.ts'
+import type { RosterState } from './files/files.ts'
 import {
   addSelf,
   assertNoPeerHasRoster,
@@ -53,30 +53,30 @@ import {
 } from './first-records.ts'
 import type { RosterFleet, RosterHost } from './host.ts'
 import { createInviter } from './inviter.ts'
-import { changeAdminKey, setRecoveryKey } from './key-changes.ts'
-import { keysViewOf, lossesViewOf, silentMachinesOf, withKeyStanding } from './key-views.ts'
+import { changeAdminKey, setRecoveryKey } from './admin/key-changes.ts'
+import { keysViewOf, lossesViewOf, silentMachinesOf, withKeyStanding } from './admin/key-views.ts'
 import { RosterMaintainer } from './roster-maintainer.ts'
-import { MapAdmin } from './map-admin.ts'
+import { MapAdmin } from './admin/map-admin.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
-import { RosterNetwork } from './network.ts'
+import { RosterNetwork } from './protocol/network.ts'
 import type { OpenedRoster } from './opening.ts'
-import type { MapStatement } from './records.ts'
-import { signRemoval, resolveRemovalTarget } from './removal.ts'
-import { Refusals } from './refusals.ts'
-import { decideLostChanges, dismissedViewOf } from './review.ts'
-import { keptOutPeers } from './standing.ts'
-import type { Admin } from './tickets.ts'
-import type { Roster } from './roster.ts'
-import { formatTicket } from './ticket.ts'
-import { issueTicket, redeemableTickets } from './tickets.ts'
+import type { MapStatement } from './records/records.ts'
+import { signRemoval, resolveRemovalTarget } from './admin/removal.ts'
+import { Refusals } from './admin/refusals.ts'
+import { decideLostChanges, dismissedViewOf } from './admin/review.ts'
+import { keptOutPeers } from './files/standing.ts'
+import type { Admin } from './tickets/tickets.ts'
+import type { Roster } from './records/roster.ts'
+import { formatTicket } from './tickets/ticket.ts'
+import { issueTicket, redeemableTickets } from './tickets/tickets.ts'
 import {
   peerRemovalConfirmations,
   invitationOf,
   mapsViewOf,
   summariseRoster,
   mapsToHost,
-} from './views.ts'
-import type { RemovalConfirmations, MembersView, WantedMap } from './views.ts'
+} from './admin/views.ts'
+import type { RemovalConfirmations, MembersView, WantedMap } from './admin/views.ts'
 
 const CONFIRM_POLL_MS = 50
 

@@ -3,11 +3,11 @@ import { formatLeafKey, formatNetworkKey, readKeyFile } from '../config/key-file
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import type { RosterFleet } from './host.ts'
-import type { Inviter, Welcome } from './join-protocol.ts'
+import type { Inviter, Welcome } from './protocol/join-protocol.ts'
 import type { RosterMaintainer } from './roster-maintainer.ts'
-import { assertNotSuspended } from './standing.ts'
-import { redeemTicket, secretToRedeem } from './tickets.ts'
-import type { JoinRequest } from './tickets.ts'
+import { assertNotSuspended } from './files/standing.ts'
+import { redeemTicket, secretToRedeem } from './tickets/tickets.ts'
+import type { JoinRequest } from './tickets/tickets.ts'
 
 interface InviterParts {
   /** The path of the network key file. A daemon answers tickets only while it has this file and a roster. */

@@ -7,7 +7,7 @@
  * buffer manager: one that has outgrown its map's share, and the largest while all together are
  * near the limit. Above the limit, commits stall until a flush has made room.
  */
-import { daemonCaps, NAMED_MEMTABLES_BYTES_MAX } from '../core/map/memory-shares.ts'
+import { daemonCaps, NAMED_MEMTABLES_BYTES_MAX } from '../core/memory/memory-shares.ts'
 import { HearsayError } from '../errors.ts'
 import { lastIoAt, queueIo, queuePriorityIo } from './io-threads.ts'
 import type { IoQueue } from './io-threads.ts'

@@ -1,6 +1,6 @@
 /** A disk for values, in memory. It takes values of any size, and counts its reads. */
 import assert from 'node:assert/strict'
-import type { SpillPlan, ValueDisk, ValueLog } from '../../src/core/map/value-disk.ts'
+import type { SpillPlan, ValueDisk, ValueLog } from '../../src/core/items/value-disk.ts'
 
 export class FakeValueDisk implements ValueDisk {
   valueBytesMin = 0

@@ -8,7 +8,7 @@
  *
  * A *poisoned* item is one that no other build can read. It is garbage of the same length in everything that anybody sends.
  */
-import { decodeItem } from '../../src/core/map/item.ts'
+import { decodeItem } from '../../src/core/items/item.ts'
 import {
   concatEncodedItems,
   splitEncodedItems,

@@ -8,7 +8,7 @@
  */
 import type { CoreEffect, CoreEvent } from '../../src/core/contract/events.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
-import type { Item } from '../../src/core/map/item.ts'
+import type { Item } from '../../src/core/items/item.ts'
 import { Agreement } from './checks/agreement.ts'
 import { Answers } from './checks/answers.ts'
 import type { Audit } from './checks/audit.ts'

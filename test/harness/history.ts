@@ -6,7 +6,7 @@ import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import type { WriterState } from '../../src/core/dots/writer.ts'
 import { Change } from '../../src/core/map/change.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
-import type { Hash } from '../../src/core/map/item.ts'
+import type { Hash } from '../../src/core/items/item.ts'
 import { Replica } from '../../src/core/map/replica.ts'
 import type { Seeded } from './seeded.ts'
 

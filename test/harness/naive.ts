@@ -1,6 +1,6 @@
 /** The replica in its simplest form: a set of dots and a map of items, without an index. */
-import type { Dot, Item } from '../../src/core/map/item.ts'
-import { compareDots, compareWinnerFirst } from '../../src/core/map/item.ts'
+import type { Dot, Item } from '../../src/core/items/item.ts'
+import { compareDots, compareWinnerFirst } from '../../src/core/items/item.ts'
 import type { KeyState } from '../../src/core/anti-entropy/key-state.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import type { Delta } from '../../src/core/map/delta.ts'

@@ -55,7 +55,7 @@ const PATCHES: Patch[] = [
     put: `Uint8Array.from([...Gossip.encode(gossip), ${UNKNOWN_FIELD}])`,
   },
   {
-    file: 'core/map/item.js',
+    file: 'core/items/item.js',
     find: 'return new Item(decodeItemHeader(encodedItem), hashToLanes(hash(encodedItem)), encodedItem);',
     put: `const fields = Envelope.decode(encodedItem);
     if (item.key.startsWith('next/')) { fields.kind = 7; }

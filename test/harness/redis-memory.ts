@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { Clock } from '@sinonjs/fake-timers'
-import type { Format } from '../../src/core/map/item.ts'
+import type { Format } from '../../src/core/items/item.ts'
 import type { CoreSettings } from '../../src/core/contract/settings.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { Connection } from '../../src/redis/connection/connection.ts'

@@ -2,7 +2,7 @@
 import type { MapRole } from '../../src/api/maps.ts'
 import type { Engine } from '../../src/core/engine/engine.ts'
 import type { CoreEvent } from '../../src/core/contract/events.ts'
-import type { Format } from '../../src/core/map/item.ts'
+import type { Format } from '../../src/core/items/item.ts'
 import type { Now } from '../../src/core/base/now.ts'
 import type { Corruption } from './faulty-peer.ts'
 import { quickHash } from './quick-hash.ts'

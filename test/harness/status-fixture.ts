@@ -1,5 +1,5 @@
 /** A daemon that is well, as its status tells. */
-import type { Style } from '../../src/cli/output/output.ts'
+import type { Style } from '../../src/terminal/output.ts'
 import type { PeerStatus, Status } from '../../src/api/daemon.ts'
 import { createTransportCounters } from '../../src/net/transport.ts'
 

@@ -6,8 +6,8 @@ import type { LocalMutation } from '../../src/core/data-types/write/put-delete.t
 import type { WriterState } from '../../src/core/dots/writer.ts'
 import type { Change } from '../../src/core/map/change.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
-import type { Hash } from '../../src/core/map/item.ts'
-import type { WriteRejection, WriteLimits } from '../../src/core/map/write-rejection.ts'
+import type { Hash } from '../../src/core/items/item.ts'
+import type { WriteRejection, WriteLimits } from '../../src/core/memory/write-rejection.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 
 export async function writeTo(

@@ -4,7 +4,7 @@
  */
 import { isTombstone } from '../../src/core/data-types/counter/item-state.ts'
 import type { ActorId } from '../../src/core/dots/bytes.ts'
-import { estimateItemBytes } from '../../src/core/map/item.ts'
+import { estimateItemBytes } from '../../src/core/items/item.ts'
 import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
 import { DIVERGED_MS } from '../../src/core/readers/divergence.ts'
 import type { Completeness } from '../../src/core/self/completeness.ts'

@@ -3,7 +3,7 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { parseDurationFlag } from '../options/durations.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
 import type { Timing } from './react.ts'
 
 /**

@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises'
 
 import type { ControlClient, ReadSnapshotHandle } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
-import { printToStderr } from '../output/output.ts'
+import { printToStderr } from '../../terminal/output.ts'
 
 const ATTEMPTS_MAX = 5
 /** The first pause when the daemon has too many views. It doubles with each attempt. */

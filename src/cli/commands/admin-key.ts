@@ -13,7 +13,7 @@ import { describeGrant, describeTicket, formatPeerNames } from '../../text/roste
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { confirm } from '../input.ts'
-import { printJson, printLine, printToStderr } from '../output/output.ts'
+import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
 import { withKeyChanges } from './with-roster.ts'
 
 /** Enough for the longest lineage. */
@@ -81,8 +81,9 @@ Open tickets survive, unless you give --recovery-key, --without-since or
 async function makeRecoveryKey(file: string, options: GlobalOptions): Promise<void> {
   // Loaded only here: no other command needs the cryptography.
   const { generateKeyPair } = await import('@libp2p/crypto/keys')
-  const { formatLineage, formatRecoveryKey } = await import('../../roster/private-key-file.ts')
-  const { parseRosterCopy } = await import('../../roster/files.ts')
+  const { formatLineage, formatRecoveryKey } =
+    await import('../../roster/files/private-key-file.ts')
+  const { parseRosterCopy } = await import('../../roster/files/files.ts')
   const key = await generateKeyPair('Ed25519')
   const view = await withKeyChanges(options, async (client) => {
     // The file comes first: a recovery key that nobody has could never be replaced.

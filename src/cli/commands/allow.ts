@@ -6,7 +6,7 @@ import type { AllowChange } from '../../api/requests.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'
-import { printJson, printLine, printToStderr } from '../output/output.ts'
+import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
 import { fetchPeerNameLookup, resolvePeerArgument } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'
 

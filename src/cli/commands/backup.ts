@@ -9,7 +9,7 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
-import { printJson, printToStderr, warnIfNotFullySynced } from '../output/output.ts'
+import { printJson, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 

@@ -11,7 +11,12 @@ import type { GlobalOptions } from '../command.ts'
 import { writeBatch } from '../key-command.ts'
 import { withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
-import { printJson, printToStderr, printIfTerminal, warnIfClockSuspect } from '../output/output.ts'
+import {
+  printJson,
+  printToStderr,
+  printIfTerminal,
+  warnIfClockSuspect,
+} from '../../terminal/output.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { readAtMost } from '../input.ts'
 

@@ -6,7 +6,7 @@ import { fishCompletion } from '../completion/fish.ts'
 import { buildCommandModel } from '../completion/model.ts'
 import type { CommandModel } from '../completion/model.ts'
 import { zshCompletion } from '../completion/zsh.ts'
-import { print } from '../output/output.ts'
+import { print } from '../../terminal/output.ts'
 
 const SHELLS: Record<string, (program: CommandModel) => string> = {
   bash: bashCompletion,

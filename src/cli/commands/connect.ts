@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output/output.ts'
+import { printJson, printLine } from '../../terminal/output.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 
 export function connectCommand(): Command {

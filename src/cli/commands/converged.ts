@@ -12,9 +12,9 @@ import {
   formatConvergenceReport,
 } from '../output/converged-text.ts'
 import { describeUnjoinedMembers } from '../health/peer-checks.ts'
-import { legacyWaitOption, parseTimeout } from '../options/durations.ts'
-import type { TimeoutOptions } from '../options/durations.ts'
-import { printJson, printLine, printIfTerminal } from '../output/output.ts'
+import { legacyWaitOption, parseTimeout } from '../../terminal/durations.ts'
+import type { TimeoutOptions } from '../../terminal/durations.ts'
+import { printJson, printLine, printIfTerminal } from '../../terminal/output.ts'
 import { notifyIfSlow } from '../output/slow-notice.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'

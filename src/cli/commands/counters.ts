@@ -3,7 +3,7 @@ import type { Operation } from '../../api/daemon.ts'
 import { defineWriteCommand } from '../key-command.ts'
 import type { CommandInput } from '../key-command.ts'
 import { checkFinite, parseBigInt } from '../options/numbers.ts'
-import { printLine } from '../output/output.ts'
+import { printLine } from '../../terminal/output.ts'
 
 type Flags = { float?: boolean }
 

@@ -10,13 +10,13 @@ import {
   withWaitOptions,
 } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
-import { formatKey, encodingOf, parseKey, withEncodingOptions } from '../options/bytes.ts'
-import type { EncodingOptions } from '../options/bytes.ts'
+import { formatKey, encodingOf, parseKey, withEncodingOptions } from '../../terminal/bytes.ts'
+import type { EncodingOptions } from '../../terminal/bytes.ts'
 import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { EXIT } from '../exit.ts'
+import { EXIT } from '../../terminal/exit.ts'
 import { confirm } from '../input.ts'
 import {
   LineWriter,
@@ -24,7 +24,7 @@ import {
   printToStderr,
   printIfTerminal,
   warnIfNotFullySynced,
-} from '../output/output.ts'
+} from '../../terminal/output.ts'
 import { blameFlagForBadToken, parseVersionToken } from '../options/tokens.ts'
 import { formatCount } from '../../text/quantities.ts'
 

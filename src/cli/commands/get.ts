@@ -12,8 +12,8 @@ import {
   parseKey,
   PIPED_VALUES,
   withEncodingOptions,
-} from '../options/bytes.ts'
-import type { Encoding, EncodingOptions } from '../options/bytes.ts'
+} from '../../terminal/bytes.ts'
+import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import {
@@ -22,7 +22,7 @@ import {
   printToStderr,
   formatTable,
   warnIfNotFullySynced,
-} from '../output/output.ts'
+} from '../../terminal/output.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { shellQuote } from '../output/shell-words.ts'
 import { printElementsWithSiblings, printCollectionResponse } from '../output/print-collection.ts'

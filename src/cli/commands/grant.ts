@@ -7,7 +7,7 @@ import { HearsayError } from '../../errors.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { describeGrant, formatPeerNames } from '../../text/roster.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, printToStderr } from '../output/output.ts'
+import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
 import { withMaps } from './with-roster.ts'
 
 interface Options extends GlobalOptions {

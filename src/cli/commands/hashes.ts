@@ -11,9 +11,9 @@ import {
   defineWriteCommand,
 } from '../key-command.ts'
 import type { CommandInput } from '../key-command.ts'
-import { parseBytes, parseKey, PIPED_VALUES } from '../options/bytes.ts'
+import { parseBytes, parseKey, PIPED_VALUES } from '../../terminal/bytes.ts'
 import { checkFinite, parseBigInt } from '../options/numbers.ts'
-import { printLine, printToStderr, warnIfNotFullySynced } from '../output/output.ts'
+import { printLine, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { printCollection } from '../output/print-collection.ts'
 import { printValue } from '../output/printed-value.ts'
 

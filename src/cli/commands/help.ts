@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { ERROR_CODES, HearsayError } from '../../errors.ts'
 import { findClosestName } from '../../util/nearest.ts'
-import { print } from '../output/output.ts'
+import { print } from '../../terminal/output.ts'
 import { TOPICS, topicText } from '../topics/index.ts'
 
 export function helpCommand(): Command {

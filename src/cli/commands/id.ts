@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output/output.ts'
+import { printJson, printLine } from '../../terminal/output.ts'
 
 interface Options extends GlobalOptions {
   addresses?: boolean

@@ -5,8 +5,8 @@ import { formatTimeSpan } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
 import { defineReadCommand, defineWriteCommand } from '../key-command.ts'
 import type { CommandInput } from '../key-command.ts'
-import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, printLine, warnIfNotFullySynced } from '../output/output.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
+import { printJson, printLine, warnIfNotFullySynced } from '../../terminal/output.ts'
 
 export const KEY_COMMANDS = [
   defineReadCommand({

@@ -6,9 +6,9 @@ import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
-import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, printLine, formatTable } from '../output/output.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
+import { printJson, printLine, formatTable } from '../../terminal/output.ts'
 
 interface Options extends GlobalOptions {
   silent?: string

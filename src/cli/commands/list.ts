@@ -19,8 +19,8 @@ import {
   parseKey,
   PIPED_VALUES,
   withEncodingOptions,
-} from '../options/bytes.ts'
-import type { Encoding, EncodingOptions } from '../options/bytes.ts'
+} from '../../terminal/bytes.ts'
+import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
 import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -34,7 +34,7 @@ import {
   styleFor,
   printIfTerminal,
   warnIfNotFullySynced,
-} from '../output/output.ts'
+} from '../../terminal/output.ts'
 import { filterTypeHint, typoHints } from '../output/filter-hints.ts'
 import { formatValueOrSummary } from '../output/printed-value.ts'
 import { formatByteSize, formatCount } from '../../text/quantities.ts'

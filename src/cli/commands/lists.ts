@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import type { Written } from '../../api/daemon.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { defineRankRangeCommand, defineWriteCommand } from '../key-command.ts'
-import { parseKey } from '../options/bytes.ts'
+import { parseKey } from '../../terminal/bytes.ts'
 import { parseIndex } from '../options/numbers.ts'
 import { printValue } from '../output/printed-value.ts'
 

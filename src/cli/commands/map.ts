@@ -15,7 +15,7 @@ import {
   printIfTerminal,
   styleFor,
   formatTable,
-} from '../output/output.ts'
+} from '../../terminal/output.ts'
 import { withMapPatterns, withMaps } from './with-roster.ts'
 
 export function mapCommand(): Command {

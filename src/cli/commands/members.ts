@@ -4,7 +4,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { fetchTimedOutMembers } from '../options/peer-argument.ts'
 import { formatMemberTable } from '../output/member-lines.ts'
-import { printJson, printLine, styleFor } from '../output/output.ts'
+import { printJson, printLine, styleFor } from '../../terminal/output.ts'
 import { formatRosterLines } from '../../text/roster.ts'
 
 export function membersCommand(): Command {

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print } from '../output/output.ts'
+import { print } from '../../terminal/output.ts'
 
 export function metricsCommand(): Command {
   const command = new Command('metrics')

@@ -6,7 +6,13 @@ import type { HungUp, NetworkKeyView } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { isMissing } from '../output/member-lines.ts'
-import { print, printJson, printLine, printToStderr, printIfTerminal } from '../output/output.ts'
+import {
+  print,
+  printJson,
+  printLine,
+  printToStderr,
+  printIfTerminal,
+} from '../../terminal/output.ts'
 import { fetchPeerNameLookup, createPeerNameLookup } from '../options/peer-argument.ts'
 import type { PeerNameLookup } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'

@@ -3,7 +3,13 @@ import { Command } from 'commander'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { createDisplayNameLookup } from '../output/names.ts'
-import { printJson, printLine, printToStderr, styleFor, formatTable } from '../output/output.ts'
+import {
+  printJson,
+  printLine,
+  printToStderr,
+  styleFor,
+  formatTable,
+} from '../../terminal/output.ts'
 import { formatPeerTable } from '../output/peer-lines.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 

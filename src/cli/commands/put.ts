@@ -15,12 +15,12 @@ import {
   parseBytes,
   parseKey,
   withEncodingOptions,
-} from '../options/bytes.ts'
-import type { Encoding, EncodingOptions } from '../options/bytes.ts'
+} from '../../terminal/bytes.ts'
+import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, printIfTerminal, warnIfClockSuspect } from '../output/output.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
+import { printJson, printIfTerminal, warnIfClockSuspect } from '../../terminal/output.ts'
 import { blameFlagForBadToken, parseVersionToken } from '../options/tokens.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { readValue } from '../input-value.ts'

@@ -6,8 +6,8 @@ import { awaitReady } from '../../control/client/await-ready.ts'
 import { notReadyError } from '../../control/client/http.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { legacyWaitOption, parseTimeout } from '../options/durations.ts'
-import { printJson, printLine } from '../output/output.ts'
+import { legacyWaitOption, parseTimeout } from '../../terminal/durations.ts'
+import { printJson, printLine } from '../../terminal/output.ts'
 
 const POLL_MS = 200
 

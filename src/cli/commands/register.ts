@@ -14,7 +14,7 @@ import {
   exitWithChildStatus,
   runChild,
   runUntilStopped,
-} from '../act/child.ts'
+} from '../../terminal/child.ts'
 import {
   formatKey,
   encodingOf,
@@ -22,13 +22,13 @@ import {
   parseKey,
   sanitizeForTerminal,
   withEncodingOptions,
-} from '../options/bytes.ts'
-import type { EncodingOptions } from '../options/bytes.ts'
+} from '../../terminal/bytes.ts'
+import type { EncodingOptions } from '../../terminal/bytes.ts'
 import { createClient, daemonAddress, withExamples } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
-import { parseDurationFlag } from '../options/durations.ts'
-import { printToStderr, warnIfClockSuspect } from '../output/output.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
+import { printToStderr, warnIfClockSuspect } from '../../terminal/output.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 
 type Options = GlobalOptions &

@@ -1,11 +1,11 @@
 import { Argument, Command } from 'commander'
 
 import type { HeldRemovals, RemovalDecision } from '../../api/daemon.ts'
-import { formatKey, encodingOf, withEncodingOptions } from '../options/bytes.ts'
-import type { EncodingOptions } from '../options/bytes.ts'
+import { formatKey, encodingOf, withEncodingOptions } from '../../terminal/bytes.ts'
+import type { EncodingOptions } from '../../terminal/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, formatTable } from '../output/output.ts'
+import { printJson, printLine, formatTable } from '../../terminal/output.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 

@@ -5,7 +5,7 @@ import type { RepairReceipt } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output/output.ts'
+import { printJson, printLine } from '../../terminal/output.ts'
 import { fetchPeerNameLookup, resolvePeerArgument } from '../options/peer-argument.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 

@@ -7,7 +7,7 @@ import { HearsayError } from '../../errors.ts'
 import { describeRefusal } from '../../text/roster.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { formatTable, printJson, printLine, printToStderr } from '../output/output.ts'
+import { formatTable, printJson, printLine, printToStderr } from '../../terminal/output.ts'
 import { withReview } from './with-roster.ts'
 
 interface Options extends GlobalOptions {

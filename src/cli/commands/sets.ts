@@ -1,11 +1,11 @@
 /** The commands for sets. */
 import { formatCount } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
-import { EXIT } from '../exit.ts'
+import { EXIT } from '../../terminal/exit.ts'
 import { countAdded, countChanged, defineReadCommand, defineWriteCommand } from '../key-command.ts'
 import type { CommandInput } from '../key-command.ts'
-import { parseKey } from '../options/bytes.ts'
-import { printJson, printLine, warnIfNotFullySynced } from '../output/output.ts'
+import { parseKey } from '../../terminal/bytes.ts'
+import { printJson, printLine, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { printCollection } from '../output/print-collection.ts'
 
 export const SET_COMMANDS = [

@@ -12,9 +12,9 @@ import {
   defineWriteCommand,
 } from '../key-command.ts'
 import type { CommandInput } from '../key-command.ts'
-import { parseKey } from '../options/bytes.ts'
+import { parseKey } from '../../terminal/bytes.ts'
 import { parseScore } from '../options/numbers.ts'
-import { printJson, printLine, warnIfNotFullySynced } from '../output/output.ts'
+import { printJson, printLine, warnIfNotFullySynced } from '../../terminal/output.ts'
 
 export const SORTED_SET_COMMANDS = [
   defineWriteCommand<{ greater?: boolean; less?: boolean }>({

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, printJson, styleFor } from '../output/output.ts'
+import { print, printJson, styleFor } from '../../terminal/output.ts'
 import { wrapForTerminal } from '../output/wrap.ts'
 import { formatStatus } from '../health/status-text.ts'
 

@@ -5,7 +5,7 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
-import { printJson, printLine } from '../output/output.ts'
+import { printJson, printLine } from '../../terminal/output.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 export function verifyCommand(): Command {

@@ -18,8 +18,8 @@ import {
   parseKey,
   PIPED_VALUES,
   withEncodingOptions,
-} from '../options/bytes.ts'
-import type { Encoding, EncodingOptions } from '../options/bytes.ts'
+} from '../../terminal/bytes.ts'
+import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import {
@@ -28,7 +28,7 @@ import {
   printToStderr,
   styleFor,
   warnIfNotFullySynced,
-} from '../output/output.ts'
+} from '../../terminal/output.ts'
 import { formatValueOrSummary } from '../output/printed-value.ts'
 
 type Options = GlobalOptions &

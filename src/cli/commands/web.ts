@@ -4,7 +4,7 @@ import { Command } from 'commander'
 import { HearsayError } from '../../errors.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, printToStderr } from '../output/output.ts'
+import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
 
 interface Options extends GlobalOptions {
   open?: boolean

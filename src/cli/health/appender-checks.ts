@@ -3,7 +3,7 @@ import { formatGap } from '../../api/appender-reasons.ts'
 import type { Status } from '../../api/daemon.ts'
 import { ADVICE_ON_GAP, ADVICE_ON_STALL } from '../../text/appenders.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { byRule } from './check.ts'
 import type { Check } from './check.ts'
 

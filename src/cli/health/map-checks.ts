@@ -14,7 +14,7 @@ import {
   formatTimeSpan,
 } from '../../text/quantities.ts'
 import { describeLeafNodeCounts, formatPeerNames } from '../../text/roster.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { formatTruncatedNames } from '../output/names.ts'
 import type { Check } from './check.ts'
 import { withFullStop } from './member-checks.ts'

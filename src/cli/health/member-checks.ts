@@ -1,7 +1,7 @@
 /** Checks of the members: is a daemon missing, and do two daemons refuse each other? */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import type { Member } from '../../api/membership.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import type { Check } from './check.ts'
 import { formatAbsence, createMemberNameLookup } from '../output/member-lines.ts'
 import { joinFirstFew, missingMemberCount, missingMembers, peersInStatus } from '../output/names.ts'

@@ -2,7 +2,7 @@
 import { describeNotJoined, formatPeerNames, formatRosterSections } from '../../text/roster.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { REMOVED_FROM_FLEET } from '../../errors.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import type { Check } from './check.ts'
 
 /** As long as a member may be away before it is a problem. */

@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { HearsayError } from '../../errors.ts'
-import { parseTicket } from '../../roster/ticket.ts'
+import { parseTicket } from '../../roster/tickets/ticket.ts'
 import { UNIT } from '../output/systemd-advice.ts'
 
 export interface ServiceJoin {

@@ -1,8 +1,8 @@
 /** The range of keys that `list`, `export` and `del` take. */
 import type { Command } from 'commander'
 import type { KeyRange } from '../../api/daemon.ts'
-import { parseKey } from './bytes.ts'
-import type { Encoding } from './bytes.ts'
+import { parseKey } from '../../terminal/bytes.ts'
+import type { Encoding } from '../../terminal/bytes.ts'
 
 export interface KeyRangeOptions {
   prefix?: string

@@ -2,8 +2,8 @@
 import type { RangeOptions } from '../../api/daemon.ts'
 import { parseScoreText } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
-import { parseKey } from './bytes.ts'
-import type { Encoding } from './bytes.ts'
+import { parseKey } from '../../terminal/bytes.ts'
+import type { Encoding } from '../../terminal/bytes.ts'
 
 /** An empty text is the first page, so that a loop needs no special case. Throws BAD_ARGUMENT. */
 export function parseCursor(

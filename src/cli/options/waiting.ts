@@ -5,7 +5,7 @@ import type { ConfirmOptions, GetOptions } from '../../control/client/client.ts'
 import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseCount } from './numbers.ts'
-import { parseDurationFlag } from './durations.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
 import { parseVersionToken } from './tokens.ts'
 
 export interface WaitOptions {

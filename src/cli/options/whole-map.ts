@@ -5,7 +5,7 @@
 import type { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import { SyncedMapReader } from '../act/synced-map-reader.ts'
-import { parseDurationFlag } from './durations.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
 
 const TIMEOUT_MS = 60_000
 

@@ -6,7 +6,7 @@ import type {
   ConvergedPeer,
   ConvergedSide,
 } from '../../api/daemon.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { formatPeerNames } from '../../text/roster.ts'
 import { formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 

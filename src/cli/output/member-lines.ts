@@ -1,9 +1,9 @@
 /** The members of the fleet as aligned lines: missing ones first, with the reason. */
 import type { Member } from '../../api/membership.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { createDisplayNameLookup, joinFirstFew } from './names.ts'
-import { formatTable } from './output.ts'
-import type { Style } from './output.ts'
+import { formatTable } from '../../terminal/output.ts'
+import type { Style } from '../../terminal/output.ts'
 import { formatLagSuffix } from './peer-lines.ts'
 import { formatCount, formatNumber, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Member, Status } from '../../api/daemon.ts'
 import type { PeerId } from '../../api/membership.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 
 /** A daemon as an answer describes it. Its name is absent or empty while it is unknown. */
 interface PeerWithName {

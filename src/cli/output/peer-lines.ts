@@ -2,8 +2,8 @@
 import type { PeerStatus } from '../../api/daemon.ts'
 import { isClockSkewed, LAG_SHOWN_MS } from '../../api/map-health.ts'
 import type { DisplayNameLookup } from './names.ts'
-import { formatTable } from './output.ts'
-import type { Style } from './output.ts'
+import { formatTable } from '../../terminal/output.ts'
+import type { Style } from '../../terminal/output.ts'
 import { formatCount, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
 
 /** A peer answers within milliseconds, a busy one within a second. A longer silence is shown. */

@@ -8,9 +8,9 @@ import { COLLECTION_TYPES, COLLECTIONS, columnsOf, formatScore } from '../../api
 import type { Collection, CollectionType } from '../../api/data-types.ts'
 import { withClient } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { formatKey, encodingOf } from '../options/bytes.ts'
-import type { Encoding, EncodingOptions } from '../options/bytes.ts'
-import { LineWriter, warnIfNotFullySynced } from './output.ts'
+import { formatKey, encodingOf } from '../../terminal/bytes.ts'
+import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
+import { LineWriter, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { formatValueOrSummary } from './printed-value.ts'
 
 /** Reads a collection, and prints its elements. Throws NOT_FOUND if the key is absent. */

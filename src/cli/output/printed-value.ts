@@ -1,9 +1,9 @@
 /** Prints one value: its exact bytes for programs, readable text on a terminal. */
 import { isCollection } from '../../api/data-types.ts'
 import type { SiblingView } from '../../api/daemon.ts'
-import { formatValue, isPlainText } from '../options/bytes.ts'
-import type { Encoding } from '../options/bytes.ts'
-import { print, printLine, printToStderr } from './output.ts'
+import { formatValue, isPlainText } from '../../terminal/bytes.ts'
+import type { Encoding } from '../../terminal/bytes.ts'
+import { print, printLine, printToStderr } from '../../terminal/output.ts'
 import { collectionSummary } from '../../text/data-types.ts'
 
 export async function printValue(value: Uint8Array, form: Encoding): Promise<void> {

@@ -10,7 +10,7 @@ import {
   formatPeerNames,
   describeTicket,
 } from '../../text/roster.ts'
-import { styleFor, formatTable } from './output.ts'
+import { styleFor, formatTable } from '../../terminal/output.ts'
 
 /** Rows of each kind, in a fleet with leaves or maps. Members are always all shown. */
 const ROWS_MAX = 10

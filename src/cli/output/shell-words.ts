@@ -1,6 +1,6 @@
 /** Commands as a person types them in a shell. */
 import path from 'node:path'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 
 /** How to type the name of a program of this package: its name if it is installed, its path in a clone. */
 export function shellCommandFor(programName: string): string {

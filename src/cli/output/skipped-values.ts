@@ -4,7 +4,7 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { withClient } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printToStderr } from './output.ts'
+import { printToStderr } from '../../terminal/output.ts'
 
 /** @param bringBack how the removed daemon returns, as an instruction */
 export async function warnIfSkippingValues(

@@ -19,10 +19,10 @@ import type { MapView } from '../../core/data-types/read/reading.ts'
 import { readVisibleValues } from '../../core/data-types/read/visible-values.ts'
 import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { INCARNATION_ZERO } from '../../core/data-types/index.ts'
-import { compareDots } from '../../core/map/item.ts'
+import { compareDots } from '../../core/items/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { StoreRecord } from '../../store/store.ts'
-import { formatKey } from '../options/bytes.ts'
+import { formatKey } from '../../terminal/bytes.ts'
 import type { KeyGroup, KeySorter } from './key-sorter.ts'
 
 /**

@@ -20,7 +20,7 @@ import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 import { onInterrupt } from '../interrupt.ts'
-import { printToStderr } from '../output/output.ts'
+import { printToStderr } from '../../terminal/output.ts'
 import { mapNameOf } from './manifests.ts'
 import { withBackup } from './with-backup.ts'
 

@@ -10,18 +10,18 @@ import { formatNetworkKey, readKeptKeyFile, toHex } from '../../config/key-file.
 import type { NetworkKey } from '../../config/key-file.ts'
 import { ROSTER_FILE } from '../../config/roster-settings.ts'
 import { HearsayError } from '../../errors.ts'
-import { RosterFiles } from '../../roster/files.ts'
-import type { RosterState } from '../../roster/files.ts'
+import { RosterFiles } from '../../roster/files/files.ts'
+import type { RosterState } from '../../roster/files/files.ts'
 import { toNamedPeer } from '../../roster/first-records.ts'
-import { Lineage } from '../../roster/lineage.ts'
-import { keyToText } from '../../roster/signed.ts'
-import { describePlan } from '../../roster/key-views.ts'
+import { Lineage } from '../../roster/records/lineage.ts'
+import { keyToText } from '../../roster/records/signed.ts'
+import { describePlan } from '../../roster/admin/key-views.ts'
 import {
   parseAdminLineage,
   parseCertified,
   parsePrivateKey,
-} from '../../roster/private-key-file.ts'
-import { prepareRecovery } from '../../roster/recovery.ts'
+} from '../../roster/files/private-key-file.ts'
+import { prepareRecovery } from '../../roster/admin/recovery.ts'
 import {
   planRecoveryOf,
   stateOfBareBackup,
@@ -29,9 +29,9 @@ import {
   takeOverByRecovery,
   takeOverWithKey,
   takeOverWithLaterKey,
-} from '../../roster/take-over.ts'
-import type { Handover } from '../../roster/take-over.ts'
-import { redeemableTickets } from '../../roster/tickets.ts'
+} from '../../roster/admin/take-over.ts'
+import type { Handover } from '../../roster/admin/take-over.ts'
+import { redeemableTickets } from '../../roster/tickets/tickets.ts'
 import { readBackupIdentity } from '../../store/backup-dir.ts'
 import { upgradeFormatForRoster } from '../../store/data-dir.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'

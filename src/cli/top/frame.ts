@@ -7,12 +7,12 @@ import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { isClockSkewed } from '../../api/map-health.ts'
 import { evaluateChecks } from '../health/checks.ts'
 import { missingMemberCount, displayNamesFromStatus } from '../output/names.ts'
-import { formatTable } from '../output/output.ts'
-import type { Style } from '../output/output.ts'
+import { formatTable } from '../../terminal/output.ts'
+import type { Style } from '../../terminal/output.ts'
 import { formatClockOffset, isUnresponsive } from '../output/peer-lines.ts'
 import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 import { isLeafWithoutDefaultMap } from '../health/map-checks.ts'
-import { sanitizeForTerminal } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 
 export interface Sample {
   status: Status

@@ -1,5 +1,5 @@
 /** `hearsay help exit-codes`: made from the codes that the programs use. */
-import { EXIT } from '../exit.ts'
+import { EXIT } from '../../terminal/exit.ts'
 
 export const exitCodesTopic = (): string => `
 EXIT CODES

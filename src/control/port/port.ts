@@ -4,7 +4,7 @@
  * Its clients cannot lock out the unix sockets or the peers: the port has its own slots for connections, requests and input, and
  * only a share of the file descriptors, the watchers and the request memory.
  */
-import { RequestMemoryBudget } from '../../core/map/request-memory.ts'
+import { RequestMemoryBudget } from '../../core/memory/request-memory.ts'
 import type { Server } from 'node:http'
 import type { Server as TlsServer } from 'node:tls'
 import type { HttpStatus } from '../../api/status.ts'

@@ -10,9 +10,9 @@ import {
   RequestMemoryBudget,
   MemoryReservation,
   TRANSIT_COPIES,
-} from '../../core/map/request-memory.ts'
+} from '../../core/memory/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
-import { reserveSocketBuffers } from '../../listeners/unread-memory.ts'
+import { reserveSocketBuffers } from '../../memory/unread-memory.ts'
 import type { Log } from '../../log.ts'
 import { ThrottledLog } from '../../util/throttled-log.ts'
 import { isLarge, ValueHolder } from './held-values.ts'

@@ -4,9 +4,9 @@
  * copied for each response, and counts before it is read.
  */
 import type { EntryView, Kinds, MapReader, PartView, SiblingView } from '../../api/daemon.ts'
-import type { RequestMemoryBudget } from '../../core/map/request-memory.ts'
+import type { RequestMemoryBudget } from '../../core/memory/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
-import { UnreadMemory } from '../../listeners/unread-memory.ts'
+import { UnreadMemory } from '../../memory/unread-memory.ts'
 import { isDeferred, valueBytesOf } from '../../util/deferred-value.ts'
 import { CHUNK_BYTES } from '../format/limits.ts'
 

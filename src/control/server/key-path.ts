@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyRequest } from 'fastify'
-import { lengthWithoutDbPrefix } from '../../core/map/key-length.ts'
+import { lengthWithoutDbPrefix } from '../../core/items/key-length.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'

@@ -1,7 +1,7 @@
 /** One streaming write request. `routes/write.ts` says what it promises. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { BlockOperation, DaemonMap, Operation, Written } from '../../api/daemon.ts'
-import type { ByteQuota, MemoryReservation } from '../../core/map/request-memory.ts'
+import type { ByteQuota, MemoryReservation } from '../../core/memory/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import { WriteResponseBacklog } from './write-response-backlog.ts'
 import { awaitConfirmations } from './confirm.ts'

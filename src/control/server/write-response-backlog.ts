@@ -6,7 +6,7 @@
  * allows. Only then does backpressure reach the client.
  */
 import type { ServerResponse } from 'node:http'
-import type { ByteQuota, MemoryReservation } from '../../core/map/request-memory.ts'
+import type { ByteQuota, MemoryReservation } from '../../core/memory/request-memory.ts'
 import { CHUNK_BYTES, WRITE_BACKLOG_BYTES_MAX } from '../format/limits.ts'
 
 interface Parts {

@@ -16,13 +16,13 @@
 import { toBinaryString, fromBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
-import { int32sToBytes } from '../map/item.ts'
+import { int32sToBytes } from '../items/item.ts'
 import { addItemToChecksum } from '../map/records/record-layout.ts'
-import { rangeBoundAtTime, itemToBound, compareBounds } from '../map/range-bound.ts'
-import type { RangeBound } from '../map/range-bound.ts'
+import { rangeBoundAtTime, itemToBound, compareBounds } from '../items/range-bound.ts'
+import type { RangeBound } from '../items/range-bound.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Digest as WireDigest } from '../wire/messages.ts'
-import type { CountAndHashSum } from '../map/range-index.ts'
+import type { CountAndHashSum } from '../items/range-index.ts'
 
 const MINUTE_MS = 60_000
 /** Gossip that has not arrived after this long counts as lost. */

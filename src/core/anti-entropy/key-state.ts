@@ -31,8 +31,8 @@ import {
   readInt32BE,
   VALUE_BYTES_MAX,
   writeInt32BE,
-} from '../map/item.ts'
-import type { Dot, Hash, Item } from '../map/item.ts'
+} from '../items/item.ts'
+import type { Dot, Hash, Item } from '../items/item.ts'
 import type { Arena } from '../wire/arena.ts'
 import type { KeyState as WireKeyState } from '../wire/messages.ts'
 

@@ -5,7 +5,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from '../map/change.ts'
-import type { Item } from '../map/item.ts'
+import type { Item } from '../items/item.ts'
 import type { Now } from '../base/now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { emptyRepairResult } from '../contract/repair-result.ts'

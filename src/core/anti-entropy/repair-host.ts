@@ -2,7 +2,7 @@
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
-import type { Hash, Item } from '../map/item.ts'
+import type { Hash, Item } from '../items/item.ts'
 import type { Replica } from '../map/replica.ts'
 import type { DotRange } from '../dots/codec.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'

@@ -5,7 +5,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from '../map/change.ts'
-import type { Dot, Item } from '../map/item.ts'
+import type { Dot, Item } from '../items/item.ts'
 import type { RepairChannel } from './repair-channel.ts'
 import { applyKeyState } from './apply-key-state.ts'
 import type { RemovalChecks } from './apply-key-state.ts'

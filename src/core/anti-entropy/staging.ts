@@ -2,7 +2,7 @@
  * Memory accounting for changes that have arrived but cannot be applied yet: writes in the
  * hold-back queue, and chunks of atomic pulls.
  */
-import type { MemoryLimiter } from '../map/memory-limiter.ts'
+import type { MemoryLimiter } from '../memory/memory-limiter.ts'
 import { ATOMIC } from '../contract/repair-sizes.ts'
 import type { RepairSizes } from '../contract/repair-sizes.ts'
 

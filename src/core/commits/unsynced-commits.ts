@@ -7,7 +7,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from '../map/change.ts'
-import { estimateItemBytes } from '../map/item.ts'
+import { estimateItemBytes } from '../items/item.ts'
 import type { Now } from '../base/now.ts'
 import { MUTATION_OVERHEAD_BYTES } from './work.ts'
 import type { CommitWork } from './work.ts'

@@ -6,8 +6,8 @@
  * Rules: docs/internals/maps.md#writers
  */
 import type { CoreEffect } from '../contract/events.ts'
-import { estimateItemBytes } from '../map/item.ts'
-import type { MemoryLimiter } from '../map/memory-limiter.ts'
+import { estimateItemBytes } from '../items/item.ts'
+import type { MemoryLimiter } from '../memory/memory-limiter.ts'
 
 const PERIOD_MS = 10 * 60_000
 /**

@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { Dot } from '../map/item.ts'
+import type { Dot } from '../items/item.ts'
 
 /**
  * The result of a catch-up check, which verifies by anti-entropy that this replica has all changes

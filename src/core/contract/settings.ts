@@ -3,9 +3,9 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { WriteLimits } from '../map/write-rejection.ts'
+import type { WriteLimits } from '../memory/write-rejection.ts'
 import type { MapRole } from '../../api/maps.ts'
-import type { Format, Hash } from '../map/item.ts'
+import type { Format, Hash } from '../items/item.ts'
 import type { MemberCensus } from '../members/census.ts'
 import type { MemberList } from '../members/member-list.ts'
 import type { RepairSizes } from './repair-sizes.ts'

@@ -8,7 +8,7 @@ import { invariant } from '../base/invariant.ts'
 import type { SessionPosition } from '../contract/query-results.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import { ACTOR_BYTES, isValidCounter } from '../dots/dot.ts'
-import type { Hash } from '../map/item.ts'
+import type { Hash } from '../items/item.ts'
 
 const FORMAT = '\x01'
 /** The fields in their order. Clients read those up to `dots` (`api/session-token.ts`). */

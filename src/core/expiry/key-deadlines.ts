@@ -4,8 +4,8 @@
  * module.
  */
 import type { Change } from '../map/change.ts'
-import { RangeIndex } from '../map/range-index.ts'
-import type { Cursor } from '../map/range-index.ts'
+import { RangeIndex } from '../items/range-index.ts'
+import type { Cursor } from '../items/range-index.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../base/now.ts'
 import { isSubkey, parseSubkey } from '../data-types/keys/subkeys.ts'

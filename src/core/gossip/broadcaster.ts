@@ -6,7 +6,7 @@
 import { MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { Delta } from '../map/delta.ts'
-import type { Dot } from '../map/item.ts'
+import type { Dot } from '../items/item.ts'
 import type { HoldBackQueue } from '../order/hold-back.ts'
 import { withOrigin } from './codec.ts'
 import { GossipOutbox } from './outbox.ts'

@@ -5,7 +5,7 @@
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import type { Dot } from '../map/item.ts'
+import type { Dot } from '../items/item.ts'
 import { groupRangesByActor } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 

@@ -19,7 +19,7 @@
  */
 import type { EngineContext } from '../context/engine-context.ts'
 import { makeFormatDowngradeCommand } from '../data-types/format1/index.ts'
-import type { Format } from '../map/item.ts'
+import type { Format } from '../items/item.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import type { MemberEntry } from '../members/member-entry.ts'
 import type { Hello } from '../wire/messages.ts'

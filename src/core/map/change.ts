@@ -20,9 +20,14 @@ import {
 } from '../data-types/hooks/subkey-changes.ts'
 import { isDeleteOfCounter } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import { KIND_COUNTER, requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
-import type { Dot, Format, Item } from './item.ts'
-import { isSameItem, ItemMap, ItemSet } from './item-identity.ts'
+import {
+  KIND_COUNTER,
+  requiresFormat2,
+  estimateItemBytes,
+  compareWinnerFirst,
+} from '../items/item.ts'
+import type { Dot, Format, Item } from '../items/item.ts'
+import { isSameItem, ItemMap, ItemSet } from '../items/item-identity.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
 import { SiblingEdits } from './sibling-edits.ts'

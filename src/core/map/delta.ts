@@ -4,7 +4,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from './change.ts'
-import type { Dot, Item } from './item.ts'
+import type { Dot, Item } from '../items/item.ts'
 import type { WriteSpan } from './watermarks/watermarks.ts'
 
 /** Maximum number of dots that one mutation supersedes. A larger delete is split. */

@@ -12,8 +12,8 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { dotToLookupKey, hashPrefix, estimateItemBytes } from './item.ts'
-import type { Dot, Item } from './item.ts'
+import { dotToLookupKey, hashPrefix, estimateItemBytes } from '../items/item.ts'
+import type { Dot, Item } from '../items/item.ts'
 import { RemovedItemHashes } from './removed-item-hashes.ts'
 
 const ITEMS_MAX = 4096

@@ -8,8 +8,8 @@
  * its key for as long as it is stored.
  */
 import type { ActorId } from '../dots/bytes.ts'
-import { compareDots } from './item.ts'
-import type { Dot } from './item.ts'
+import { compareDots } from '../items/item.ts'
+import type { Dot } from '../items/item.ts'
 
 /** About 300 bytes per entry, so at most about 20 MiB. Beyond that the oldest are evicted. */
 const REMOVALS_MAX = 65_536

@@ -10,8 +10,8 @@ import { evictOldest } from '../base/evict-oldest.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { decodeAuxiliaryRecord, encodeAuxiliaryRecord } from './change-log/change-log.ts'
-import { dotToKeyIncarnationId as encodeDot, HASH_PREFIX_BYTES, hashPrefix } from './item.ts'
-import type { Dot, Hash, Item } from './item.ts'
+import { dotToKeyIncarnationId as encodeDot, HASH_PREFIX_BYTES, hashPrefix } from '../items/item.ts'
+import type { Dot, Hash, Item } from '../items/item.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /** The record numbers, between those of the unfinished pulls and that of the watermarks. */

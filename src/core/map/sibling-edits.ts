@@ -1,7 +1,7 @@
 /** The uncommitted changes of one key, as a difference from its stored items. An edit takes O(1). */
-import { compareWinnerFirst } from './item.ts'
-import type { Item } from './item.ts'
-import { ItemSet } from './item-identity.ts'
+import { compareWinnerFirst } from '../items/item.ts'
+import type { Item } from '../items/item.ts'
+import { ItemSet } from '../items/item-identity.ts'
 
 export class SiblingEdits {
   readonly added: ItemSet

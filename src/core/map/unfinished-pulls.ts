@@ -25,7 +25,7 @@ import type { Intervals } from '../dots/intervals.ts'
 import { MutableDotSet } from '../dots/mutable-sets.ts'
 import { UnfinishedPullRecord } from '../wire/messages.ts'
 import { decodeAuxiliaryRecord, encodeAuxiliaryRecord } from './change-log/change-log.ts'
-import type { Dot, Item } from './item.ts'
+import type { Dot, Item } from '../items/item.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /** The record numbers, between those of the tentative removals and those of the removed items. */

@@ -6,7 +6,7 @@
  * Rules: docs/internals/protocol.md#the-member-list
  */
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
-import type { Hash } from '../map/item.ts'
+import type { Hash } from '../items/item.ts'
 
 /**
  * A member advertises one of so many links although it is redundant, up to `REDUNDANT_LINKS_MAX`.

@@ -12,7 +12,7 @@
  * is rebuilt from the roster at startup.
  */
 import { evictOldest } from '../base/evict-oldest.ts'
-import type { Hash } from '../map/item.ts'
+import type { Hash } from '../items/item.ts'
 import type { Now } from '../base/now.ts'
 import { hasDeparted, silentMsOf } from './member-entry.ts'
 import type {

@@ -8,7 +8,7 @@
  *
  * Only some links are advertised (`advertised-links.ts`).
  */
-import type { Hash } from '../map/item.ts'
+import type { Hash } from '../items/item.ts'
 import { completePaths, linksToAdvertise } from './advertised-links.ts'
 import type { MemberEntry } from './member-entry.ts'
 import type { MemberFields } from './record.ts'

@@ -9,7 +9,7 @@
  * A record is forwarded as the bytes that its writer encoded, so fields of later releases survive.
  */
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
-import type { Hash } from '../map/item.ts'
+import type { Hash } from '../items/item.ts'
 import { MemberRecord as Wire } from '../wire/messages.ts'
 
 export const MEMBERS_MAX = 4096

@@ -13,8 +13,8 @@ import { isPlainIncrementOf } from '../data-types/hooks/item-rules.ts'
 import { hasElementsOfAnotherType } from '../data-types/hooks/type-changes.ts'
 import type { Change } from '../map/change.ts'
 import type { Delta } from '../map/delta.ts'
-import { dotToLookupKey, KIND_COUNTER } from '../map/item.ts'
-import type { Dot, Item } from '../map/item.ts'
+import { dotToLookupKey, KIND_COUNTER } from '../items/item.ts'
+import type { Dot, Item } from '../items/item.ts'
 import type { Peer } from '../peers/peer.ts'
 
 type Put = Delta & { item: Item }

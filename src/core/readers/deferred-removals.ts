@@ -18,8 +18,8 @@ import { findTombstonesRemovedTooEarly } from '../data-types/counter/tombstone-c
 import { userKeyOf } from '../data-types/keys/subkeys.ts'
 import { findExpiryRecordsRemovedTooEarly } from '../expiry/gc/write-commands.ts'
 import type { Change } from '../map/change.ts'
-import type { Item } from '../map/item.ts'
-import { isSameItem, ItemSet } from '../map/item-identity.ts'
+import type { Item } from '../items/item.ts'
+import { isSameItem, ItemSet } from '../items/item-identity.ts'
 
 export class DeferredRemovals {
   readonly #retained: Set<Item>

@@ -6,7 +6,7 @@
  */
 import type { QuarantinedKey } from './removal-guard.ts'
 import type { CommitWork } from '../commits/work.ts'
-import { isSameItem } from '../map/item-identity.ts'
+import { isSameItem } from '../items/item-identity.ts'
 
 /** Maximum number of keys whose approved removals go into one commit. */
 const KEYS_PER_COMMIT = 256

@@ -49,8 +49,8 @@
  */
 import type { UnprovenRemoval } from '../anti-entropy/repair-host.ts'
 import type { Change } from '../map/change.ts'
-import type { Item } from '../map/item.ts'
-import { isSameItem, ItemMap } from '../map/item-identity.ts'
+import type { Item } from '../items/item.ts'
+import { isSameItem, ItemMap } from '../items/item-identity.ts'
 import type { Replica } from '../map/replica.ts'
 
 const MINUTE_MS = 60_000

@@ -27,9 +27,9 @@ import { compactInternalKey } from '../data-types/write/compaction.ts'
 import type { Command } from '../data-types/write/transaction.ts'
 import { peerHashOfActor } from '../dots/dot.ts'
 import type { Change } from '../map/change.ts'
-import type { Item } from '../map/item.ts'
-import { rangeBoundAtTime, itemToBound } from '../map/range-bound.ts'
-import type { RangeBound } from '../map/range-bound.ts'
+import type { Item } from '../items/item.ts'
+import { rangeBoundAtTime, itemToBound } from '../items/range-bound.ts'
+import type { RangeBound } from '../items/range-bound.ts'
 import type { LocalWrites } from './local-writes.ts'
 
 const SCAN_INTERVAL_MS = 60 * 60_000

@@ -26,7 +26,7 @@ import type { Dot } from '../dots/dot.ts'
 import type { WriterState } from '../dots/writer.ts'
 import type { Change } from '../map/change.ts'
 import type { Delta } from '../map/delta.ts'
-import { READ_ONLY } from '../map/write-rejection.ts'
+import { READ_ONLY } from '../memory/write-rejection.ts'
 import { WriteLocks } from './write-locks.ts'
 
 /**

@@ -27,7 +27,7 @@ import type {
 import { COLLECTIONS, isCollection, formatScore } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
 import { fromBinaryString, toBinaryString, toHex } from '../../core/dots/bytes.ts'
-import type { Dot } from '../../core/map/item.ts'
+import type { Dot } from '../../core/items/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type {
   CountOptions,

@@ -6,7 +6,7 @@
 import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { STATE_ID_BYTES } from '../../core/map/change-log/change-entry.ts'
 import type { WatchPosition } from '../../core/map/change-log/missed-changes.ts'
-import { rangeBoundAtTime, compareBounds } from '../../core/map/range-bound.ts'
+import { rangeBoundAtTime, compareBounds } from '../../core/items/range-bound.ts'
 
 const MS_BYTES = 6
 

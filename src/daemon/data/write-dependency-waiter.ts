@@ -6,7 +6,7 @@
  * Later writes of the same key, or of the same stream, wait behind it. Other writes do not.
  */
 import type { LocalOperation } from '../../core/data-types/index.ts'
-import type { Dot } from '../../core/map/item.ts'
+import type { Dot } from '../../core/items/item.ts'
 import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 

@@ -11,7 +11,7 @@
  * Rules: docs/internals/store.md#the-disk
  */
 import { invariant } from '../../core/base/invariant.ts'
-import type { DiskLimits } from '../../core/map/memory-limiter.ts'
+import type { DiskLimits } from '../../core/memory/memory-limiter.ts'
 import {
   freeBytesForStores,
   MEMTABLE_BYTES_MAX,

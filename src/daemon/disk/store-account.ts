@@ -5,7 +5,7 @@
  *
  * Rules: docs/internals/store.md#the-disk
  */
-import { ITEM_OVERHEAD_BYTES } from '../../core/map/item.ts'
+import { ITEM_OVERHEAD_BYTES } from '../../core/items/item.ts'
 import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 
 const MiB = 1024 * 1024

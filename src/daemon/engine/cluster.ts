@@ -1,6 +1,6 @@
 /** How the identifiers of a daemon are made: the hash of items, the id of a map, and the part of an actor that names its peer. */
 import { createHash, hash as hashAtOnce } from 'node:crypto'
-import type { Hash } from '../../core/map/item.ts'
+import type { Hash } from '../../core/items/item.ts'
 import type { LeafKey } from '../../config/key-file.ts'
 
 const HASH_BYTES = 16

@@ -9,7 +9,7 @@
 import { rename, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { fromBinaryString, toHex } from '../../core/dots/bytes.ts'
-import type { Item } from '../../core/map/item.ts'
+import type { Item } from '../../core/items/item.ts'
 import type { Log } from '../../log.ts'
 import { appendDurably } from '../../store/durable-files.ts'
 

@@ -1,6 +1,6 @@
 /** Network events: changes and messages of peers for the map, and what clients of other daemons published. */
 import { decodeGossip, isSubscriptionList } from '../../core/gossip/codec.ts'
-import type { Hash } from '../../core/map/item.ts'
+import type { Hash } from '../../core/items/item.ts'
 import { HearsayError } from '../../errors.ts'
 import type { GossipVerdict, PeerId, Transport, TransportHandlers } from '../../net/transport.ts'
 import type { CoreDriver } from './core-driver.ts'

@@ -10,7 +10,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { toHex } from '../../core/dots/bytes.ts'
 import { Loader } from '../../core/map/records/loader.ts'
-import type { Hash } from '../../core/map/item.ts'
+import type { Hash } from '../../core/items/item.ts'
 import type { BackupManifest, SnapshotPart } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { RecordsChecksum } from '../../store/backup-dir.ts'

@@ -14,7 +14,7 @@
  */
 import { setImmediate, setTimeout as wait } from 'node:timers/promises'
 import { Loader } from '../../core/map/records/loader.ts'
-import type { Hash } from '../../core/map/item.ts'
+import type { Hash } from '../../core/items/item.ts'
 import type { StoreCheck } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'

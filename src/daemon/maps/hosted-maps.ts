@@ -6,7 +6,7 @@
  */
 import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
-import type { SpillPlan } from '../../core/map/value-disk.ts'
+import type { SpillPlan } from '../../core/items/value-disk.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import type { DiskReserve } from '../../store/disk-reserve.ts'

@@ -14,7 +14,7 @@ import type { EngineOptions } from '../../core/contract/settings.ts'
 import type { MapNetwork } from '../../net/map-network.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
 import type { FleetRoster } from '../../roster/fleet-roster.ts'
-import type { WantedMap } from '../../roster/views.ts'
+import type { WantedMap } from '../../roster/admin/views.ts'
 import {
   mapPath,
   openMapDirectory,
@@ -30,12 +30,12 @@ import { formatTruncatedList } from '../../text/some-of.ts'
 import { VERSION } from '../../version.ts'
 import { mapId } from '../engine/cluster.ts'
 import type { Cluster } from '../engine/cluster.ts'
-import type { SpillPlan } from '../../core/map/value-disk.ts'
+import type { SpillPlan } from '../../core/items/value-disk.ts'
 import { loadEngine } from '../engine/load-engine.ts'
 import { namedMapEngineOptions } from '../engine/options.ts'
 import { MapMembers } from '../members/map-members.ts'
 import { NO_MEMBERS } from '../members/map-membership.ts'
-import { memoryLimit } from '../memory/memory-monitor.ts'
+import { memoryLimit } from '../../memory/memory-monitor.ts'
 import type { MapParts } from './hosted-map.ts'
 import type { HostedMaps, MapSource } from './hosted-maps.ts'
 

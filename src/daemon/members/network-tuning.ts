@@ -1,9 +1,9 @@
 /** What the settings say about the network, as the transport takes it. */
 import { FORGET_AFTER_MS, LEAVES_MAX, PING_AFTER_MS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
-import { daemonCaps } from '../../core/map/memory-shares.ts'
+import { daemonCaps } from '../../core/memory/memory-shares.ts'
 import type { Libp2pTransportTuning } from '../../net/tuning.ts'
-import { memoryLimit } from '../memory/memory-monitor.ts'
+import { memoryLimit } from '../../memory/memory-monitor.ts'
 
 /**
  * If there are more than this many times the wanted connections, some are closed. The limit is high enough that connections

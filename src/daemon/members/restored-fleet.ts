@@ -1,7 +1,7 @@
 /** A backup has no member list. But a daemon whose data came from a fleet has a fleet, until it meets a member or is told otherwise. */
 import { peerHashOfActor } from '../../core/dots/dot.ts'
 import { toBinaryString } from '../../core/dots/bytes.ts'
-import type { Hash } from '../../core/map/item.ts'
+import type { Hash } from '../../core/items/item.ts'
 import { CONTEXT_RECORD, decodeMeta, META_RECORD } from '../../core/map/records/record-layout.ts'
 import { readMarker } from '../../store/markers.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'

@@ -10,7 +10,7 @@ import { setImmediate } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 
-import { oldGenerationLimit } from '../../daemon/memory/heap-limit.ts'
+import { oldGenerationLimit } from '../../memory/heap-limit.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { formatByteSize } from '../../text/quantities.ts'

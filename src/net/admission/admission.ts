@@ -35,7 +35,7 @@
  * connection, and for the author of each gossip payload (`node.ts`, `libp2p-transport.ts`).
  *
  * A daemon with a roster offers each protocol id first with `/roster/1` at its end. If both sides have that, they exchange
- * their rosters after the handshake (`roster/network.ts`). It also answers leaves (`leaves/handshake.ts`).
+ * their rosters after the handshake (`roster/protocol/network.ts`). It also answers leaves (`leaf-links/handshake.ts`).
  *
  * Without secrets, the label and the prologue are fixed and public. The node then listens only on loopback addresses.
  *

@@ -10,7 +10,7 @@
  * | 2    | close   |                                                                                   |
  * | 3    | message | a message of the map's engine                                                     |
  * | 4    | gossip  | id, 8 bytes; length of the author, 1 byte; the author, unless it sends; a payload |
- * | 5    | roster  | a message of `roster/exchange.ts`                                                 |
+ * | 5    | roster  | a message of `roster/protocol/exchange.ts`                                                 |
  * | 6    | status  | flags, 1 byte (1 impaired, 2 duplicate); then the rank of the impairment, 1 byte  |
  * | 7    | report  | JSON: the health of a leaf, or between members what they know of leaves           |
  * | 8    | run     | the id of the leaf's process, 8 bytes; varint milliseconds since its start        |

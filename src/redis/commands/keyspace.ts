@@ -9,7 +9,7 @@ import {
   removeKey,
 } from '../../core/data-types/index.ts'
 import type { KeyType, WriteTransaction } from '../../core/data-types/index.ts'
-import { estimateItemBytes } from '../../core/map/item.ts'
+import { estimateItemBytes } from '../../core/items/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'

@@ -1,5 +1,5 @@
 /** Bytes of one client that wait for their turn: replies that it has not read, or commands that have not run. */
-import type { ByteQuota } from '../../core/map/request-memory.ts'
+import type { ByteQuota } from '../../core/memory/request-memory.ts'
 
 const BLOCK_BYTES = 64 * 1024
 const NOTHING = Buffer.alloc(0)

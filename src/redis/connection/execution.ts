@@ -7,7 +7,7 @@
  *
  * GET has a fast path, which must equal the general one: `test/unit/redis/plain-get.test.ts` compares them.
  */
-import { outOfMemoryMessage, SMALL_REQUEST_BYTES } from '../../core/map/request-memory.ts'
+import { outOfMemoryMessage, SMALL_REQUEST_BYTES } from '../../core/memory/request-memory.ts'
 import { errorIfForbiddenWhileLoading, checkReadOnlyAccess } from './access.ts'
 import { Arguments, wrongArityError } from '../commands/arguments.ts'
 import { Client } from './client.ts'

@@ -1,5 +1,5 @@
 /** WAIT: how many other daemons have on their disks what a client wrote. */
-import type { Dot } from '../../core/map/item.ts'
+import type { Dot } from '../../core/items/item.ts'
 import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
 import type { CoreQueryPort } from '../db/port.ts'
 

@@ -11,7 +11,7 @@ import type {
   WriteTransaction,
 } from '../../core/data-types/index.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../core/commits/work.ts'
-import type { Dot } from '../../core/map/item.ts'
+import type { Dot } from '../../core/items/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { HearsayError } from '../../errors.ts'
 import { toFailure, toFailureOrRethrow } from './failures.ts'

@@ -10,7 +10,7 @@ import {
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import type { PartTag } from '../../api/data-types.ts'
-import { RangeIndex } from '../../core/map/range-index.ts'
+import { RangeIndex } from '../../core/items/range-index.ts'
 import { belongsToDatabase } from './databases.ts'
 
 /** Sums the keys or subkeys that are visible only in the transaction (1) or only in the committed map (-1). */

@@ -19,8 +19,8 @@ import {
   unexpiredSiblings,
 } from '../../core/data-types/index.ts'
 import type { ParsedSubkey, KeyIncarnation } from '../../core/data-types/index.ts'
-import type { Item } from '../../core/map/item.ts'
-import { dotToLookupKey } from '../../core/map/item.ts'
+import type { Item } from '../../core/items/item.ts'
+import { dotToLookupKey } from '../../core/items/item.ts'
 import { evictOldest } from '../../core/base/evict-oldest.ts'
 import { databaseOf, withoutDatabasePrefix } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'

@@ -1,6 +1,6 @@
-/** What commands and replies take in memory, for `core/map/request-memory.ts`. The numbers are rounded up. */
+/** What commands and replies take in memory, for `core/memory/request-memory.ts`. The numbers are rounded up. */
 import type { WriteTransaction } from '../../core/data-types/index.ts'
-import type { MemoryFootprint } from '../../core/map/request-memory.ts'
+import type { MemoryFootprint } from '../../core/memory/request-memory.ts'
 import { COPIED_BYTES_MAX } from './reply.ts'
 import type { Reply } from './reply.ts'
 import type { ReadView } from '../db/read-view.ts'

@@ -4,12 +4,12 @@
  * Every length is checked before anything is kept, and everything that is kept is counted. An argument that is too large is
  * skipped, so its command gets an error and the connection continues.
  */
-import { SMALL_REQUEST_BYTES } from '../../core/map/request-memory.ts'
+import { SMALL_REQUEST_BYTES } from '../../core/memory/request-memory.ts'
 import type {
   ByteQuota,
   MemoryFootprint,
   MemoryReservation,
-} from '../../core/map/request-memory.ts'
+} from '../../core/memory/request-memory.ts'
 import { argumentFootprint } from './footprints.ts'
 import { splitInline } from './inline.ts'
 

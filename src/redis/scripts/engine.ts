@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { excludeFromMemoryLimit } from '../../util/uncounted-memory.ts'
+import { excludeFromMemoryLimit } from '../../memory/uncounted-memory.ts'
 import { decodeTokens, decodeArguments, encodeArguments } from './abi.ts'
 import type { Tokens } from './abi.ts'
 import { injectMetering } from './metering.ts'

@@ -5,7 +5,7 @@
  * computes or between two commands, never in the middle of the daemon's code.
  */
 import { randomInt } from 'node:crypto'
-import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
+import { outOfMemoryMessage } from '../../core/memory/request-memory.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { Tokens } from './abi.ts'
 import { encodeReplyForLua } from './conversions.ts'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
-import { EXIT } from '../../../src/cli/exit.ts'
+import { EXIT } from '../../../src/terminal/exit.ts'
 import { topicText } from '../../../src/cli/topics/index.ts'
 import { settingPaths } from '../../../src/config/schema.ts'
 import { ERROR_CODES } from '../../../src/errors.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { IS_KNOWN_V8 } from '../../../src/daemon/memory/heap-limit.ts'
+import { IS_KNOWN_V8 } from '../../../src/memory/heap-limit.ts'
 
 const MiB = 1024 * 1024
 /** The daemon sets no option of a V8 that it does not know, so that one must only run. */
@@ -14,7 +14,7 @@ const moduleUrl = (file: string): string =>
 const PROGRAM = `
 import { getHeapSpaceStatistics } from 'node:v8'
 import { setV8FlagsAfterStartup } from ${moduleUrl('cli/hearsayd/engine-flags.js')}
-import { runEverySecond } from ${moduleUrl('daemon/base/every-second.js')}
+import { runEverySecond } from ${moduleUrl('util/every-second.js')}
 const alive = setInterval(() => {}, 60_000)
 const retained = [Array.from({ length: 1_000_000 }, () => ({ a: 1, b: 2 }))]
 setV8FlagsAfterStartup()

@@ -5,9 +5,9 @@
  * - what an acknowledged mutation superseded is held nowhere
  */
 import { toBinaryString } from '../../../src/core/dots/bytes.ts'
-import { dotToLookupKey } from '../../../src/core/map/item.ts'
-import type { Dot } from '../../../src/core/map/item.ts'
-import { rangeBoundAtTime } from '../../../src/core/map/range-bound.ts'
+import { dotToLookupKey } from '../../../src/core/items/item.ts'
+import type { Dot } from '../../../src/core/items/item.ts'
+import { rangeBoundAtTime } from '../../../src/core/items/range-bound.ts'
 import { START_WALL_MS } from '../fleet.ts'
 import { short, stateOf } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'

@@ -1,5 +1,5 @@
 /** At every answer to a client: the write is durable; a put is held, and what it superseded is not. */
-import { dotToLookupKey } from '../../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../../src/core/items/item.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import type { LocalResult } from '../../../src/core/data-types/write/operation-batch.ts'
 import { short } from '../fleet-text.ts'

@@ -1,6 +1,6 @@
 /** What the checks know about every mutation that was made in a fleet, by dot. */
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
-import type { Dot, Item } from '../../../src/core/map/item.ts'
+import type { Dot, Item } from '../../../src/core/items/item.ts'
 
 /** A mutation that replaced another one, and which content of that one it had seen. */
 export interface Superseded extends Dot {

@@ -6,8 +6,8 @@
  */
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
-import { compareStamps, dotToLookupKey } from '../../../src/core/map/item.ts'
-import type { Dot, Item } from '../../../src/core/map/item.ts'
+import { compareStamps, dotToLookupKey } from '../../../src/core/items/item.ts'
+import type { Dot, Item } from '../../../src/core/items/item.ts'
 import { short } from '../fleet-text.ts'
 import { START_WALL_MS } from '../fleet.ts'
 import type { SimNode } from '../fleet.ts'

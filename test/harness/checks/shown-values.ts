@@ -6,8 +6,8 @@
  */
 import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
-import { decodeItem, KIND_COUNTER } from '../../../src/core/map/item.ts'
-import type { Dot } from '../../../src/core/map/item.ts'
+import { decodeItem, KIND_COUNTER } from '../../../src/core/items/item.ts'
+import type { Dot } from '../../../src/core/items/item.ts'
 import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { CHUNK, itemLists } from '../faulty-peer.ts'
 import { short } from '../fleet-text.ts'

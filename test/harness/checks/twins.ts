@@ -4,8 +4,8 @@
  */
 import type { CoreEffect } from '../../../src/core/contract/events.ts'
 import { toHex } from '../../../src/core/dots/bytes.ts'
-import { dotToLookupKey, hashPrefix } from '../../../src/core/map/item.ts'
-import type { Dot, Item } from '../../../src/core/map/item.ts'
+import { dotToLookupKey, hashPrefix } from '../../../src/core/items/item.ts'
+import type { Dot, Item } from '../../../src/core/items/item.ts'
 import { decoded } from './batch-account.ts'
 import type { StoredItem } from './batch-account.ts'
 import { check } from './check-failure.ts'

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { parseJournalFilters } from '../../../src/cli/append/journal-filters.ts'
-import { Journalctl } from '../../../src/cli/append/journalctl.ts'
+import { parseJournalFilters } from '../../../src/append/journal-filters.ts'
+import { Journalctl } from '../../../src/append/journalctl.ts'
 
 describe('a journalctl that hangs', () => {
   const { PATH } = process.env

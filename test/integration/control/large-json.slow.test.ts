@@ -1,6 +1,6 @@
 /** `where-json` on large values answers or refuses, and lets other work run meanwhile. */
 import assert from 'node:assert/strict'
-import { RequestMemoryBudget } from '../../../src/core/map/request-memory.ts'
+import { RequestMemoryBudget } from '../../../src/core/memory/request-memory.ts'
 import { utf8 } from '../../harness/control.ts'
 import { clear, describeOneMap } from '../../harness/each-map.ts'
 import { objectsOf } from '../../harness/entry-views.ts'

@@ -26,8 +26,8 @@ import { liveNetwork } from '../../harness/sim-transport.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 import { soon, turns } from '../../harness/turns.ts'
 import { until } from '../../harness/waits.ts'
-import { LeafStatusRecords } from '../../../src/daemon/leaves/leaf-records.ts'
-import { LeafNodeTracker } from '../../../src/daemon/leaves/leaf-node-tracker.ts'
+import { LeafStatusRecords } from '../../../src/daemon/leaf-monitoring/leaf-records.ts'
+import { LeafNodeTracker } from '../../../src/daemon/leaf-monitoring/leaf-node-tracker.ts'
 import { MemberFleet } from '../../../src/daemon/fleet/member-fleet.ts'
 
 const [KEY, VALUE] = [utf8('k'), utf8('v')]

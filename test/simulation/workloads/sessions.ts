@@ -5,7 +5,7 @@
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
 import { SHORT_POSITION_BYTES } from '../../../src/core/convergence/session-position.ts'
 import { subtract } from '../../../src/core/dots/intervals.ts'
-import type { Dot } from '../../../src/core/map/item.ts'
+import type { Dot } from '../../../src/core/items/item.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import {

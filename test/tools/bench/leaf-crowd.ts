@@ -12,7 +12,7 @@ import { MAP_BYTES } from '../../../src/api/limits.ts'
 import { formatLeafKey, readKeyFile } from '../../../src/config/key-file.ts'
 import { createDaemon, defaultConfig } from '../../../src/index.ts'
 import type { DaemonMap } from '../../../src/index.ts'
-import { RosterFiles } from '../../../src/roster/files.ts'
+import { RosterFiles } from '../../../src/roster/files/files.ts'
 
 const PROCESSES = 4
 const WRITE_EVERY_MS = 10_000

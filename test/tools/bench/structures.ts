@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import { fromBinaryString, toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { CausalContext } from '../../../src/core/dots/context.ts'
 import { fromRanges } from '../../../src/core/dots/intervals.ts'
-import { RangeIndex } from '../../../src/core/map/range-index.ts'
+import { RangeIndex } from '../../../src/core/items/range-index.ts'
 
 const SEED = 1
 

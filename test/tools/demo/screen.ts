@@ -2,7 +2,7 @@
  * What the demo shows: sections, lines, and on a terminal one live line that is drawn again while something is waited for.
  * Without a terminal there are plain lines only.
  */
-import { styleFor } from '../../../src/cli/output/output.ts'
+import { styleFor } from '../../../src/terminal/output.ts'
 
 const SPINNER = ['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏']
 const FRAME_MS = 80

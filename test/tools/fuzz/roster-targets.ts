@@ -1,10 +1,10 @@
 /** What a daemon that is no member can send, and a ticket as it is typed. */
 import { crc32 } from 'node:zlib'
 import { HearsayError } from '../../../src/errors.ts'
-import { decodeMessage } from '../../../src/roster/exchange.ts'
-import { decodeRequest } from '../../../src/roster/join-protocol.ts'
-import { parseReceipt, parseRecord } from '../../../src/roster/records.ts'
-import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
+import { decodeMessage } from '../../../src/roster/protocol/exchange.ts'
+import { decodeRequest } from '../../../src/roster/protocol/join-protocol.ts'
+import { parseReceipt, parseRecord } from '../../../src/roster/records/records.ts'
+import { formatTicket, parseTicket } from '../../../src/roster/tickets/ticket.ts'
 import { mutateBytes, mutateText } from './mutate.ts'
 
 const PEER = '12D3KooWGRwaHWPNdunu89DZG3r7c2CvHS1qHfqBQ1kbJY9EykZQ'

@@ -13,7 +13,7 @@ import { decodeRangeSummaries } from '../../../src/core/anti-entropy/ranges/rang
 import { Loader } from '../../../src/core/map/records/loader.ts'
 import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
-import { decodeItem } from '../../../src/core/map/item.ts'
+import { decodeItem } from '../../../src/core/items/item.ts'
 import { decodeActors, decodeDots, decodeRanges } from '../../../src/core/dots/codec.ts'
 import { decodeGossip } from '../../../src/core/gossip/codec.ts'
 import { decodeLinkMessage } from '../../../src/core/wire/link.ts'

@@ -34,7 +34,7 @@ describe('the check for items that are compared by identity', () => {
     const lines = [...DECLARATIONS.split('\n'), ...ALLOWED, ...FORBIDDEN]
     const config = path.join(root, 'tsconfig.json')
     mkdirSync(path.join(root, 'src/core/map'), { recursive: true })
-    writeFileSync(path.join(root, 'src/core/map/item.ts'), lines.join(';\n'))
+    writeFileSync(path.join(root, 'src/core/items/item.ts'), lines.join(';\n'))
     writeFileSync(config, JSON.stringify({ compilerOptions: { lib: ['es2023'], types: [] } }))
     const reported = findIdentityComparisons(config).map(
       (line) => lines[Number(line.split(':')[1]) - 1],

@@ -16,9 +16,9 @@ import {
 import { API } from 'typescript/unstable/sync'
 import type { Checker, Type } from 'typescript/unstable/sync'
 
-const ITEM_FILE = 'src/core/map/item.ts'
+const ITEM_FILE = 'src/core/items/item.ts'
 /** It implements the alternatives. */
-const EXEMPT_FILE = 'src/core/map/item-identity.ts'
+const EXEMPT_FILE = 'src/core/items/item-identity.ts'
 
 const EQUALITY = new Set([
   SyntaxKind.EqualsEqualsToken,

@@ -10,11 +10,13 @@ const LAYERS: Record<string, string[][]> = {
   '.': [
     ['build'],
     ['cli', 'web-ui', 'testing', 'index.ts'],
+    ['append', 'forward'],
+    ['terminal'],
     ['client', 'import', 'daemon.ts'],
     ['servers.ts'],
     ['control', 'redis'],
     ['daemon', 'listeners'],
-    ['roster'],
+    ['roster', 'memory'],
     ['config'],
     ['net'],
     ['store'],
@@ -36,22 +38,35 @@ const LAYERS: Record<string, string[][]> = {
     ['data-types', 'members'],
     ['commits'],
     ['map'],
+    ['memory'],
+    ['items'],
     ['dots'],
     ['wire', 'base'],
   ],
   daemon: [
     ['running-daemon.ts'],
     ['server-ports.ts', 'metrics'],
-    ['leaf'],
+    ['uplink'],
     ['fleet'],
-    ['leaves'],
+    ['leaf-monitoring'],
     ['maps'],
     ['members'],
     ['health'],
     ['data'],
     ['engine'],
-    ['memory', 'disk'],
+    ['disk'],
     ['base'],
+  ],
+  roster: [
+    ['fleet-roster.ts'],
+    ['inviter.ts', 'opening.ts'],
+    ['admin'],
+    ['roster-maintainer.ts', 'host.ts'],
+    ['first-records.ts'],
+    ['protocol'],
+    ['tickets'],
+    ['files'],
+    ['records'],
   ],
   net: [
     ['libp2p-transport.ts'],
@@ -59,7 +74,7 @@ const LAYERS: Record<string, string[][]> = {
     ['link-event-handler.ts', 'surplus-links.ts', 'watched-links.ts'],
     ['running.ts'],
     ['fleet-transport.ts'],
-    ['leaves'],
+    ['leaf-links'],
     ['channels'],
     ['tuning.ts'],
     ['dial', 'discovery'],
@@ -78,6 +93,8 @@ const LAYERS: Record<string, string[][]> = {
 const EXCEPTIONS = [
   // A commit updates the replica and the secondary indexes of the data types in one step.
   { from: 'core/map/', to: 'core/data-types/hooks/' },
+  // What a write costs depends on its data type.
+  { from: 'core/memory/', to: 'core/data-types/hooks/' },
 ]
 
 const SOURCES = path.join(PROJECT_ROOT, 'src')

@@ -1,9 +1,9 @@
 /** Parsing of bytes, numbers, durations and peers on the command line, and its errors. */
 import assert from 'node:assert/strict'
-import { parseKey } from '../../../src/cli/options/bytes.ts'
-import type { Encoding } from '../../../src/cli/options/bytes.ts'
+import { parseKey } from '../../../src/terminal/bytes.ts'
+import type { Encoding } from '../../../src/terminal/bytes.ts'
 import { parseCount } from '../../../src/cli/options/numbers.ts'
-import { parseDurationFlag } from '../../../src/cli/options/durations.ts'
+import { parseDurationFlag } from '../../../src/terminal/durations.ts'
 import { findPeer } from '../../../src/cli/options/peer-argument.ts'
 import { parseConfirmOptions, parseReadOptions } from '../../../src/cli/options/waiting.ts'
 import type { Member } from '../../../src/api/membership.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
-import { formatKey, parseKey } from '../../../src/cli/options/bytes.ts'
+import { formatKey, parseKey } from '../../../src/terminal/bytes.ts'
 import { escapeBytes, quoteBytes, unquote } from '../../../src/text/escapes.ts'
 
 const BACKSLASH_N = 'job\\n'

@@ -1,10 +1,10 @@
 /** The jumps of journald's numbers that the systemd of the tests does not make, or only by chance. */
 import assert from 'node:assert/strict'
-import { judgeStep } from '../../../src/cli/append/journal-continuity.ts'
-import type { Evidence } from '../../../src/cli/append/journal-continuity.ts'
-import { inWrittenOrder, markAt, parseCursor } from '../../../src/cli/append/journal-cursor.ts'
-import type { Cursor } from '../../../src/cli/append/journal-cursor.ts'
-import { JournalPosition } from '../../../src/cli/append/journal-position.ts'
+import { judgeStep } from '../../../src/append/journal-continuity.ts'
+import type { Evidence } from '../../../src/append/journal-continuity.ts'
+import { inWrittenOrder, markAt, parseCursor } from '../../../src/append/journal-cursor.ts'
+import type { Cursor } from '../../../src/append/journal-cursor.ts'
+import { JournalPosition } from '../../../src/append/journal-position.ts'
 
 const at = (series: string, number: number, monotonic = number): Cursor =>
   parseCursor(

@@ -6,7 +6,7 @@ import {
   LineWriter,
   styleFor,
   formatTable,
-} from '../../../src/cli/output/output.ts'
+} from '../../../src/terminal/output.ts'
 import { replacements } from '../../harness/replacements.ts'
 import type { ReplaceTyped } from '../../harness/replacements.ts'
 

@@ -6,7 +6,7 @@ import {
   ByteQuota,
   RequestMemoryBudget,
   MemoryReservation,
-} from '../../../src/core/map/request-memory.ts'
+} from '../../../src/core/memory/request-memory.ts'
 import { stoppingError } from '../../../src/control/server/context.ts'
 import {
   CHUNK_BYTES,

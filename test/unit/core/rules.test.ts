@@ -1,8 +1,8 @@
 /** Protocol rules (docs/internals/protocol.md) that each need a dedicated scenario. */
 import assert from 'node:assert/strict'
-import type { Dot } from '../../../src/core/map/item.ts'
-import { makeRegister } from '../../../src/core/map/item.ts'
-import { isSameItem } from '../../../src/core/map/item-identity.ts'
+import type { Dot } from '../../../src/core/items/item.ts'
+import { makeRegister } from '../../../src/core/items/item.ts'
+import { isSameItem } from '../../../src/core/items/item-identity.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { binary, SimCluster, hash, SETTINGS, START_WALL_MS } from '../../harness/fleet.ts'

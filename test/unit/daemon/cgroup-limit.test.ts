@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { cgroupKernelBytes, cgroupLimit } from '../../../src/daemon/memory/cgroup-limit.ts'
+import { cgroupKernelBytes, cgroupLimit } from '../../../src/memory/cgroup-limit.ts'
 
 describe('the cgroup memory limit', () => {
   let root: string

@@ -1,6 +1,6 @@
 /** All callbacks that run every second share one timer. */
 import assert from 'node:assert/strict'
-import { runEverySecond } from '../../../src/daemon/base/every-second.ts'
+import { runEverySecond } from '../../../src/util/every-second.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
 describe('runEverySecond', () => {

@@ -1,9 +1,9 @@
 /** The limit of the old generation, in real processes of the Node that runs the tests. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { IS_KNOWN_V8 } from '../../../src/daemon/memory/heap-limit.ts'
+import { IS_KNOWN_V8 } from '../../../src/memory/heap-limit.ts'
 
-const MODULE = new URL('../../../src/daemon/memory/heap-limit.js', import.meta.url).href
+const MODULE = new URL('../../../src/memory/heap-limit.js', import.meta.url).href
 
 /** In MiB: what is computed, and the default that Node itself reports for a worker thread. */
 function limits(flags: string[], NODE_OPTIONS = ''): [computed: number, byDefault: number] {

@@ -5,8 +5,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import { totalmem } from 'node:os'
 import { mock } from 'node:test'
 import v8 from 'node:v8'
-import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
-import type { GcKind } from '../../../src/daemon/memory/process-memory.ts'
+import { processMemory } from '../../../src/memory/process-memory.ts'
+import type { GcKind } from '../../../src/memory/process-memory.ts'
 import { until } from '../../harness/waits.ts'
 
 const MiB = 1024 * 1024

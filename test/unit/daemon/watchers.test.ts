@@ -4,7 +4,7 @@ import { getEventListeners } from 'node:events'
 
 import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import type { WatchPosition } from '../../../src/core/map/change-log/missed-changes.ts'
-import { rangeBoundAtTime } from '../../../src/core/map/range-bound.ts'
+import { rangeBoundAtTime } from '../../../src/core/items/range-bound.ts'
 import { Watchers } from '../../../src/daemon/data/watchers.ts'
 import type { OrderState, WatchEvent } from '../../../src/api/daemon.ts'
 import { DATABASES_PREFIX } from '../../../src/core/data-types/keys/databases.ts'

@@ -5,8 +5,8 @@ import { linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
 import { isUp } from '../../integration/contract/transport.ts'
 import type { RosterPort } from '../../../src/net/roster-port.ts'
-import { StreamChannel } from '../../../src/roster/channel.ts'
-import { createJoinEncrypter } from '../../../src/roster/join-protocol.ts'
+import { StreamChannel } from '../../../src/roster/protocol/channel.ts'
+import { createJoinEncrypter } from '../../../src/roster/protocol/join-protocol.ts'
 import { until } from '../../harness/waits.ts'
 
 /** A roster that lists everybody, and sends a large message in each handshake. */

@@ -1,7 +1,7 @@
 /** DBSIZE, and other commands that must not read every key or member. */
 import assert from 'node:assert/strict'
 import { Change } from '../../../src/core/map/change.ts'
-import { makeRegister } from '../../../src/core/map/item.ts'
+import { makeRegister } from '../../../src/core/items/item.ts'
 import { hash } from '../../harness/fleet.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 

@@ -1,6 +1,6 @@
 /** Parsing of requests from arbitrarily chunked bytes, within size limits. */
 import assert from 'node:assert/strict'
-import { ByteQuota } from '../../../src/core/map/request-memory.ts'
+import { ByteQuota } from '../../../src/core/memory/request-memory.ts'
 import {
   ProtocolFault,
   RequestParser,

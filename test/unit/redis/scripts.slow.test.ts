@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { Lua } from '../../../src/redis/scripts/lua.ts'
-import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
+import { processMemory } from '../../../src/memory/process-memory.ts'
 import { collectGarbage } from '../../harness/live-memory.ts'
 import { encodeCommand } from '../../harness/redis.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'

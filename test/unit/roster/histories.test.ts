@@ -1,6 +1,6 @@
 /** Random histories with partitions, broken links, two admin machines, and removed members that keep trying. */
 import assert from 'node:assert/strict'
-import { peerRemovalConfirmations } from '../../../src/roster/views.ts'
+import { peerRemovalConfirmations } from '../../../src/roster/admin/views.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, meet } from './machines.ts'
 import { SCALE } from '../../harness/scale.ts'

@@ -1,7 +1,7 @@
 /** The files of the admin key and the recovery key, as people keep them (A15). */
 import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
-import { certify, Lineage } from '../../../src/roster/lineage.ts'
+import { certify, Lineage } from '../../../src/roster/records/lineage.ts'
 import {
   formatAdminKey,
   formatLineage,
@@ -9,9 +9,9 @@ import {
   hasKeyOf,
   parseAdminLineage,
   parsePrivateKey,
-} from '../../../src/roster/private-key-file.ts'
-import { prepareRecovery } from '../../../src/roster/recovery.ts'
-import { keyToText } from '../../../src/roster/signed.ts'
+} from '../../../src/roster/files/private-key-file.ts'
+import { prepareRecovery } from '../../../src/roster/admin/recovery.ts'
+import { keyToText } from '../../../src/roster/records/signed.ts'
 import { Machine } from './machines.ts'
 
 const withoutComments = (text: string): string => text.replaceAll(/^#.*\n/gm, '')

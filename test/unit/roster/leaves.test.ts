@@ -1,20 +1,20 @@
 /** The rules of leaves, grants and maps that need no daemon. */
 import assert from 'node:assert/strict'
 import type { GrantRequest } from '../../../src/api/requests.ts'
-import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
+import { decodeMessage, exchangeRoster } from '../../../src/roster/protocol/exchange.ts'
 import {
   summariseMapAccess,
   planMapCreation,
   planMapDrop,
   statementsToGrantAccess,
   planMapResync,
-} from '../../../src/roster/map-changes.ts'
-import type { Statement } from '../../../src/roster/records.ts'
-import { Roster } from '../../../src/roster/roster.ts'
-import { sign } from '../../../src/roster/signed.ts'
-import type { Signed } from '../../../src/roster/signed.ts'
-import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
-import { peerRemovalConfirmations, mapsViewOf } from '../../../src/roster/views.ts'
+} from '../../../src/roster/records/map-changes.ts'
+import type { Statement } from '../../../src/roster/records/records.ts'
+import { Roster } from '../../../src/roster/records/roster.ts'
+import { sign } from '../../../src/roster/records/signed.ts'
+import type { Signed } from '../../../src/roster/records/signed.ts'
+import { formatTicket, parseTicket } from '../../../src/roster/tickets/ticket.ts'
+import { peerRemovalConfirmations, mapsViewOf } from '../../../src/roster/admin/views.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, meet } from './machines.ts'
 

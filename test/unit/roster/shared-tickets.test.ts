@@ -1,16 +1,16 @@
 /** A ticket of several uses belongs to the fleet (F6). */
 import assert from 'node:assert/strict'
 import { pino } from 'pino'
-import { HANDOVERS_MAX } from '../../../src/roster/limits.ts'
-import { Refusals } from '../../../src/roster/refusals.ts'
-import { signRemoval } from '../../../src/roster/removal.ts'
-import { lostChangeViews } from '../../../src/roster/review.ts'
+import { HANDOVERS_MAX } from '../../../src/roster/records/limits.ts'
+import { Refusals } from '../../../src/roster/admin/refusals.ts'
+import { signRemoval } from '../../../src/roster/admin/removal.ts'
+import { lostChangeViews } from '../../../src/roster/admin/review.ts'
 import {
   issueTicket,
   redeemableTickets,
   redeemTicket,
   secretToRedeem,
-} from '../../../src/roster/tickets.ts'
+} from '../../../src/roster/tickets/tickets.ts'
 import { Machine, meet } from './machines.ts'
 
 const hostOf = ({ admin }: Machine) => ({

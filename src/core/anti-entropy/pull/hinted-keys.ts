@@ -6,8 +6,8 @@
  */
 import { typedKeyOf } from '../../data-types/hooks/type-changes.ts'
 import type { Change } from '../../map/change.ts'
-import { dotToLookupKey } from '../../map/item.ts'
-import type { Dot, Item } from '../../map/item.ts'
+import { dotToLookupKey } from '../../items/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
 import type { Resolved } from '../../wire/messages.ts'
 import type { KeyState } from '../key-state.ts'
 import { decodeKeyStateResponse, encodeKeyStateRequest } from '../ranges/key-reconciliation.ts'

@@ -20,7 +20,7 @@ import { peerHashOfActor } from '../../dots/dot.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Range } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { findSupersededDots } from '../../map/watermarks/superseded-log.ts'
 import {

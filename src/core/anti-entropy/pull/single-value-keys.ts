@@ -7,7 +7,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
-import type { Hash, Item } from '../../map/item.ts'
+import type { Hash, Item } from '../../items/item.ts'
 import { decodeDots, DOTS_MAX } from '../../dots/codec.ts'
 import type { ActorTable } from '../../dots/codec.ts'
 import type { Chunk } from '../../wire/messages.ts'

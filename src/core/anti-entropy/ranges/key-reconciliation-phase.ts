@@ -5,8 +5,8 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import type { Change } from '../../map/change.ts'
-import { dotToLookupKey } from '../../map/item.ts'
-import type { Dot } from '../../map/item.ts'
+import { dotToLookupKey } from '../../items/item.ts'
+import type { Dot } from '../../items/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Resolved } from '../../wire/messages.ts'
 import type { RepairChannel } from '../repair-channel.ts'

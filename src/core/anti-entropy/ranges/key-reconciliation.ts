@@ -35,10 +35,10 @@ import {
   HASH_PREFIX_BYTES,
   hashPrefix,
   INTERNAL_KEY_BYTES_MAX,
-} from '../../map/item.ts'
+} from '../../items/item.ts'
 import type { ActorId } from '../../dots/bytes.ts'
-import type { Dot, Hash, Item } from '../../map/item.ts'
-import { isSameItem } from '../../map/item-identity.ts'
+import type { Dot, Hash, Item } from '../../items/item.ts'
+import { isSameItem } from '../../items/item-identity.ts'
 import type { Replica } from '../../map/replica.ts'
 import {
   ActorTable,

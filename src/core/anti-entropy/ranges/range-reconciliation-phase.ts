@@ -2,8 +2,8 @@
  * The range reconciliation phase of a session: exchanges fingerprints of item ranges with the peer
  * (`range-reconciliation.ts`), to find the keys that may differ.
  */
-import type { Dot } from '../../map/item.ts'
-import { rangeBoundAtTime } from '../../map/range-bound.ts'
+import type { Dot } from '../../items/item.ts'
+import { rangeBoundAtTime } from '../../items/range-bound.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Ranges } from '../../wire/messages.ts'
 import type { RepairChannel } from '../repair-channel.ts'

@@ -13,10 +13,10 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinaryString } from '../../dots/bytes.ts'
-import { dotToLookupKey, hashPrefix, int32sToBytes } from '../../map/item.ts'
-import type { Dot, Item } from '../../map/item.ts'
-import { rangeBoundAtTime, itemToBound, compareBounds } from '../../map/range-bound.ts'
-import type { RangeBound } from '../../map/range-bound.ts'
+import { dotToLookupKey, hashPrefix, int32sToBytes } from '../../items/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
+import { rangeBoundAtTime, itemToBound, compareBounds } from '../../items/range-bound.ts'
+import type { RangeBound } from '../../items/range-bound.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { RepairSizes } from '../../contract/repair-sizes.ts'
 

@@ -14,7 +14,7 @@ import {
   userKeyOf,
 } from '../../data-types/hooks/type-changes.ts'
 import type { Change } from '../../map/change.ts'
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { KeyState } from '../key-state.ts'
 import type { PeerView } from '../peer-view.ts'
 import type { RepairHost } from '../repair-host.ts'

@@ -7,9 +7,9 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
-import { KIND_COUNTER } from '../../map/item.ts'
-import type { Item, KeyLifetime } from '../../map/item.ts'
-import { isSameItem } from '../../map/item-identity.ts'
+import { KIND_COUNTER } from '../../items/item.ts'
+import type { Item, KeyLifetime } from '../../items/item.ts'
+import { isSameItem } from '../../items/item-identity.ts'
 import { filterUnexpiredForWrite, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import type { WriteTarget } from '../write/format-rules.ts'
 import type { NewItem, WriteTransaction } from '../write/transaction.ts'

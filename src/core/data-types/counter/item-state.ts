@@ -1,7 +1,7 @@
 /** Decodes the counter state of one item, and tells whether the item is a tombstone. */
-import { KIND_COUNTER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
-import { isSameItem } from '../../map/item-identity.ts'
+import { KIND_COUNTER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
+import { isSameItem } from '../../items/item-identity.ts'
 import {
   contributingPeers,
   hasLiveIncrements,

@@ -15,9 +15,9 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { appendTo } from '../../base/append-to.ts'
-import { KIND_COUNTER } from '../../map/item.ts'
-import type { Item, KeyLifetime } from '../../map/item.ts'
-import { ItemSet } from '../../map/item-identity.ts'
+import { KIND_COUNTER } from '../../items/item.ts'
+import type { Item, KeyLifetime } from '../../items/item.ts'
+import { ItemSet } from '../../items/item-identity.ts'
 import { newTombstoneExpiry, isUnexpiredForWrite } from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, createUnexpiredFilter } from '../incarnations/item-expiry.ts'

@@ -1,7 +1,7 @@
 /** The sum of many counter items, in a form that readers can merge like one of them. */
-import { Item, KIND_COUNTER } from '../../map/item.ts'
-import type { Dot, Stamp } from '../../map/item.ts'
-import { ItemHeader } from '../../map/item-header.ts'
+import { Item, KIND_COUNTER } from '../../items/item.ts'
+import type { Dot, Stamp } from '../../items/item.ts'
+import { ItemHeader } from '../../items/item-header.ts'
 import { NO_SHARDS } from './shards.ts'
 import type { CounterShard, CounterState } from './shards.ts'
 

@@ -1,7 +1,7 @@
 /** The summaries of a replica's large counters (`summary.ts`), by internal key. */
 import type { ActorId } from '../../dots/bytes.ts'
-import { KIND_COUNTER } from '../../map/item.ts'
-import type { Dot, Item } from '../../map/item.ts'
+import { KIND_COUNTER } from '../../items/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
 import { parseSubkey } from '../keys/subkeys.ts'
 import { CounterSummary, encodedCounterBytes } from './summary.ts'
 

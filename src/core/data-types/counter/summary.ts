@@ -14,9 +14,14 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { appendTo } from '../../base/append-to.ts'
-import { compareDots, compareWinnerFirst, estimateItemBytes, KIND_COUNTER } from '../../map/item.ts'
-import type { Dot, Item, Stamp } from '../../map/item.ts'
-import { ItemSet } from '../../map/item-identity.ts'
+import {
+  compareDots,
+  compareWinnerFirst,
+  estimateItemBytes,
+  KIND_COUNTER,
+} from '../../items/item.ts'
+import type { Dot, Item, Stamp } from '../../items/item.ts'
+import { ItemSet } from '../../items/item-identity.ts'
 import type { SiblingEdits } from '../../map/sibling-edits.ts'
 import { negateDecimal, sumOfDecimals } from './decimals.ts'
 import { counterStateOfItem, isTombstone, peersOfItem } from './item-state.ts'

@@ -9,9 +9,9 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import type { Change } from '../../map/change.ts'
-import { KIND_COUNTER, estimateItemBytes } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
-import { rangeBoundAtTime, itemToBound } from '../../map/range-bound.ts'
+import { KIND_COUNTER, estimateItemBytes } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
+import { rangeBoundAtTime, itemToBound } from '../../items/range-bound.ts'
 import { hasOnlyCounterShardsOf, newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'

@@ -4,9 +4,9 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { KIND_COUNTER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
-import { includesItem } from '../../map/item-identity.ts'
+import { KIND_COUNTER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
+import { includesItem } from '../../items/item-identity.ts'
 import { iterateKeyAndSubkeys, newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'

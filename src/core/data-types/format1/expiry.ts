@@ -22,7 +22,7 @@
  * Among concurrent TTL items the latest deadline wins, and an incarnation is live if any of them
  * lists it as live.
  */
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 
 const INCARNATION_ID_COUNT = 10_000
 /**

@@ -3,10 +3,10 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { NEVER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
-import { includesItem } from '../../map/item-identity.ts'
-import { isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
+import { NEVER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
+import { includesItem } from '../../items/item-identity.ts'
+import { isKeyTooLongForDataFormat1 } from '../../items/key-length.ts'
 import type { Replica } from '../../map/replica.ts'
 import { encodeSubkey, isExpiryRecordSubkey, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
 import { BY_TAG, isPartTag } from '../../../api/data-types.ts'

@@ -7,8 +7,8 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { KIND_COUNTER, KIND_REGISTER } from '../../map/item.ts'
-import type { Dot, Item } from '../../map/item.ts'
+import { KIND_COUNTER, KIND_REGISTER } from '../../items/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
 import {
   hasOnlyCounterShardsOf,
   iterateKeyAndSubkeys,

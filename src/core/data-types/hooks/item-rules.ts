@@ -3,8 +3,8 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem, isTombstone, peersOfItem } from '../counter/item-state.ts'
 import {

@@ -5,8 +5,8 @@
  * of a commit. The indexes are neither persisted nor replicated.
  */
 import { KeyIncarnationIndex } from '../incarnations/key-incarnation-index.ts'
-import { estimateItemBytes } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { estimateItemBytes } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { SubkeyCountIndex } from '../keys/subkey-counts.ts'
 import {
   isSubkey,

@@ -6,7 +6,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { ElementCountChanges } from '../incarnations/key-incarnation.ts'
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { Removal } from '../../map/removal-log.ts'
 import type { Replica } from '../../map/replica.ts'
 import {

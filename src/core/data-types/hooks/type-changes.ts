@@ -9,7 +9,7 @@
 import { isPartTag, PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { Change } from '../../map/change.ts'
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { createCommittedView, findSubkeysSorted } from '../keys/map-view.ts'

@@ -4,8 +4,8 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { NEVER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { NEVER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
 import {
   ElementItemCounts,

@@ -1,6 +1,6 @@
 /** What `KeyIncarnationIndex` knows of one key incarnation. */
-import { NEVER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { NEVER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import {
   ElementItemCounts,
   expiresWithKeyIncarnation,

@@ -9,11 +9,11 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { NEVER, estimateItemBytes } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { NEVER, estimateItemBytes } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { compareBinaryStrings, copyBinaryString } from '../../dots/bytes.ts'
-import { RangeIndex } from '../../map/range-index.ts'
-import type { Cursor } from '../../map/range-index.ts'
+import { RangeIndex } from '../../items/range-index.ts'
+import type { Cursor } from '../../items/range-index.ts'
 import { subkeyPrefix, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'

@@ -13,8 +13,8 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { ACTOR_BYTES } from '../../dots/dot.ts'
-import { dotToKeyIncarnationId, INCARNATION_BYTES, KIND_REGISTER } from '../../map/item.ts'
-import type { Dot, Item } from '../../map/item.ts'
+import { dotToKeyIncarnationId, INCARNATION_BYTES, KIND_REGISTER } from '../../items/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
 import {
   encodeSubkey,
   isNonStringItem,

@@ -7,7 +7,7 @@
  * Invariant: the counts of a lone collection do not change. A commit takes its entry out first.
  */
 import { PART_TAGS } from '../../../api/data-types.ts'
-import { NEVER } from '../../map/item.ts'
+import { NEVER } from '../../items/item.ts'
 import type { SubkeyCountIndex } from '../keys/subkey-counts.ts'
 import { bytesWithElements, ElementStats, KeyIncarnation } from './key-incarnation-entry.ts'
 

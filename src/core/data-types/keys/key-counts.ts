@@ -13,10 +13,10 @@
  * `KeyIncarnation`.
  */
 import { compareBinaryStrings } from '../../dots/bytes.ts'
-import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { isTombstone } from '../counter/item-state.ts'
-import { RangeIndex } from '../../map/range-index.ts'
+import { RangeIndex } from '../../items/range-index.ts'
 import { isSubkey, userKeyOf } from './subkeys.ts'
 import { DATABASE_COUNT, databaseOf } from './databases.ts'
 import { KeyRangeCountIndex } from './key-range-count-index.ts'

@@ -6,9 +6,9 @@
  * with tombstones.
  */
 import { compareBinaryStrings } from '../../dots/bytes.ts'
-import { KIND_COUNTER, KIND_REGISTER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
-import { RangeIndex } from '../../map/range-index.ts'
+import { KIND_COUNTER, KIND_REGISTER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
+import { RangeIndex } from '../../items/range-index.ts'
 
 /** A stored item that must not be counted as a key: an additional sibling, or a tombstone. */
 interface ExtraItem {

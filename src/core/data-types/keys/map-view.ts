@@ -1,5 +1,5 @@
 /** The read interface through which the data types access the map. */
-import type { Format, Item } from '../../map/item.ts'
+import type { Format, Item } from '../../items/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { subkeyPrefix, subkeysWithPrefix, isSubkey } from './subkeys.ts'
 import type { SubkeyTag } from './subkeys.ts'

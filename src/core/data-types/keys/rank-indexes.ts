@@ -3,8 +3,8 @@
  * `read/rank-access.ts` keeps them up to date.
  */
 import { LazyDeleteMap } from '../../base/lazy-delete-map.ts'
-import type { Item } from '../../map/item.ts'
-import { RangeIndex } from '../../map/range-index.ts'
+import type { Item } from '../../items/item.ts'
+import { RangeIndex } from '../../items/range-index.ts'
 import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import { parseSubkey, prefixOfParsedSubkey } from './subkeys.ts'

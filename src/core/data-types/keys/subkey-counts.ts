@@ -7,7 +7,7 @@
  * Strings, counters, tombstones and expiry records (the TTL items of data format 2) do not count.
  */
 import { LazyDeleteMap } from '../../base/lazy-delete-map.ts'
-import type { Dot, Item } from '../../map/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
 import { isSubkey, userKeyOf, parseSubkey, sumOverTypes, zeroCountsByType } from './subkeys.ts'
 import type { CountsByType } from './subkeys.ts'
 import { DATABASES_PREFIX } from './databases.ts'

@@ -1,6 +1,6 @@
 /** Helpers with which write commands read the siblings of a string, hash field or set member. */
-import { KIND_COUNTER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { KIND_COUNTER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { createUnexpiredFilter } from '../incarnations/item-expiry.ts'

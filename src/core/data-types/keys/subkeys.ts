@@ -16,8 +16,8 @@
  * | `f` to `s` | an element of a collection (`api/data-types.ts`) | see its module in `types/` |
  * | `t` | TTL in data format 1 | Unix milliseconds as text; 0 for none (`format1/expiry.ts`) |
  */
-import { INCARNATION_BYTES } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { INCARNATION_BYTES } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { copyBinaryString } from '../../dots/bytes.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'

@@ -3,7 +3,7 @@
  * TTL subkey. A key keeps that subkey after the fleet has switched to data format 2, so reads in
  * both formats consult it. Reads of a key without a TTL subkey never call into `format1/`.
  */
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import {
   decodeKeyTtl,

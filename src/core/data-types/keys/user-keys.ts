@@ -2,7 +2,7 @@
  * Lists user keys and counts their elements. One key can have a million elements, each stored under
  * an internal key (a subkey).
  */
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
 import { subkeyPrefix, isSubkey, parseSubkey, sumOverTypes } from './subkeys.ts'

@@ -9,8 +9,8 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { keyIncarnationsWithElements, createUnexpiredFilter } from '../incarnations/item-expiry.ts'
-import type { Item } from '../../map/item.ts'
-import type { MemoryCheck } from '../../map/memory-limiter.ts'
+import type { Item } from '../../items/item.ts'
+import type { MemoryCheck } from '../../memory/memory-limiter.ts'
 import type { Replica } from '../../map/replica.ts'
 import { subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeys, createCommittedView } from '../keys/map-view.ts'

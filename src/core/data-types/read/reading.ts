@@ -5,8 +5,8 @@
  * which type wins. The others are hidden, not deleted.
  */
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
-import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
 import {

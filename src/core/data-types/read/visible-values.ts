@@ -5,8 +5,8 @@
  * returned, the winner first.
  */
 import { deferValue } from '../../../util/deferred-value.ts'
-import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { encodeSubkey, parseSubkey } from '../keys/subkeys.ts'
 import { deadlineOfItem, unexpiredSiblings } from '../incarnations/item-expiry.ts'

@@ -7,7 +7,7 @@
 import { toBinaryString } from '../../dots/bytes.ts'
 import { keyIncarnationsWithElements, deadlineOfItem } from '../incarnations/item-expiry.ts'
 import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
-import { KIND_COUNTER } from '../../map/item.ts'
+import { KIND_COUNTER } from '../../items/item.ts'
 import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem } from '../counter/item-state.ts'

@@ -4,7 +4,7 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { toBinaryString } from '../../dots/bytes.ts'
-import type { Item, Stamp } from '../../map/item.ts'
+import type { Item, Stamp } from '../../items/item.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { mergedValueBytes, counterStateOfItem, readMergedValue } from '../read/reading.ts'
 import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'

@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
-import type { Dot, Item } from '../../map/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
 import { requireChangeableTtl } from '../write/key-writes.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize } from '../write/refusals.ts'

@@ -1,7 +1,7 @@
 /** Runs one step (one commit's share) of a write command, in a transaction of its own. */
 import type { Delta } from '../../map/delta.ts'
-import type { Dot } from '../../map/item.ts'
-import type { WriteRejection } from '../../map/write-rejection.ts'
+import type { Dot } from '../../items/item.ts'
+import type { WriteRejection } from '../../memory/write-rejection.ts'
 import { RefusedWrite } from './refusals.ts'
 import { runStep, UNFINISHED } from './commit-work-limit.ts'
 import { WriteTransaction } from './transaction.ts'

@@ -9,9 +9,9 @@
  * A client's command that is small enough for MULTI is also atomic outside MULTI.
  */
 import type { Change } from '../../map/change.ts'
-import type { WriteLimits } from '../../map/write-rejection.ts'
+import type { WriteLimits } from '../../memory/write-rejection.ts'
 import { parseSubkey } from '../keys/subkeys.ts'
-import type { WriteMemoryBudget } from './memory-budget.ts'
+import type { WriteMemoryBudget } from './transaction-memory.ts'
 import type { Mutation } from './transaction-view.ts'
 import { RefusedWrite } from './refusals.ts'
 

@@ -20,8 +20,8 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { peerHashOfActor } from '../../dots/dot.ts'
-import type { Item } from '../../map/item.ts'
-import { ItemSet } from '../../map/item-identity.ts'
+import type { Item } from '../../items/item.ts'
+import { ItemSet } from '../../items/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { unexpiredSiblings } from '../incarnations/item-expiry.ts'

@@ -10,7 +10,7 @@
  */
 import type { Collection } from '../../../api/data-types.ts'
 import type { Increment } from '../counter/shards.ts'
-import type { Dot, Item, KeyLifetime } from '../../map/item.ts'
+import type { Dot, Item, KeyLifetime } from '../../items/item.ts'
 
 /** The target of a write: the user's `key`, the internal key `name`, and whether `key` exists. */
 export interface WriteTarget {

@@ -18,8 +18,8 @@ import {
   keyIncarnationIdOf,
   expiryRecordSubkey,
 } from '../incarnations/key-incarnation.ts'
-import { KIND_EXPIRY_RECORD, NEVER, newKeyLifetime, OWN_INCARNATION } from '../../map/item.ts'
-import type { Dot, Item, KeyLifetime } from '../../map/item.ts'
+import { KIND_EXPIRY_RECORD, NEVER, newKeyLifetime, OWN_INCARNATION } from '../../items/item.ts'
+import type { Dot, Item, KeyLifetime } from '../../items/item.ts'
 import { subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeys } from '../keys/map-view.ts'
 import { isTombstone } from '../counter/item-state.ts'

@@ -9,9 +9,9 @@ import {
   KIND_COUNTER,
   KIND_EXPIRY_RECORD,
   KIND_REGISTER,
-} from '../../map/item.ts'
-import type { Item, KeyLifetime } from '../../map/item.ts'
-import { includesItem, isSameItem } from '../../map/item-identity.ts'
+} from '../../items/item.ts'
+import type { Item, KeyLifetime } from '../../items/item.ts'
+import { includesItem, isSameItem } from '../../items/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { NewItem, Command, WriteTransaction } from './transaction.ts'
 import { isInKeyIncarnations, keyTtlState } from '../keys/ttl-subkey.ts'

@@ -12,9 +12,9 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { keyIncarnationsWithElements } from '../incarnations/item-expiry.ts'
-import { newKeyLifetime } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
-import { ItemSet } from '../../map/item-identity.ts'
+import { newKeyLifetime } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
+import { ItemSet } from '../../items/item-identity.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeysSorted } from '../keys/map-view.ts'
 import { estimateElementCount } from '../keys/user-keys.ts'

@@ -13,8 +13,8 @@ import type { KindMutation } from '../../../api/data-types.ts'
 import { isMergeable, RESTORE_ID_LENGTH } from '../../../api/key-restore.ts'
 import type { KeyRestore, RestoredPart, SkipCause } from '../../../api/key-restore.ts'
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
-import { INCARNATION_BYTES } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { INCARNATION_BYTES } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import {
   expiryTimesByIncarnation,

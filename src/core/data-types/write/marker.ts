@@ -7,8 +7,8 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { KIND_COUNTER } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { KIND_COUNTER } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { NO_SHARDS, shardId } from '../counter/shards.ts'

@@ -5,14 +5,14 @@
  *
  * An atomic write needs no such check, because it is rejected as a whole.
  */
-import { ITEM_OVERHEAD_BYTES, estimateItemBytes } from '../../map/item.ts'
+import { ITEM_OVERHEAD_BYTES, estimateItemBytes } from '../../items/item.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { RANKED_ELEMENT_BYTES } from '../keys/rank-indexes.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { visibleKeyType } from '../read/reading.ts'
 import { BY_TAG, COLLECTIONS, isCollection, PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { netGrowthBytes } from './memory-budget.ts'
+import { netGrowthBytes } from './transaction-memory.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 
 /** A moved item has a new dot and timestamp, whose encoding can be longer by this much. */

@@ -4,7 +4,7 @@
  * wall-clock part of its timestamp.
  */
 import { toBinaryString } from '../../dots/bytes.ts'
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { counterFloatPart } from '../counter/shards.ts'

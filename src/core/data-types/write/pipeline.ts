@@ -7,7 +7,7 @@
  * reaches one behind other commands is rolled back, and begins the next commit.
  */
 import { runStep, UNFINISHED, Yield } from './commit-work-limit.ts'
-import { RequestMemoryExhausted } from './memory-budget.ts'
+import { RequestMemoryExhausted } from './transaction-memory.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 
 export interface PipelinedCommand<T> {

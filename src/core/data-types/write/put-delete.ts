@@ -11,9 +11,9 @@
  */
 import { toHex } from '../../dots/bytes.ts'
 import { createUnexpiredFilter, unexpiredSiblings } from '../incarnations/item-expiry.ts'
-import { compareDots, KIND_REGISTER } from '../../map/item.ts'
-import type { Dot, Item } from '../../map/item.ts'
-import { includesItem } from '../../map/item-identity.ts'
+import { compareDots, KIND_REGISTER } from '../../items/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
+import { includesItem } from '../../items/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import { hasLiveIncrements, mergeCounterStates } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/index.ts'

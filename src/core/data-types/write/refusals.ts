@@ -1,8 +1,8 @@
 /** The error that refuses a write, and the checks that all data types share. */
-import { KEY_BYTES_MAX } from '../../map/item.ts'
-import { lengthWithoutDbPrefix, keyTooLongMessage } from '../../map/key-length.ts'
-import { checkValueLimit } from '../../map/write-rejection.ts'
-import type { WriteRejection, WriteLimits } from '../../map/write-rejection.ts'
+import { KEY_BYTES_MAX } from '../../items/item.ts'
+import { lengthWithoutDbPrefix, keyTooLongMessage } from '../../items/key-length.ts'
+import { checkValueLimit } from '../../memory/write-rejection.ts'
+import type { WriteRejection, WriteLimits } from '../../memory/write-rejection.ts'
 import { parseSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'

@@ -13,8 +13,8 @@
  */
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { INCARNATION_ZERO } from '../incarnations/key-incarnation.ts'
-import { INCARNATION_BYTES } from '../../map/item.ts'
-import type { Item } from '../../map/item.ts'
+import { INCARNATION_BYTES } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import { expiryTimesByIncarnation } from '../read/reading.ts'
 import { findMarkers, writeMarker } from './marker.ts'
 import type { WriteTransaction } from './transaction.ts'

@@ -22,7 +22,7 @@ import { isVisible } from '../../data-types/read/reading.ts'
 import { fromBinaryString } from '../../dots/bytes.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Change } from '../../map/change.ts'
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 
 /** The maximum number of keys that one log line lists. */
 const LOGGED_KEYS_MAX = 20

@@ -15,7 +15,7 @@ import {
 } from '../../data-types/incarnations/key-incarnation.ts'
 import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 import type { Change } from '../../map/change.ts'
-import type { Item } from '../../map/item.ts'
+import type { Item } from '../../items/item.ts'
 
 /**
  * Returns a command that deletes expired key incarnations (lifetimes of keys), and counts the

@@ -25,7 +25,7 @@ import type { DotRange } from '../../dots/codec.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeIntervals, encodeIntervals } from '../../dots/intervals.ts'
 import { isExpiryRecord } from '../../data-types/hooks/item-rules.ts'
-import type { Item } from '../item.ts'
+import type { Item } from '../../items/item.ts'
 import type { KeyMutation } from '../write-order.ts'
 import type { DotsByActor, NoOpRewrite } from './no-op-rewrite-index.ts'
 

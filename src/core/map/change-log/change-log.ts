@@ -37,8 +37,8 @@ import {
   extractSupersededDots,
 } from './change-entry.ts'
 import type { LoggedChange } from './change-entry.ts'
-import type { Item } from '../item.ts'
-import { readInt32BE, writeInt32BE } from '../item.ts'
+import type { Item } from '../../items/item.ts'
+import { readInt32BE, writeInt32BE } from '../../items/item.ts'
 import type { RawBatch, RawRecord } from '../records/raw-batch.ts'
 import { addOrMoveToEnd } from '../write-order.ts'
 import { NoOpRewriteIndex } from './no-op-rewrite-index.ts'

@@ -1,7 +1,7 @@
 /** Finds the changes that a watcher missed while it was disconnected or too slow. */
 import { createVisibleExpiryTest } from '../../data-types/hooks/item-rules.ts'
-import { rangeBoundAtTime, compareBounds, itemToBound } from '../range-bound.ts'
-import type { RangeBound } from '../range-bound.ts'
+import { rangeBoundAtTime, compareBounds, itemToBound } from '../../items/range-bound.ts'
+import type { RangeBound } from '../../items/range-bound.ts'
 import type { Replica } from '../replica.ts'
 
 /** Changed keys per page of a watcher's catch-up. Collecting a page takes a few milliseconds. */

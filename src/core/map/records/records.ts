@@ -7,7 +7,7 @@ import { toBinaryString } from '../../dots/bytes.ts'
 import { EMPTY, encodeIntervals } from '../../dots/intervals.ts'
 import { STATE_ID_BYTES } from '../change-log/change-entry.ts'
 import type { Change } from '../change.ts'
-import type { Hash } from '../item.ts'
+import type { Hash } from '../../items/item.ts'
 import type { RawBatch, RawRecord } from './raw-batch.ts'
 import {
   encodeActorKey,

@@ -3,7 +3,7 @@
  * per cluster, so the old hashes would not match those of the new peers.
  */
 import { toBinaryString, toHex } from '../../dots/bytes.ts'
-import type { Hash } from '../item.ts'
+import type { Hash } from '../../items/item.ts'
 import { Loader } from './loader.ts'
 import type { RawBatch, RawRecord } from './raw-batch.ts'
 import {

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import FakeTimers from '@sinonjs/fake-timers'
 
-import { runChildAndExitIfSignalled } from '../../../../src/cli/act/child.ts'
+import { runChildAndExitIfSignalled } from '../../../../src/terminal/child.ts'
 import { SyncedMapReader } from '../../../../src/cli/act/synced-map-reader.ts'
 import { runOnChanges } from '../../../../src/cli/act/react.ts'
 import { loadTemplate } from '../../../../src/cli/act/template.ts'

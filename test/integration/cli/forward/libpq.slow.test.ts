@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net'
 import { userInfo } from 'node:os'
 import path from 'node:path'
 
-import { readSettings } from '../../../../src/cli/forward/postgres/settings.ts'
+import { readSettings } from '../../../../src/forward/postgres/settings.ts'
 import { defaultConfig } from '../../../../src/index.ts'
 import type { Daemon } from '../../../../src/index.ts'
 import { certify } from '../../../harness/certificates.ts'

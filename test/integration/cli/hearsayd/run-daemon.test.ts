@@ -13,7 +13,7 @@ import { formatNetworkKey, newNetworkKey } from '../../../../src/config/key-file
 import { ControlClient } from '../../../../src/control/client/client.ts'
 // Its modules must see the real process while they are loaded.
 import '../../../../src/daemon.ts'
-import { formatTicket } from '../../../../src/roster/ticket.ts'
+import { formatTicket } from '../../../../src/roster/tickets/ticket.ts'
 import { VERSION } from '../../../../src/version.ts'
 import { parseLines } from '../../../harness/cli.ts'
 import { freePort } from '../../../harness/daemons.ts'

@@ -1,6 +1,6 @@
 /** Backups with exactly the values that a test needs. */
 import { encodeIntervals } from '../../../../src/core/dots/intervals.ts'
-import { KIND_REGISTER, makeItem } from '../../../../src/core/map/item.ts'
+import { KIND_REGISTER, makeItem } from '../../../../src/core/items/item.ts'
 import {
   encodeActorKey,
   CONTEXT_RECORD,

@@ -4,12 +4,12 @@ import { generateKeyPair, generateKeyPairFromSeed } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import * as types from '../../../../src/core/data-types/index.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/index.ts'
-import { RosterFiles } from '../../../../src/roster/files.ts'
+import { RosterFiles } from '../../../../src/roster/files/files.ts'
 import {
   planSuccessor,
   signSuccessor,
   stateAfterSigning,
-} from '../../../../src/roster/successor.ts'
+} from '../../../../src/roster/admin/successor.ts'
 import { bytes } from '../../../harness/daemons.ts'
 import { DAY_MS } from '../../../harness/history.ts'
 import type { History, Run } from '../../../harness/history.ts'

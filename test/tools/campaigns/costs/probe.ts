@@ -6,7 +6,7 @@ import { openSync, readSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { availableParallelism } from 'node:os'
 import { isMainThread } from 'node:worker_threads'
-import { processMemory } from '../../../../src/daemon/memory/process-memory.ts'
+import { processMemory } from '../../../../src/memory/process-memory.ts'
 
 export interface Usage {
   /** Of all threads. */

@@ -6,7 +6,7 @@ import path from 'node:path'
 
 import { joinFleetViaSystemd } from '../../../../src/cli/hearsayd/join-service.ts'
 import type { ServiceJoin } from '../../../../src/cli/hearsayd/join-service.ts'
-import { formatTicket } from '../../../../src/roster/ticket.ts'
+import { formatTicket } from '../../../../src/roster/tickets/ticket.ts'
 
 const ticket = formatTicket({
   id: '0'.repeat(16),

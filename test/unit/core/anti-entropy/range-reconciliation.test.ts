@@ -1,7 +1,7 @@
 /** How range reconciliation compares item lists when one side has far more items than the other. */
 import assert from 'node:assert/strict'
-import { hashPrefix, makeRegister } from '../../../../src/core/map/item.ts'
-import type { Item } from '../../../../src/core/map/item.ts'
+import { hashPrefix, makeRegister } from '../../../../src/core/items/item.ts'
+import type { Item } from '../../../../src/core/items/item.ts'
 import {
   respondToRanges,
   processRangeResponse,
@@ -11,7 +11,7 @@ import type {
   RangeSummary,
 } from '../../../../src/core/anti-entropy/ranges/range-reconciliation.ts'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
-import { rangeBoundAtTime } from '../../../../src/core/map/range-bound.ts'
+import { rangeBoundAtTime } from '../../../../src/core/items/range-bound.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { quickHash } from '../../../harness/quick-hash.ts'
 

@@ -3,8 +3,8 @@ import { RepairProgress } from '../../../../src/core/anti-entropy/repair-progres
 import type { PeerView } from '../../../../src/core/anti-entropy/peer-view.ts'
 import type { RepairChannel } from '../../../../src/core/anti-entropy/repair-channel.ts'
 import { emptyRepairResult } from '../../../../src/core/contract/repair-result.ts'
-import type { Item } from '../../../../src/core/map/item.ts'
-import { MemoryPlan } from '../../../../src/core/map/memory-plan.ts'
+import type { Item } from '../../../../src/core/items/item.ts'
+import { MemoryPlan } from '../../../../src/core/memory/memory-plan.ts'
 
 describe('the count of the keys that a session has changed', () => {
   /** Returns a function that changes keys in a new session, and returns its count. */

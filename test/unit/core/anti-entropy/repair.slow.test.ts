@@ -1,8 +1,8 @@
 /** Repair sessions: interrupted at every message, on maps that change, and in situations that have their own code path. */
 import assert from 'node:assert/strict'
 import { covers } from '../../../../src/core/dots/intervals.ts'
-import { Item, KEY_BYTES_MAX, makeRegister } from '../../../../src/core/map/item.ts'
-import type { NewItem } from '../../../../src/core/map/item.ts'
+import { Item, KEY_BYTES_MAX, makeRegister } from '../../../../src/core/items/item.ts'
+import type { NewItem } from '../../../../src/core/items/item.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import { binary, SimCluster, hash, SETTINGS } from '../../../harness/fleet.ts'
@@ -11,7 +11,7 @@ import type { SimNode } from '../../../harness/fleet.ts'
 import { FleetChecks } from '../../../harness/fleet-checks.ts'
 import { CHUNK } from '../../../harness/faulty-peer.ts'
 import { Seeded } from '../../../harness/seeded.ts'
-import { decodeItemHeader } from '../../../../src/core/map/item-header.ts'
+import { decodeItemHeader } from '../../../../src/core/items/item-header.ts'
 
 function agreed(fleet: SimCluster): boolean {
   const [first, ...others] = fleet.nodes

@@ -18,7 +18,7 @@ import {
 import type { UserKeyRange, WriteTransaction } from '../../../../src/core/data-types/index.ts'
 import { beginTransaction } from '../../../../src/core/data-types/write/command-step.ts'
 import { Change } from '../../../../src/core/map/change.ts'
-import type { Format } from '../../../../src/core/map/item.ts'
+import type { Format } from '../../../../src/core/items/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { quickHash } from '../../../harness/quick-hash.ts'
 import { Seeded } from '../../../harness/seeded.ts'

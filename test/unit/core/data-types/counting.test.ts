@@ -17,7 +17,7 @@ import {
   NO_SHARDS,
 } from '../../../../src/core/data-types/counter/shards.ts'
 import type { CounterShard } from '../../../../src/core/data-types/counter/shards.ts'
-import { KIND_COUNTER } from '../../../../src/core/map/item.ts'
+import { KIND_COUNTER } from '../../../../src/core/items/item.ts'
 import {
   addMember,
   increment,

@@ -23,7 +23,7 @@ import {
   setField,
   makeSetStringCommand,
 } from '../../../../src/core/data-types/index.ts'
-import type { Item } from '../../../../src/core/map/item.ts'
+import type { Item } from '../../../../src/core/items/item.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import type { SimNode } from '../../../harness/fleet.ts'

@@ -12,7 +12,7 @@ import type { Command } from '../../../../src/core/data-types/write/transaction.
 import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import type { WriterState } from '../../../../src/core/dots/writer.ts'
 import { Change } from '../../../../src/core/map/change.ts'
-import { decodeItem } from '../../../../src/core/map/item.ts'
+import { decodeItem } from '../../../../src/core/items/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { hash, SETTINGS, START_WALL_MS } from '../../../harness/fleet.ts'
 

@@ -7,7 +7,7 @@ import {
   readMergedValue,
   removeKey,
 } from '../../../../src/core/data-types/index.ts'
-import { KIND_COUNTER } from '../../../../src/core/map/item.ts'
+import { KIND_COUNTER } from '../../../../src/core/items/item.ts'
 import { hash, START_WALL_MS } from '../../../harness/fleet.ts'
 import { DAY_MS, History } from '../../../harness/history.ts'
 import { Seeded } from '../../../harness/seeded.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
-import { encodeItem } from '../../../../src/core/map/item-encoder.ts'
+import { encodeItem } from '../../../../src/core/items/item-encoder.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 
 const bytes = fc.uint8Array({ maxLength: 300, size: 'max' })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { makeRegister } from '../../../../src/core/map/item.ts'
-import type { Item } from '../../../../src/core/map/item.ts'
+import { makeRegister } from '../../../../src/core/items/item.ts'
+import type { Item } from '../../../../src/core/items/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'

@@ -1,7 +1,7 @@
 /** The fast path that finds the value in an envelope agrees with the full decoder. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { findItemValue } from '../../../../src/core/map/item-value.ts'
+import { findItemValue } from '../../../../src/core/items/item-value.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 
 const RUNS = { seed: 1, numRuns: 2_000 }

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
-import { decodeItemHeader } from '../../../../src/core/map/item-header.ts'
-import { decodeItem, makeRegister } from '../../../../src/core/map/item.ts'
+import { decodeItemHeader } from '../../../../src/core/items/item-header.ts'
+import { decodeItem, makeRegister } from '../../../../src/core/items/item.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 
 const hash = (): Uint8Array => new Uint8Array(16)

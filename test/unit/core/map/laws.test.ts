@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { Change } from '../../../../src/core/map/change.ts'
-import type { Dot } from '../../../../src/core/map/item.ts'
+import type { Dot } from '../../../../src/core/items/item.ts'
 import { applyKeyState } from '../../../../src/core/anti-entropy/apply-key-state.ts'
 import type { KeyState } from '../../../../src/core/anti-entropy/key-state.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'

@@ -1,17 +1,17 @@
 /** The caps of the plan hold each for itself. So their sum must leave the memory to the map. */
 import assert from 'node:assert/strict'
 import { ATOMIC } from '../../../../src/core/contract/repair-sizes.ts'
-import type { MemoryPlan } from '../../../../src/core/map/memory-plan.ts'
+import type { MemoryPlan } from '../../../../src/core/memory/memory-plan.ts'
 import {
   daemonCaps,
   FILL_SHARES,
   NAMED_SHARES,
   SPILL_SHARES,
-} from '../../../../src/core/map/memory-shares.ts'
+} from '../../../../src/core/memory/memory-shares.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
-import { MemoryBudget } from '../../../../src/daemon/memory/memory-budget.ts'
-import { memoryLimit } from '../../../../src/daemon/memory/memory-monitor.ts'
-import { processMemory } from '../../../../src/daemon/memory/process-memory.ts'
+import { MemoryBudget } from '../../../../src/memory/memory-budget.ts'
+import { memoryLimit } from '../../../../src/memory/memory-monitor.ts'
+import { processMemory } from '../../../../src/memory/process-memory.ts'
 import { LEVEL_OPTIONS } from '../../../../src/store/level-open.ts'
 import { hash } from '../../../harness/fleet.ts'
 

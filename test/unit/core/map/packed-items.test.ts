@@ -8,14 +8,14 @@ import {
   makeRegister,
   NEVER,
   newKeyLifetime,
-} from '../../../../src/core/map/item.ts'
-import type { Item } from '../../../../src/core/map/item.ts'
-import { ItemMap, ItemSet, isSameItem } from '../../../../src/core/map/item-identity.ts'
+} from '../../../../src/core/items/item.ts'
+import type { Item } from '../../../../src/core/items/item.ts'
+import { ItemMap, ItemSet, isSameItem } from '../../../../src/core/items/item-identity.ts'
 import {
   compareBounds,
   itemToBound,
   rangeBoundAtTime,
-} from '../../../../src/core/map/range-bound.ts'
+} from '../../../../src/core/items/range-bound.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 import { hash } from '../../../harness/fleet.ts'

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import * as fc from 'fast-check'
 import { compareBinaryStrings } from '../../../../src/core/dots/bytes.ts'
-import { RangeIndex } from '../../../../src/core/map/range-index.ts'
-import type { HashWords } from '../../../../src/core/map/range-index.ts'
+import { RangeIndex } from '../../../../src/core/items/range-index.ts'
+import type { HashWords } from '../../../../src/core/items/range-index.ts'
 
 interface Item {
   readonly key: number

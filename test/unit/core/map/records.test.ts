@@ -7,8 +7,8 @@ import fc from 'fast-check'
 import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { fromRanges } from '../../../../src/core/dots/intervals.ts'
-import { makeRegister } from '../../../../src/core/map/item.ts'
-import type { Hash } from '../../../../src/core/map/item.ts'
+import { makeRegister } from '../../../../src/core/items/item.ts'
+import type { Hash } from '../../../../src/core/items/item.ts'
 import {
   encodeReplica,
   encodeBatch,
@@ -20,7 +20,7 @@ import { EMPTY_META, ITEM_RECORD } from '../../../../src/core/map/records/record
 import { StoreRehasher } from '../../../../src/core/map/records/store-rehasher.ts'
 import type { LoadedReplica } from '../../../../src/core/map/records/loader.ts'
 import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
-import { rangeBoundAtTime } from '../../../../src/core/map/range-bound.ts'
+import { rangeBoundAtTime } from '../../../../src/core/items/range-bound.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { SimDisk } from '../../../harness/sim-disk.ts'

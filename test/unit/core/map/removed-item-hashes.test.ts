@@ -1,8 +1,8 @@
 /** The store keeps the hashes of recently removed items, to detect a dot conflict after a restart (R14). */
 import assert from 'node:assert/strict'
 import { Change } from '../../../../src/core/map/change.ts'
-import { hashPrefix } from '../../../../src/core/map/item.ts'
-import type { Item } from '../../../../src/core/map/item.ts'
+import { hashPrefix } from '../../../../src/core/items/item.ts'
+import type { Item } from '../../../../src/core/items/item.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
 import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
 import { EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'

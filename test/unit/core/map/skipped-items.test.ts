@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { SkippedItems, WAITS_FOR_OTHERS } from '../../../../src/core/map/skipped-items.ts'
+import { SkippedItems, WAITS_FOR_OTHERS } from '../../../../src/core/memory/skipped-items.ts'
 
 describe('the tracker of replicated items that were skipped for lack of memory', () => {
   it('stays bounded with 20,000 writers, and remembers the size of the smallest item', () => {

@@ -1,7 +1,7 @@
 /** A pull that broke off has brought a value without the dots of those that it replaced (R3). */
 import assert from 'node:assert/strict'
 import { Change } from '../../../../src/core/map/change.ts'
-import type { Item } from '../../../../src/core/map/item.ts'
+import type { Item } from '../../../../src/core/items/item.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
 import { EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'
 import {

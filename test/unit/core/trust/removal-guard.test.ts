@@ -1,7 +1,7 @@
 /** The guard counts removals that a peer reports without proof, and holds back those above the limit (R13). */
 import assert from 'node:assert/strict'
 import { Change } from '../../../../src/core/map/change.ts'
-import type { Item } from '../../../../src/core/map/item.ts'
+import type { Item } from '../../../../src/core/items/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { encodeWatermarkState } from '../../../../src/core/map/watermarks/watermarks.ts'
 import { RemovalGuard } from '../../../../src/core/trust/removal-guard.ts'

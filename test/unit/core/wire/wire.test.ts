@@ -11,7 +11,7 @@ import {
   KEY_BYTES_MAX,
   makeRegister,
   VALUE_BYTES_MAX,
-} from '../../../../src/core/map/item.ts'
+} from '../../../../src/core/items/item.ts'
 import { decodeGossip, encodeGossip } from '../../../../src/core/gossip/codec.ts'
 import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LinkType } from '../../../../src/core/wire/link.ts'

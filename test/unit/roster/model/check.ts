@@ -3,7 +3,7 @@
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import assert from 'node:assert/strict'
-import { dismissedChangeViews } from '../../../../src/roster/review.ts'
+import { dismissedChangeViews } from '../../../../src/roster/admin/review.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { useCheapKeys } from './cheap-keys.ts'
 import type { ModelDaemon } from './daemon.ts'

@@ -5,21 +5,25 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { InviteRequest, ReviewRequest } from '../../../../src/api/requests.ts'
 import type { LostChangeView } from '../../../../src/api/roster.ts'
 import { HearsayError } from '../../../../src/errors.ts'
-import { RosterExchanger, stateAfterAdoption } from '../../../../src/roster/adoption.ts'
-import type { RosterState } from '../../../../src/roster/files.ts'
-import { withReport } from '../../../../src/roster/lost-changes.ts'
-import { prepareRecovery } from '../../../../src/roster/recovery.ts'
-import type { Statement } from '../../../../src/roster/records.ts'
-import { decideLostChanges, lostChangeViews } from '../../../../src/roster/review.ts'
-import { Roster } from '../../../../src/roster/roster.ts'
-import { assertNotRemoved, assertNotSuspended } from '../../../../src/roster/standing.ts'
+import { RosterExchanger, stateAfterAdoption } from '../../../../src/roster/protocol/adoption.ts'
+import type { RosterState } from '../../../../src/roster/files/files.ts'
+import { withReport } from '../../../../src/roster/records/lost-changes.ts'
+import { prepareRecovery } from '../../../../src/roster/admin/recovery.ts'
+import type { Statement } from '../../../../src/roster/records/records.ts'
+import { decideLostChanges, lostChangeViews } from '../../../../src/roster/admin/review.ts'
+import { Roster } from '../../../../src/roster/records/roster.ts'
+import { assertNotRemoved, assertNotSuspended } from '../../../../src/roster/files/standing.ts'
 import {
   planSuccessor,
   signSuccessor,
   stateAfterSigning,
-} from '../../../../src/roster/successor.ts'
-import { redeemTicket, renewTicket, secretToRedeem } from '../../../../src/roster/tickets.ts'
-import type { Admin } from '../../../../src/roster/tickets.ts'
+} from '../../../../src/roster/admin/successor.ts'
+import {
+  redeemTicket,
+  renewTicket,
+  secretToRedeem,
+} from '../../../../src/roster/tickets/tickets.ts'
+import type { Admin } from '../../../../src/roster/tickets/tickets.ts'
 import { MemoryChannel } from '../machines.ts'
 import { newKey } from './cheap-keys.ts'
 

@@ -1,6 +1,6 @@
 /** The oracle: what the operator has signed, and which daemon has ever had it in its roster. It does not use the code for lost changes. */
 import type { LostChangeView } from '../../../../src/api/roster.ts'
-import type { Roster } from '../../../../src/roster/roster.ts'
+import type { Roster } from '../../../../src/roster/records/roster.ts'
 import type { ModelDaemon } from './daemon.ts'
 
 export interface Fact {

@@ -3,12 +3,12 @@
  * Rules: docs/internals/admin-key.md#the-promises
  */
 import assert from 'node:assert/strict'
-import { keptChanges } from '../../../../src/roster/lost-changes.ts'
-import { statementsToGrantAccess } from '../../../../src/roster/map-changes.ts'
-import { signRemoval } from '../../../../src/roster/removal.ts'
-import { dismissedChangeViews } from '../../../../src/roster/review.ts'
-import { recoverInPlace } from '../../../../src/roster/take-over.ts'
-import { mapsToHost } from '../../../../src/roster/views.ts'
+import { keptChanges } from '../../../../src/roster/records/lost-changes.ts'
+import { statementsToGrantAccess } from '../../../../src/roster/records/map-changes.ts'
+import { signRemoval } from '../../../../src/roster/admin/removal.ts'
+import { dismissedChangeViews } from '../../../../src/roster/admin/review.ts'
+import { recoverInPlace } from '../../../../src/roster/admin/take-over.ts'
+import { mapsToHost } from '../../../../src/roster/admin/views.ts'
 import { newKey } from './cheap-keys.ts'
 import { copyOf } from './daemon.ts'
 import type { ModelDaemon } from './daemon.ts'

@@ -12,8 +12,8 @@ import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/ke
 import { mergeCounterStates } from '../../../../../src/core/data-types/counter/shards.ts'
 import { peerHashOfActor } from '../../../../../src/core/dots/dot.ts'
 import type { CounterShards } from '../../../../../src/core/data-types/counter/shards.ts'
-import { dotToLookupKey } from '../../../../../src/core/map/item.ts'
-import type { Item } from '../../../../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../../../../src/core/items/item.ts'
+import type { Item } from '../../../../../src/core/items/item.ts'
 import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
 import {
   COUNTERS,

@@ -12,7 +12,7 @@ import {
 } from '../../../../../src/core/data-types/index.ts'
 import { incrementFloat } from '../../../../../src/core/data-types/types/counter.ts'
 import { incrementScore, setScore } from '../../../../../src/core/data-types/types/sorted-set.ts'
-import type { Dot } from '../../../../../src/core/map/item.ts'
+import type { Dot } from '../../../../../src/core/items/item.ts'
 import { check } from '../../../../harness/checks/check-failure.ts'
 import type { Seeded } from '../../../../harness/seeded.ts'
 import type { Account } from './account.ts'

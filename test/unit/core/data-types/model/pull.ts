@@ -2,7 +2,7 @@
 import type { Intervals } from '../../../../../src/core/dots/intervals.ts'
 import { covers } from '../../../../../src/core/dots/intervals.ts'
 import type { Change } from '../../../../../src/core/map/change.ts'
-import type { Dot, Item } from '../../../../../src/core/map/item.ts'
+import type { Dot, Item } from '../../../../../src/core/items/item.ts'
 import { applyKeyState } from '../../../../../src/core/anti-entropy/apply-key-state.ts'
 import type { Seeded } from '../../../../harness/seeded.ts'
 import { copyOf } from './site.ts'

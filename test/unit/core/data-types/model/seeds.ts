@@ -7,7 +7,7 @@
  * tombstone of a reset has expired. The rest of the protocol has the simulator. Here a world is so small that
  * thousands run in a minute.
  */
-import type { Format } from '../../../../../src/core/map/item.ts'
+import type { Format } from '../../../../../src/core/items/item.ts'
 import { failureOf } from '../../../../simulation/batch.ts'
 import type { Failure } from '../../../../simulation/batch.ts'
 import { ModelCluster } from './world.ts'

@@ -12,7 +12,7 @@ import {
 } from '../../../../../src/core/data-types/index.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
 import { setScore } from '../../../../../src/core/data-types/types/sorted-set.ts'
-import type { Format, Item } from '../../../../../src/core/map/item.ts'
+import type { Format, Item } from '../../../../../src/core/items/item.ts'
 import { applyDelta } from '../../../../../src/core/map/delta.ts'
 import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
 import { checkRanks } from '../../../../harness/checks/ranks.ts'
