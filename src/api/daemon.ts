@@ -148,7 +148,7 @@ export interface WatchEvent {
   /** Empty in a notice, and only there. */
   key: Uint8Array
   entry?: EntryView
-  /** From here a later watch resumes (`after`). Absent while the whole map is sent, and from daemons of 0.1.0. */
+  /** From here a later watch resumes (`after`). Absent while the whole map is sent. */
   cursor?: string
   /**
    * Only in a watch with `after`; it is no change of a key. `anew`: the daemon does not know the cursor, so it now sends

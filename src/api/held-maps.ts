@@ -13,9 +13,7 @@ export const HeldMap = z.strictObject({
   bytesMax: count.describe('Writes may make the map larger up to this size.'),
   completeness: Completeness,
   problems: texts
-    .describe(
-      `Of ${MAP_PROBLEMS.join(', ')}. Later releases may add more. Absent without any, and up to 0.5.0.`,
-    )
+    .describe(`Of ${MAP_PROBLEMS.join(', ')}. Later releases may add more. Absent without any.`)
     .exactOptional(),
 })
 export type HeldMap = z.infer<typeof HeldMap>

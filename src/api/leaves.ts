@@ -41,7 +41,7 @@ export const LeafList = z.strictObject({
   connected: count.describe('Those that are connected to any member.'),
   leaves: z.array(Leaf).describe('In the order of their names.'),
   unheard: texts.describe(
-    'Names of members that are away, or run 0.4.0. A leaf that is connected to one of them looks offline.',
+    'Names of members that are away. A leaf that is connected to one of them looks offline.',
   ),
 })
 export type LeafList = z.infer<typeof LeafList>

@@ -40,9 +40,3 @@ export const CONFIRM_MS = { usual: 10_000, most: HOUR_MS }
 
 /** The size of a named map, bytes. `own` is the default for the own map of a leaf. */
 export const MAP_BYTES = { least: 2 ** 16, own: 2 ** 20, usual: 2 ** 26, most: 2 ** 40 }
-
-/** Whether a daemon of this release keeps its admin key, whatever is endorsed. */
-export const cannotAdopt = (release = ''): boolean => /^0\.[0-6]\./.test(release)
-
-/** Whether a daemon of this release adopts a successor without a report of all that it loses. */
-export const cannotReport = (release = ''): boolean => /^0\.[0-7]\./.test(release)

@@ -26,7 +26,6 @@ const DIFFERS_BUSY_MS = 60 * MINUTE_MS
 /** For how long a value that arrived expired, or a gap of a journal, is reported. */
 export const RECENT_MS = 24 * 60 * MINUTE_MS
 /** The store needs this much in any case: for its journal, and one batch of the largest values. */
-const FREE_BYTES_MIN = 64 * 1024 * 1024
 
 /** The reason of a map that is `full`, if the disk is its limit. */
 export const DISK_NEARLY_FULL = 'the disk is nearly full'
@@ -64,7 +63,7 @@ export interface MapHealth extends Pick<
   | 'expiredOnArrival'
   | 'appenders'
 > {
-  order?: Pick<NonNullable<Status['order']>, 'state' | 'forMs'>
+  order: Pick<Status['order'], 'state' | 'forMs'>
   context: Pick<Status['context'], 'dotsLost'>
   memory: Pick<Status['memory'], 'nearlyFull' | 'boundBy'>
   store: Omit<Status['store'], 'sizeBytes' | 'freeBytes'>
@@ -148,7 +147,6 @@ const RULES = {
     isNote: true,
     detect({ order, counters: { orderWrittenOff = 0 } }, judge) {
       const isSuspended =
-        order !== undefined &&
         order.state !== 'kept' &&
         order.forMs >= THRESHOLDS[order.state === 'off' ? 'orderOff' : 'catchingUp'][judge]
       return (isSuspended || orderWrittenOff > 0) && { isSuspended }
@@ -168,7 +166,7 @@ export type Evidence<Kind extends MapProblemKind> = (typeof RULES)[Kind] extends
   : never
 
 /**
- * Applies a rule as `doctor` does, to the status of a daemon of any release. One status does not
+ * Applies a rule as `doctor` does, to the status of a daemon. One status does not
  * tell how long a state has lasted, so the uptime stands in for that.
  */
 export function detectInStatus<Kind extends MapProblemKind>(
@@ -177,8 +175,7 @@ export function detectInStatus<Kind extends MapProblemKind>(
   now: number,
 ): Evidence<Kind> | undefined {
   const rule = MAP_RULES[kind]
-  const upMs = Math.max(0, status.upMs ?? now - status.startedAt)
-  if (upMs < (rule.forMs?.(status, 'doctor') ?? 0)) return undefined
+  if (status.upMs < (rule.forMs?.(status, 'doctor') ?? 0)) return undefined
   return (rule.detect?.(status, 'doctor', now) || undefined) as Evidence<Kind> | undefined
 }
 
@@ -191,11 +188,6 @@ export function storeProblem(
   const { commitMs = 0 } = store
   if (commitMs < THRESHOLDS.commit[judge]) return undefined
   return `the disk has not finished a write for ${Math.round(commitMs / 1_000)} seconds`
-}
-
-/** The free space that the store of a daemon up to 0.7.0 needs: during a compaction the old and the new file both exist. */
-export function freeBytesNeeded(sizeBytes: number): number {
-  return Math.max(FREE_BYTES_MIN, sizeBytes / 2)
 }
 
 export function isClockSkewed(offsetMs: number | undefined): boolean {

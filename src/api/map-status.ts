@@ -58,7 +58,7 @@ export const LeavesStatus = z.strictObject({
         names: texts.describe('The first few of them.'),
       }),
     )
-    .describe('Absent up to 0.4.0, and for a client of one map.')
+    .describe('Absent for a client of one map.')
     .exactOptional(),
 })
 export type LeavesStatus = z.infer<typeof LeavesStatus>

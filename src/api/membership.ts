@@ -39,7 +39,7 @@ export type MemberState = z.infer<typeof MemberState>
 export const Member = z.strictObject({
   peer: text.describe('Absent while only a configured address is known.').exactOptional(),
   name: text.describe('Absent while unknown.').exactOptional(),
-  release: text.describe('version of hearsay; absent while unknown, and for 0.1.0').exactOptional(),
+  release: text.describe('version of hearsay; absent while unknown').exactOptional(),
   state: MemberState,
   addresses: texts.describe('Addresses where it can be dialled, the best first.'),
   configuredAt: texts
@@ -70,9 +70,7 @@ export const Member = z.strictObject({
     .exactOptional(),
   reason: text.exactOptional(),
   stalled: flag
-    .describe(
-      'Present, and true, if the last handshake with it began and then stalled. Absent up to 0.3.0.',
-    )
+    .describe('Present, and true, if the last handshake with it began and then stalled.')
     .exactOptional(),
   replacedBy: text.describe('The daemon that has its name now.').exactOptional(),
 })
@@ -135,9 +133,7 @@ export const NetworkKeyView = z.strictObject({
     'What connected peers accept, by their latest reports; `labels` is absent without a report.',
   ),
   others: acceptedBy
-    .describe(
-      'The same for daemons that are reached through others; absent if there are none. Up to 0.2.0 they report no `labels`.',
-    )
+    .describe('The same for daemons that are reached through others; absent if there are none.')
     .exactOptional(),
 })
 export type NetworkKeyView = z.infer<typeof NetworkKeyView>

@@ -17,22 +17,16 @@ export const NamedPeer = z.strictObject({
 })
 export type NamedPeer = z.infer<typeof NamedPeer>
 
-const KeyStanding = z.strictObject({
-  oldKey: flag
-    .describe('Present, and true, if it is not known to obey the current admin key.')
-    .exactOptional(),
-  tooOld: flag
-    .describe('Present, and true, if it also runs a release that cannot adopt a new one.')
-    .exactOptional(),
-})
-export type KeyStanding = z.infer<typeof KeyStanding>
+const oldKey = flag
+  .describe('Present, and true, if it is not known to obey the current admin key.')
+  .exactOptional()
 
 export const RosterMember = NamedPeer.extend({
   joined: flag.describe(
     'False: it was listed by `fleet init`, and does not enforce the roster yet.',
   ),
   unconfirmed: count.describe('How many removals it has not confirmed.'),
-  ...KeyStanding.shape,
+  oldKey,
 })
 export type RosterMember = z.infer<typeof RosterMember>
 
@@ -43,7 +37,7 @@ export const RosterLeaf = NamedPeer.extend({
   ownMap: flag.describe('Whether it writes a map of its own name.'),
   connected: flag.describe('Present, and true, if it is connected to this member.').exactOptional(),
   lastSeen: wallClock.describe('Else when any member last saw it.').exactOptional(),
-  ...KeyStanding.shape,
+  oldKey,
 })
 export type RosterLeaf = z.infer<typeof RosterLeaf>
 
@@ -110,9 +104,7 @@ export const RosterView = z.strictObject({
     '`fleet init` has made a network key, which the daemon uses only after a restart.',
   ),
   wasRemoved: flag
-    .describe(
-      'Present, and true, if a member has said that this daemon was removed. Absent up to 0.3.0.',
-    )
+    .describe('Present, and true, if a member has said that this daemon was removed.')
     .exactOptional(),
   isLeaf: flag.describe('Present, and true, if this daemon is a leaf.').exactOptional(),
   recoveryKey: text
@@ -185,10 +177,6 @@ export const RosterSummary = RosterView.omit({
     leaves: count.exactOptional(),
     maps: count.exactOptional(),
   }),
-  cannotReport: z
-    .array(NamedPeer)
-    .describe('After a recovery: the machines that are too old to report lost changes.')
-    .exactOptional(),
   unheard: z
     .array(NamedPeer)
     .describe('After a recovery or a take-over: the leaves that have not connected since.')
@@ -272,7 +260,7 @@ export const KeyChanged = z.strictObject({
     .array(NamedPeer)
     .describe('Present if a recovery lists a removed machine again.')
     .exactOptional(),
-  tooOld: z.array(NamedPeer).describe('They keep the old key until they are upgraded.'),
+  tooOld: z.array(NamedPeer).describe('Always empty. The command line of 0.9.0 reads it.'),
   unheard: z
     .array(NamedPeer)
     .describe('Members that are away. What they have signed meanwhile is not kept.'),

@@ -166,8 +166,7 @@ export const EventLoop = z.strictObject({
   stalledMs: ms,
   recent: z
     .strictObject({ stalls: count, stalledMs: ms })
-    .describe('The same for the last ten minutes.')
-    .exactOptional(),
+    .describe('The same for the last ten minutes.'),
   last: z
     .strictObject({ at: wallClock, ms, cause: z.enum(['busy', 'not-scheduled']) })
     .describe(
@@ -299,8 +298,8 @@ export interface TransportCounters {
   /** Further copies of payloads that had arrived before. */
   gossipDuplicates: number
   gossipRejected: number
-  /** Payloads that were not sent to a neighbour because its link was behind. Absent up to 0.3.0. */
-  gossipSkipped?: number
+  /** Payloads that were not sent to a neighbour because its link was behind. */
+  gossipSkipped: number
   gossipBytesPublished: number
   gossipBytesReceived: number
   gossipStreamsReopened: number
@@ -343,14 +342,14 @@ export const Status = z.strictObject({
   peerId: text,
   actor: hex32.describe('Absent until the first write of this run.').exactOptional(),
   startedAt: wallClock,
-  upMs: ms.describe('Time since the start, milliseconds, by the monotonic clock.').exactOptional(),
+  upMs: ms.describe('Time since the start, milliseconds, by the monotonic clock.'),
   dataDir: text,
   socket: text.exactOptional(),
   addresses: texts,
   bootstrap: texts.describe('Configured addresses that the daemon tries for as long as it runs.'),
   cluster: Cluster,
   completeness: Completeness,
-  order: Order.describe('Absent up to 0.3.0.').exactOptional(),
+  order: Order,
   keys: count,
   siblingsMax: count.describe('The largest number of siblings that a local write may make.'),
   quietMs: ms.describe('Time since the map last changed here, milliseconds.'),
@@ -375,16 +374,10 @@ export const Status = z.strictObject({
     .exactOptional(),
   garbage: z
     .strictObject({ items: count, bytes: count, waitsFor: z.array(NamedPeer) })
-    .describe(
-      'Expired data of format 2 that is not freed yet, and the members that it waits for. Absent up to 0.2.0.',
-    )
-    .exactOptional(),
+    .describe('Expired data of format 2 that is not freed yet, and the members that it waits for.'),
   tombstones: z
     .strictObject({ items: count, bytes: count })
-    .describe(
-      'What deleted or overwritten counters leave for seven days, and its memory. Absent up to 0.3.0.',
-    )
-    .exactOptional(),
+    .describe('What deleted or overwritten counters leave for seven days, and its memory.'),
   largeCounters: z
     .array(
       z.strictObject({
@@ -445,25 +438,21 @@ export const Status = z.strictObject({
     ).exactOptional(),
   }),
   doubts: Doubts,
-  memory: z
-    .strictObject({
-      rssBytes: count,
-      heapUsedBytes: count,
-      heapLimitBytes: count,
-      ...MapRoom.exactPartial().shape,
-    })
-    .describe('Absent for daemons of version 0.1.0.'),
+  memory: z.strictObject({
+    rssBytes: count,
+    heapUsedBytes: count,
+    heapLimitBytes: count,
+    ...MapRoom.shape,
+  }),
   eventLoop: EventLoop,
   peers: z.array(PeerStatus),
-  members: MemberSummary.describe(
-    'Who is in the fleet, and who is missing. Absent for daemons of version 0.1.0.',
-  ).exactOptional(),
+  members: MemberSummary.describe('Who is in the fleet, and who is missing.'),
   formation: Formation.describe(
     'Only with `bootstrapExpect`, while the daemon is syncing.',
   ).exactOptional(),
   roster: RosterSummary.describe('Absent without a roster.').exactOptional(),
   peerWithRoster: NamedPeer.describe(
-    'Present if this daemon has not joined the roster that a connected peer has. Absent up to 0.5.0.',
+    'Present if this daemon has not joined the roster that a connected peer has.',
   ).exactOptional(),
   map: MapStatus.describe('Absent in a fleet without leaves and named maps.').exactOptional(),
   maps: MapsStatus.describe(
@@ -475,13 +464,13 @@ export const Status = z.strictObject({
     .array(
       z.strictObject({ listener: z.enum(['http', 'redis', 'websocket']), expiresAt: wallClock }),
     )
-    .describe('The TLS certificates that the daemon serves. Absent without any, and up to 0.4.0.')
+    .describe('The TLS certificates that the daemon serves. Absent without any.')
     .exactOptional(),
   launch: Launch.describe(
     'Only under systemd, or if the environment overrides the settings file.',
   ).exactOptional(),
   http: HttpStatus.describe('Absent without `http.listen`.').exactOptional(),
-  redis: RedisStatus.describe('Absent for daemons before version 0.3.0.').exactOptional(),
+  redis: RedisStatus.describe('Absent until the daemon has started its servers.').exactOptional(),
   counters,
   transport: withNarrowedType<TransportCounters>(counters),
 })

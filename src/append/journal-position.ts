@@ -56,7 +56,7 @@ export class JournalPosition {
   #parked: TrackedSpan[]
   #gaps: (JournalGap & { id: number })[]
 
-  /** 0.6.0 knows only `cursors` and `finished`, and keeps the other fields as they are. */
+  /** A position that 0.6.0 has stored has only `cursors` and `finished`. */
   constructor(fields: Position) {
     const { cursors = '', marks = '', finished = '', parked = '[]' } = fields
     for (const text of cursors.split(' ')) {

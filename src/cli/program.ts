@@ -33,7 +33,7 @@ import { putCommand } from './commands/put.ts'
 import { registerCommand } from './commands/register.ts'
 import { readyCommand } from './commands/ready.ts'
 import { removalsCommand } from './commands/removals.ts'
-import { legacyForgetCommand, removeCommand } from './commands/remove.ts'
+import { removeCommand } from './commands/remove.ts'
 import { renderCommand } from './commands/render.ts'
 import { repairCommand } from './commands/repair.ts'
 import { restoreCommand } from './commands/restore.ts'
@@ -81,7 +81,6 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     mapCommand,
     leaveCommand,
     removeCommand,
-    legacyForgetCommand,
     allowCommand,
     idCommand,
     metricsCommand,
@@ -122,7 +121,7 @@ Examples:
   )
   for (const [heading, makes] of Object.entries(COMMANDS)) {
     hearsay.commandsGroup(heading)
-    for (const make of makes) addCommand(hearsay, make(), { hidden: make === legacyForgetCommand })
+    for (const make of makes) addCommand(hearsay, make())
   }
   installUsageErrorHandler(hearsay, (name) => topicText(name) !== undefined)
   return hearsay

@@ -1,6 +1,5 @@
 /** `hearsay` with its global options, and without commands. */
 import { Command } from 'commander'
-import type { CommandOptions } from 'commander'
 
 import { VERSION } from '../version.ts'
 import { warnOfRepeatedOptions } from './usage.ts'
@@ -25,10 +24,10 @@ export function rootCommand(): Command {
     .configureHelp({ showGlobalOptions: true, subcommandTerm: shortUsage })
 }
 
-export function addCommand(root: Command, command: Command, options?: CommandOptions): void {
+export function addCommand(root: Command, command: Command): void {
   command.copyInheritedSettings(root)
   for (const part of command.commands) part.copyInheritedSettings(command)
-  root.addCommand(command, options)
+  root.addCommand(command)
   warnOfRepeatedOptions(command)
 }
 

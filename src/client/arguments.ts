@@ -172,7 +172,6 @@ export const CONNECT: Signature = {
     caFile: text,
     plainHttp: parseBooleanOption,
     retryTimeoutMs: anyNumber,
-    patienceMs: anyNumber,
     waitForReady: parseBooleanOption,
     readyTimeoutMs: anyNumber,
     ...CALL,

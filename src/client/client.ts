@@ -167,7 +167,7 @@ export class Client extends DataTypesClient {
     return decodeSiblings(key, entry, as)
   }
 
-  /** Returns what `get` would for up to 10,000 keys, all read at one moment. Daemons up to 0.6.0 reject it. */
+  /** Returns what `get` would for up to 10,000 keys, all read at one moment. */
   getMany(
     keys: readonly string[],
     options: AnyReadOptions & AsBytes,
@@ -320,7 +320,7 @@ export class Client extends DataTypesClient {
 
   /**
    * Yields the changes of `watch` in batches. A copy that applies whole batches has the keys as the daemon had them at
-   * one moment. The first batch has all keys, and may be empty. Daemons up to 0.4.0 reject it.
+   * one moment. The first batch has all keys, and may be empty.
    */
   watchBatches(
     prefix: string,

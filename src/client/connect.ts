@@ -26,8 +26,6 @@ export interface ConnectOptions extends UrlOptions, MapOptions {
    * calls wait for 35,000, which covers an orderly restart.
    */
   retryTimeoutMs?: number
-  /** The older name of `retryTimeoutMs`. If both are given, this one is ignored. */
-  patienceMs?: number
   /**
    * No read is answered from a map that is still syncing. `connect` waits until the daemon has copied the map. If the daemon
    * later syncs again, as with a new disk, reads wait for `retryTimeoutMs` and then throw NOT_READY.
@@ -49,10 +47,10 @@ export async function connect(...args: unknown[]): Promise<Client> {
     socket: named,
     waitForReady = false,
     readyTimeoutMs = Infinity,
+    retryTimeoutMs,
     deadlineMs,
     signal,
   } = options
-  const retryTimeoutMs = options.retryTimeoutMs ?? options.patienceMs
   if (named === '') {
     throw new HearsayError('BAD_ARGUMENT', 'socket: the path is empty; is a variable not set?')
   }

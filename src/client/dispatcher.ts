@@ -15,7 +15,7 @@ import assert from 'node:assert/strict'
 import { WAIT_MS_MAX, WAIT_TIMEOUT_MS } from '../api/limits.ts'
 import type { ControlClient } from '../control/client/client.ts'
 import { isGatewayError } from '../control/client/proxy-error.ts'
-import { hasCode, isTtlUnknown, mayRepeat, nextRetryDelayMs } from '../control/client/retries.ts'
+import { hasCode, mayRepeat, nextRetryDelayMs } from '../control/client/retries.ts'
 import type { Repeatable } from '../control/client/retries.ts'
 import type { SentOperation } from '../control/format/mutation-json.ts'
 import { HearsayError } from '../errors.ts'
@@ -66,7 +66,6 @@ interface Job extends Load {
    */
   hasMoved: boolean
   isOutOfTime: boolean
-  isAlone: boolean
   ticket: Ticket<Job> | undefined
   timer: NodeJS.Timeout | undefined
   retry: { untilAt: number; delayMs: number } | undefined
@@ -111,7 +110,6 @@ export class Dispatcher {
         waitTarget: undefined,
         hasMoved: false,
         isOutOfTime: false,
-        isAlone: false,
         ticket: undefined,
         timer: undefined,
         retry: undefined,
@@ -152,8 +150,7 @@ export class Dispatcher {
   #chooseLane(job: Job): void {
     const { control, session, options, shared } = job.request
     job.waitTarget = job.isOutOfTime ? undefined : waitTargetOf(job)
-    const mayShare =
-      shared && job.waitTarget === undefined && options.wait === undefined && !job.isAlone
+    const mayShare = shared && job.waitTarget === undefined && options.wait === undefined
     const isBehind = job.isOutOfTime && session?.allowsBehind === true
     job.sharesWith = mayShare && !isBehind ? control : undefined
   }
@@ -301,10 +298,6 @@ export class Dispatcher {
     if (state !== 'sent') return undefined
     if (hasCode(error, 'NOT_HERE_YET') && request.session && !waitTarget && !job.isOutOfTime) {
       job.hasMoved = true
-      return 0
-    }
-    if (job.sharesWith !== undefined && isTtlUnknown(error)) {
-      job.isAlone = true
       return 0
     }
     if (request.kind === 'once' || isOvertaken || !mayRepeat(request.kind, error)) return undefined

@@ -17,7 +17,7 @@ const WITHOUT_DEFAULT = {
   limits: { memory: 1 },
 }
 
-/** Every release has required these. Later sections are optional, for the programs of earlier ones. */
+/** The other sections are optional. */
 const REQUIRED = ['data', 'socket', 'repair', 'gossip', 'limits', 'expiry'] as const
 
 const typeOf = (value: unknown): string => (Array.isArray(value) ? 'list' : typeof value)

@@ -74,7 +74,7 @@ secrets:
 ${key.secrets.map((secret) => `  - ${toHex(secret)}\n`).join('')}`
 }
 
-/** It has no `secrets`, so `readKeyFile` of every release refuses it. */
+/** It has no `secrets`, so `readKeyFile` refuses it. */
 export function formatLeafKey(key: LeafKey): string {
   return `# The key of a leaf of a hearsay fleet. It is no network key, and admits nobody.
 

@@ -74,7 +74,7 @@ function toNdjsonLine({ id, map, key, value, timeMs, writer }: Value): string {
 
 /**
  * Text is UTF-8 without a NUL, as in a table: `jsonb` would refuse a line with one. Text with control characters has both
- * fields, because consumers of 0.5.0 read its base64.
+ * fields, so that a consumer may read either.
  */
 function formatFields(name: 'key' | 'value', bytes: Uint8Array): string {
   const field = formatBytesField(name, bytes)

@@ -58,8 +58,6 @@ export interface ReadOptions {
   emptyValues?: boolean
   /** What the caller will put before each key. */
   prefix?: Uint8Array
-  /** The daemon cannot take sorted sets and lists yet. */
-  isFormat1?: boolean
   /** Called periodically while a snapshot is checked. */
   onChecked?: (keys: number) => void
   /** Called if the source can be read, but may not give what the user expects. */

@@ -14,7 +14,6 @@ import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
-import { restoreWithPlainWrites, writesWholeKeys } from './older-daemon.ts'
 import { RestoreBuilder } from './restores.ts'
 import type { FileRestore } from './restores.ts'
 import { quoteBytes } from '../text/escapes.ts'
@@ -153,7 +152,7 @@ export class ImportRun {
   /** How many keys were written. Throws BAD_IMPORT_LINE, or the code of the daemon's refusal, naming the line. */
   async run(keys: Keys, progressed: (keys: number) => void): Promise<number> {
     try {
-      for await (const answer of await this.#write(this.#generateRestores(keys))) {
+      for await (const answer of this.#client.restoreKeys(this.#generateRestores(keys))) {
         this.#onResponse(answer)
         progressed(this.#keys)
       }
@@ -171,21 +170,6 @@ export class ImportRun {
     if (this.#unfinished.length === 0) return this.#keys
     const message = `left incomplete by an interrupted run with another source: ${formatTruncatedList(this.#unfinished)}. Repeat that run, or add --overwrite`
     throw new HearsayError('BAD_REQUEST', `${message}; ${this.progressMessage}`)
-  }
-
-  async #write(restores: AsyncIterable<KeyRestore>): Promise<AsyncIterable<GroupedWriteResult>> {
-    const { version } = await this.#client.id()
-    if (writesWholeKeys(version)) return this.#client.restoreKeys(restores)
-    const runs = `hearsayd still runs version ${version}`
-    const remedy = 'restart hearsayd to run the installed version'
-    if (this.#options.existing !== 'replace') {
-      const message = `${runs}, which would replace what clients write meanwhile: ${remedy}`
-      throw new HearsayError('BAD_REQUEST', message)
-    }
-    this.#options.onWarning?.(
-      `${runs}, on which an interruption can leave a part of any key: ${remedy}`,
-    )
-    return restoreWithPlainWrites(this.#client, restores)
   }
 
   #onResponse(answer: GroupedWriteResult): void {

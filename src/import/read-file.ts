@@ -90,7 +90,7 @@ export async function readKeys(
       keys: readKeysByLine(jsonText(), (one) => reader.readLine(one), rejectLongLine),
     }
   }
-  // Only a hint: earlier releases read such a file as other JSON, and a script may rely on that.
+  // Only a hint: such a file is also valid as other JSON.
   if (options.format === undefined && looksLikeDynamoDb(head.toString('latin1')))
     options.onWarning?.(DYNAMODB_HINT)
   if (chosen === undefined && /^\[?\s*\{\s*"_id"\s*:/.test(line))
@@ -130,8 +130,8 @@ export async function readKeys(
 }
 
 /**
- * A file that is called `*.properties`. Shells and other programs read such files, too, and earlier releases took them for `.env`
- * or YAML. So where that works and the file has no escape of Java, it still counts, with a warning if Java would disagree.
+ * A file that is called `*.properties`. Shells and other programs read such files, too, as `.env` or YAML.
+ * So where that works and the file has no escape of Java, it still counts, with a warning if Java would disagree.
  */
 export async function readPropertiesFile(
   input: Chunks,

@@ -48,14 +48,10 @@ export class ImportSource {
   }
 
   /** Recognises the format. Most formats are also checked as a whole. */
-  async open(
-    onValidationProgress: (keys: number) => void,
-    targetUsesDataFormat1 = false,
-  ): Promise<void> {
+  async open(onValidationProgress: (keys: number) => void): Promise<void> {
     const read = await this.#createReader({
       ...this.#options,
       onChecked: onValidationProgress,
-      isFormat1: targetUsesDataFormat1,
     })
     try {
       this.#read = await read()

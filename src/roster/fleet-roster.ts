@@ -210,7 +210,7 @@ export class FleetRoster implements RosterAdmin {
       ...(refused.length > 0 && { refused }),
       ...lossesViewOf(state, this.network.exchanger.laterKey),
       ...keysViewOf(roster),
-      members: withKeyStanding(roster, members, () => this.#fleet?.releases?.()),
+      members: withKeyStanding(roster, members),
       invited: redeemableTickets(roster, Date.now()).map(invitationOf),
       removed,
     }

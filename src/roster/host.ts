@@ -1,6 +1,6 @@
 /** What the roster, the fleet's signed list of machines and maps, needs of the daemon in which it runs. */
 import type { Member } from '../api/membership.ts'
-import type { KeyStanding, RosterLeaf, RosterMap } from '../api/roster.ts'
+import type { RosterLeaf, RosterMap } from '../api/roster.ts'
 import type { Log } from '../log.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { PeerId } from '../net/transport.ts'
@@ -32,7 +32,5 @@ export interface RosterFleet {
    */
   assertMapsOffered?(): void
   /** The leaves that have been connected since this daemon started. */
-  leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'> & KeyStanding>
-  /** The last known release of members and leaves. */
-  releases?(): ReadonlyMap<PeerId, string>
+  leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen' | 'oldKey'>>
 }

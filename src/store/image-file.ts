@@ -12,7 +12,7 @@ import { errorCodeOf } from './durable-files.ts'
 import { measureVolume } from './volume.ts'
 
 const IMAGE_FILE = 'image'
-/** Older releases remove a file of such a name, too (`sweepTemporaryFiles`). */
+/** A file of such a name is removed at the start (`sweepTemporaryFiles`). */
 const UNFINISHED_FILE = 'image.tmp-0'
 const HEADER_BYTES = 8
 /** More than a block with the largest item has. */

@@ -1,6 +1,4 @@
 /** Flags that take a duration. */
-import { Option } from 'commander'
-
 import { parseDuration } from '../config/units.ts'
 import { HearsayError } from '../errors.ts'
 import { formatTimeSpan } from '../text/quantities.ts'
@@ -30,24 +28,12 @@ export function parseDurationFlag(flag: string, text: string, expected: Expected
   return ms
 }
 
-export interface TimeoutOptions {
-  timeout?: string | undefined
-  /** The older spelling of `timeout`. */
-  wait?: string | undefined
-}
-
-/** A released `--wait` that takes a time. Help hides it, because everywhere else `--wait` is a number of peers. */
-export function legacyWaitOption(flags: string): Option {
-  return new Option(flags).hideHelp().conflicts('timeout')
-}
-
-/** Milliseconds of `--timeout`, or of the older `--wait`, where a number without a unit is seconds. Throws BAD_ARGUMENT. */
+/** Milliseconds of `--timeout`. Throws BAD_ARGUMENT. */
 export function parseTimeout(
-  { timeout, wait }: TimeoutOptions,
+  text: string | undefined,
   most = Number.MAX_SAFE_INTEGER,
 ): number | undefined {
-  const expected = { like: '90s or 5m', most }
-  if (timeout !== undefined) return parseDurationFlag('--timeout', timeout, expected)
-  if (wait === undefined) return undefined
-  return parseDurationFlag('--wait', wait, { ...expected, plain: { name: 'seconds', ms: 1000 } })
+  return text === undefined
+    ? undefined
+    : parseDurationFlag('--timeout', text, { like: '90s or 5m', most })
 }

@@ -22,7 +22,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
   'cannot-adopt': [
     'it obeys an old admin key, and cannot adopt the new one',
     (leaf) =>
-      `If it is older than 0.7.0, upgrade it. After "fleet init --new-key", start it once with --join and a ticket of "hearsay fleet invite ${leaf} --leaf".`,
+      `After "fleet init --new-key", start it once with --join and a ticket of "hearsay fleet invite ${leaf} --leaf".`,
   ],
   'old-key': ['it still obeys an old admin key', 'It adopts the new one when it next connects.'],
   'clock-skew': [

@@ -5,7 +5,6 @@ import type {
   Grant,
   Invitation,
   KeyConflict,
-  KeyStanding,
   LostChangeView,
   NamedPeer,
   Refusal,
@@ -53,9 +52,7 @@ export function describeGrant({ pattern, access, map }: Grant): string {
   return `${pattern} may ${access} ${map}`
 }
 
-export function describeOldKey({ tooOld }: KeyStanding): string {
-  return `obeys an old admin key${tooOld === true ? ', and is too old to adopt the new one' : ''}`
-}
+export const OBEYS_OLD_KEY = 'obeys an old admin key'
 
 /** Undefined unless the member has left a rival key. Its removals and drops are among the lost changes. */
 function describeRivalKey({ member, rival }: KeyConflict): string | undefined {
@@ -71,14 +68,7 @@ export function describeLosses({
   keyConflicts = [],
 }: Pick<RosterSummary, 'lostChanges' | 'keyConflicts'>): string[] {
   const rival = keyConflicts.map(describeRivalKey).find(Boolean)
-  // A daemon of 0.7.0 has only the conflicts.
-  const texts =
-    lostChanges.length > 0
-      ? lostChanges.map(describeLostChange)
-      : keyConflicts.flatMap(({ removed, dropped }) => [
-          ...removed.map(({ name }) => `the removal of ${name}`),
-          ...dropped.map((map) => `the drop of the map ${map}`),
-        ])
+  const texts = lostChanges.map(describeLostChange)
   const lost =
     texts.length > 0 &&
     `The roster lacks ${formatPeerNames(texts.map((name) => ({ name })))}. Accept or dismiss each with "hearsay fleet review".`
@@ -97,9 +87,8 @@ export function describeRefusal({ kind, id, name, reason }: Refusal): string {
   return `A device was refused ${what}. If it is yours: "hearsay fleet invite NAME --refused ${id}", with the flags of its first invitation.`
 }
 
-export function describeMemberState(member: RosterMember): string {
-  const { joined, unconfirmed, oldKey } = member
-  if (oldKey === true) return describeOldKey(member)
+export function describeMemberState({ joined, unconfirmed, oldKey }: RosterMember): string {
+  if (oldKey === true) return OBEYS_OLD_KEY
   if (!joined) return 'listed, but has not joined'
   return unconfirmed === 0 ? 'member' : `has not confirmed ${formatCount(unconfirmed, 'removal')}`
 }

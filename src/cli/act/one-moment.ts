@@ -19,8 +19,8 @@ export class SnapshotReader {
   }
 
   /**
-   * `task` may run several times. Its last run has no view if none can be had, as from an older
-   * daemon or through a proxy that passes only GET: the result must still follow the map.
+   * `task` may run several times. Its last run has no view if none can be had, as through
+   * a proxy that passes only GET: the result must still follow the map.
    * `begin` is called before the moment of each run.
    */
   async read<T>(task: (client: ControlClient) => Promise<T>, begin?: () => void): Promise<T> {

@@ -1,6 +1,6 @@
 /**
  * Liquid for configuration files. Liquid itself turns everything into some text or number. Here what cannot be meant is an
- * error, and what may be meant, and worked in earlier releases, is a warning.
+ * error, and what may be meant is a warning.
  */
 import {
   CaseTag,

@@ -8,7 +8,7 @@ import { parseCursor } from '../options/score-cursor.ts'
 import type { Warn } from './strict-liquid.ts'
 import { parseBoolean, ComparableValue } from './template-values.ts'
 
-/** Undefined if there is no argument. An unknown one is only a warning, because earlier releases ignored all. */
+/** Undefined if there is no argument. An unknown one is only a warning. */
 export function parseListArguments(args: unknown[], warn: Warn): DelimitedListOptions | undefined {
   const query: Partial<DelimitedListOptions> = {}
   for (const [name, value] of args.map(parseNamedArgument)) {

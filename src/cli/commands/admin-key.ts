@@ -10,11 +10,10 @@ import { HearsayError } from '../../errors.ts'
 import { syncDirectory } from '../../store/durable-files.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { describeGrant, describeTicket, formatPeerNames } from '../../text/roster.ts'
-import { withExamples } from '../command.ts'
+import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { confirm } from '../input.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
-import { withKeyChanges } from './with-roster.ts'
 
 /** Enough for the longest lineage. */
 const KEY_FILE_LENGTH_MAX = 128 * 1024
@@ -85,7 +84,7 @@ async function makeRecoveryKey(file: string, options: GlobalOptions): Promise<vo
     await import('../../roster/files/private-key-file.ts')
   const { parseRosterCopy } = await import('../../roster/files/files.ts')
   const key = await generateKeyPair('Ed25519')
-  const view = await withKeyChanges(options, async (client) => {
+  const view = await withClient(options, async (client) => {
     // The file comes first: a recovery key that nobody has could never be replaced.
     await writeNewFile(file, formatRecoveryKey(key))
     const publicKey = Buffer.from(key.publicKey.raw).toString('hex')
@@ -150,7 +149,7 @@ async function rotateKey(options: RotateOptions): Promise<void> {
     ...(without !== undefined && { without }),
   }
   const change = (more: KeyChangeRequest): Promise<KeyChanged> =>
-    withKeyChanges(options, (client) => client.changeAdminKey({ ...request, ...more }))
+    withClient(options, (client) => client.changeAdminKey({ ...request, ...more }))
   const plan = await change({ dryRun: true })
   if (!json) for (const line of formatKeyChangePlan(plan, Date.now())) await printLine(line)
   if (options.dryRun === true) return json ? printJson(plan) : undefined
@@ -196,7 +195,7 @@ function parsePastTime(text: string): number {
 
 /** Nothing is cut short: the reader looks for what a thief has added. */
 export function formatKeyChangePlan(
-  { kept, leftOut, voidedRemovals, tooOld, unheard }: Omit<KeyChanged, 'adminKeyFile'>,
+  { kept, leftOut, voidedRemovals, unheard }: Omit<KeyChanged, 'adminKeyFile'>,
   now: number,
 ): string[] {
   const row = (texts: string[], one: string, many?: string): string[] =>
@@ -224,9 +223,6 @@ export function formatKeyChangePlan(
     ...row(kept.maps, 'named map'),
     ...(gone.length > 0 ? ['It leaves out', ...gone] : []),
     voidedRemovals !== undefined && `It voids the removal of ${formatPeerNames(voidedRemovals)}.`,
-    kept.tickets.length > 0 && 'A machine needs 0.7.0 or later to join with a ticket that is kept.',
-    tooOld.length > 0 &&
-      `Too old to adopt it: ${formatPeerNames(tooOld)}. They keep working, and obey the old key until an upgrade to 0.7.0.`,
     unheard.length > 0 &&
       `Away: ${formatPeerNames(unheard)}. What was changed there, and is not known here, is void until you accept it with "hearsay fleet review".`,
   ].filter((line) => line !== false)

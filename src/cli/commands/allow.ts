@@ -1,4 +1,4 @@
-import { Command, Option } from 'commander'
+import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
 import type { AllowView } from '../../api/membership.ts'
@@ -12,7 +12,6 @@ import { formatCount } from '../../text/quantities.ts'
 
 interface AddOptions extends GlobalOptions {
   connected?: true
-  linked?: true
   force?: true
 }
 
@@ -62,10 +61,9 @@ function addCommand(): Command {
       'peer ids, as "hearsay id" prints them, or names that "hearsay members" shows',
     )
     .option('--connected', 'add all peers that are connected now')
-    .addOption(new Option('--linked', 'the older spelling of --connected').hideHelp())
     .option('--force', 'create a list although it disconnects peers')
     .action(async (peers: string[], _options: unknown, self: Command) => {
-      const { linked, connected = linked, force, ...options } = self.optsWithGlobals<AddOptions>()
+      const { connected, force, ...options } = self.optsWithGlobals<AddOptions>()
       if (peers.length === 0 && connected !== true) {
         throw new HearsayError(
           'BAD_ARGUMENT',

@@ -146,7 +146,7 @@ async function collectFiles(
   if (copy === undefined)
     throw new HearsayError(
       'BAD_ARGUMENT',
-      '--with-secrets: works only on a member of 0.7.0 or later that has a roster',
+      '--with-secrets: works only on a member that has a roster',
     )
   await take('--with-secrets', ROSTER_FILE)
   await take('--with-secrets', NETWORK_KEY_FILE, copy.networkKeyFile)

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import { Command, Option } from 'commander'
+import { Command } from 'commander'
 
 import { describeFileError } from '../../config/yaml-file.ts'
 import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
@@ -26,9 +26,6 @@ export function batchCommand(): Command {
   const command = new Command('batch')
     .description('apply several writes atomically')
     .argument('<file>', 'one write per line; "-" reads standard input')
-    // These have no effect on a batch, but releases have accepted them.
-    .addOption(new Option('--hex').hideHelp())
-    .addOption(new Option('--base64').hideHelp())
     .action(async (file: string, _options: unknown, self: Command) =>
       runBatch(file, self.optsWithGlobals<Options>()),
     )

@@ -12,14 +12,14 @@ import {
   formatConvergenceReport,
 } from '../output/converged-text.ts'
 import { describeUnjoinedMembers } from '../health/peer-checks.ts'
-import { legacyWaitOption, parseTimeout } from '../../terminal/durations.ts'
-import type { TimeoutOptions } from '../../terminal/durations.ts'
+import { parseTimeout } from '../../terminal/durations.ts'
 import { printJson, printLine, printIfTerminal } from '../../terminal/output.ts'
 import { notifyIfSlow } from '../output/slow-notice.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions, TimeoutOptions {
+interface Options extends GlobalOptions {
+  timeout?: string
   fleet?: true
   leaves?: true
   connectedLeaves?: true
@@ -29,7 +29,6 @@ export function convergedCommand(): Command {
   const command = new Command('converged')
     .description('is everything written so far on every connected daemon? exit code 1 if not')
     .option('--timeout <duration>', 'ask again until the answer is yes, at most this long: 30s, 5m')
-    .addOption(legacyWaitOption('--wait <seconds>'))
     .option('--fleet', 'ask every daemon that can be reached, also through others')
     .addOption(
       new Option('--leaves', 'also ask the leaves; an absent one means no').conflicts('fleet'),
@@ -70,7 +69,7 @@ whichever member it is connected to. If leaves may be offline, use
 }
 
 async function runConverged(options: Options): Promise<void> {
-  const waitMs = parseTimeout(options) ?? 0
+  const waitMs = parseTimeout(options.timeout) ?? 0
   const asksLeaves = options.leaves ?? options.connectedLeaves
   const ask = asksLeaves
     ? checkLeavesConverged

@@ -1,7 +1,7 @@
 import { StringDecoder } from 'node:string_decoder'
 import { Command } from 'commander'
 
-import type { ControlClient, Stream } from '../../control/client/client.ts'
+import type { ControlClient } from '../../control/client/client.ts'
 import { isKeyRangeRestricted } from '../../control/format/headers.ts'
 import type { Completeness, KeyRange } from '../../api/daemon.ts'
 import { matchesMapPattern } from '../../api/maps.ts'
@@ -11,7 +11,6 @@ import type { KeyRangeOptions } from '../options/key-range.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
-import { filterLinesByKeyPrefix } from '../output/export-filter.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import type { Write } from '../output/output-file.ts'
 import { Progress } from '../output/progress.ts'
@@ -71,7 +70,7 @@ async function runExport(file: string, fill: (write: Write) => Promise<number>):
   printToStderr(`exported ${formatCount(keys, 'key')} to ${file}`)
 }
 
-/** Exports each map by itself, so this also works with a daemon of 0.4.0. Throws NO_SUCH_MAP. */
+/** Throws NO_SUCH_MAP. */
 async function writeMaps(
   client: ControlClient,
   pattern: string,
@@ -107,7 +106,7 @@ async function* decodeUtf8Stream(chunks: AsyncIterable<Uint8Array>): AsyncGenera
 }
 
 async function writeKeys(client: ControlClient, write: Write, range: KeyRange): Promise<number> {
-  const bytes = await openExportStream(client, range)
+  const bytes = await client.exportBytes(range)
   warnIfNotFullySynced(bytes.completeness)
   const bar = process.stderr.isTTY && !process.stdout.isTTY
   const total = bar && !isKeyRangeRestricted(range) ? (await client.status()).keys : undefined
@@ -123,21 +122,6 @@ async function writeKeys(client: ControlClient, write: Write, range: KeyRange): 
     progress?.stop()
   }
   return counter.keys
-}
-
-async function openExportStream(
-  client: ControlClient,
-  range: KeyRange,
-): Promise<Stream<Uint8Array>> {
-  try {
-    return await client.exportBytes(range)
-  } catch (error) {
-    const isRefused = error instanceof HearsayError && error.code === 'BAD_REQUEST'
-    const { prefix, from, before } = range
-    if (!isRefused || prefix === undefined || (from ?? before) !== undefined) throw error
-    const whole = await client.exportBytes()
-    return { ...whole, [Symbol.asyncIterator]: () => filterLinesByKeyPrefix(whole, prefix) }
-  }
 }
 
 /** How the lines of a large collection end, except its first. */

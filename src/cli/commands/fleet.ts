@@ -8,8 +8,7 @@ import { CONFIRM_MS, MAP_BYTES, TICKET_TTL_MS } from '../../api/limits.ts'
 import { withClient, withExamples } from '../command.ts'
 import { parseCount, parseSizeFlag } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
-import { legacyWaitOption, parseDurationFlag, parseTimeout } from '../../terminal/durations.ts'
-import type { TimeoutOptions } from '../../terminal/durations.ts'
+import { parseDurationFlag, parseTimeout } from '../../terminal/durations.ts'
 import { printJson, printLine, printToStderr, printIfTerminal } from '../../terminal/output.ts'
 import { formatRosterView } from '../output/roster-lines.ts'
 import { appendSystemdHints, RESTART, settingsFileOf } from '../output/systemd-advice.ts'
@@ -22,7 +21,6 @@ import { warnIfSkippingValues } from '../output/skipped-values.ts'
 import { recoveryKeyCommand, rotateKeyCommand } from './admin-key.ts'
 import { grantCommand } from './grant.ts'
 import { reviewCommand } from './review.ts'
-import { withKeptTickets, withMaps, withReview, withRoster } from './with-roster.ts'
 
 export function fleetCommand(): Command {
   const command = new Command('fleet')
@@ -34,7 +32,6 @@ export function fleetCommand(): Command {
     .addCommand(recoveryKeyCommand())
     .addCommand(rotateKeyCommand())
     .addCommand(reviewCommand())
-    .addCommand(legacyRemoveCommand(), { hidden: true })
     .addCommand(
       new Command('status')
         .description('who is listed, invited or removed, and what leaves are granted')
@@ -103,21 +100,9 @@ function inviteCommand(): Command {
     )
 }
 
-function legacyRemoveCommand(): Command {
-  return new Command('remove')
-    .description('the older spelling of "hearsay remove --revoke"')
-    .argument('<name>', 'its name, or its peer id')
-    .option('--ticket', 'only revoke the tickets of this name; remove no member')
-    .option('--timeout <duration>', 'how long to wait for the members to confirm (10s)')
-    .addOption(legacyWaitOption('--wait <duration>'))
-    .action(async (name: string, _options: unknown, self: Command) =>
-      revoke(name, self.optsWithGlobals()),
-    )
-}
-
 async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void> {
   const newKey = options.newKey === true
-  const [made, { launch }] = await withRoster(
+  const [made, { launch }] = await withClient(
     options,
     async (client) => [await client.initRoster({ newKey }), await client.status()] as const,
   )
@@ -203,8 +188,7 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
     ...(size !== undefined && { bytesMax: parseSizeFlag(size, '--size') }),
     ...(refused !== undefined && { refused }),
   }
-  const withDaemon = refused === undefined ? (leaf ? withMaps : withRoster) : withReview
-  const [{ members, leaves = [], maps = [], refused: refusals = [] }, made] = await withDaemon(
+  const [{ members, leaves = [], maps = [], refused: refusals = [] }, made] = await withClient(
     options,
     async (client) => [await client.roster(), await client.invite(request)] as const,
   )
@@ -256,9 +240,9 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
 /** Takes a member or a leaf off the roster, or revokes only its tickets. Throws TOO_FEW_PEERS unless every member confirms in time. */
 export async function revoke(
   member: string,
-  options: GlobalOptions & TimeoutOptions & { ticket?: boolean; keepTickets?: boolean },
+  options: GlobalOptions & { timeout?: string; ticket?: boolean; keepTickets?: boolean },
 ): Promise<void> {
-  const timeoutMs = parseTimeout(options, CONFIRM_MS.most) ?? CONFIRM_MS.usual
+  const timeoutMs = parseTimeout(options.timeout, CONFIRM_MS.most) ?? CONFIRM_MS.usual
   const keepTickets = options.keepTickets === true
   const task = (client: ControlClient): Promise<Removed> =>
     client.removeMember({
@@ -267,11 +251,7 @@ export async function revoke(
       ticketsOnly: options.ticket === true,
       ...(keepTickets && { keepTickets }),
     })
-  const result = await (keepTickets ? withKeptTickets : withRoster)(
-    options,
-    task,
-    'the members to confirm',
-  )
+  const result = await withClient(options, task, 'the members to confirm')
   const { removed, ticketsRevoked, ticketsTakenOver, ticketsOrphaned, unconfirmed } = result
   if (options.json === true) await printJson(result)
   else {
@@ -312,7 +292,7 @@ export async function revoke(
 }
 
 async function runFleetStatus(options: GlobalOptions & { all?: boolean }): Promise<void> {
-  const view = await withRoster(options, (client) => client.roster())
+  const view = await withClient(options, (client) => client.roster())
   if (options.json === true) return printJson(view)
   for (const line of formatRosterView(view, options.all === true, Date.now())) await printLine(line)
   if (view.needsRestart)

@@ -6,9 +6,9 @@ import type { Granted } from '../../api/roster.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { describeGrant, formatPeerNames } from '../../text/roster.ts'
+import { withClient } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
-import { withMaps } from './with-roster.ts'
 
 interface Options extends GlobalOptions {
   read?: string
@@ -38,7 +38,7 @@ async function runGrant(pattern: string, options: Options): Promise<void> {
     access: read === undefined ? 'write' : 'read',
     undo,
   }
-  const result = await withMaps(options, (client) => client.grant(request))
+  const result = await withClient(options, (client) => client.grant(request))
   if (options.json === true) return printJson(result)
   const text = describeGrant(request)
   if (undo) {

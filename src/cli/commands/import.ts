@@ -1,6 +1,5 @@
 import { Command, Option } from 'commander'
 
-import type { Status } from '../../api/daemon.ts'
 import type { Part } from '../../api/data-types.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import type { ControlClient } from '../../control/client/client.ts'
@@ -196,12 +195,11 @@ function checkFlags(options: Options): void {
   }
 }
 
-async function openSource(source: ImportSource, isFormat1 = false): Promise<void> {
+async function openSource(source: ImportSource): Promise<void> {
   let progress: Progress | undefined
   try {
-    await source.open(
-      (keys) => (progress ??= new Progress('checking', undefined)).update(keys, keys),
-      isFormat1,
+    await source.open((keys) =>
+      (progress ??= new Progress('checking', undefined)).update(keys, keys),
     )
   } finally {
     progress?.stop()
@@ -220,9 +218,7 @@ async function importIntoDaemon(
     printToStderr(`interrupted; ${run?.progressMessage ?? 'nothing was imported'}`),
   )
   try {
-    // Releases before 0.3.0 do not say their format.
-    const { format } = (await client.status()) as Partial<Status>
-    await openSource(source, format?.active !== 2)
+    await openSource(source)
     run = new ImportRun(client, source.name, {
       lines: source.isLineOriented,
       existing: 'replace',

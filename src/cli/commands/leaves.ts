@@ -78,7 +78,7 @@ function formatLeafList({ listed, connected, leaves: some, unheard }: LeafList):
   ]
   if (unheard.length > 0 && connected < listed) {
     totals.push(
-      `Leaves of ${sanitizeForTerminal(formatTruncatedList(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
+      `Leaves of ${sanitizeForTerminal(formatTruncatedList(unheard))} look offline: a member that is away reports none.`,
     )
   }
   const sections = [some.length > 0 ? formatTable([header, ...rows]) : [], causes, advice, totals]

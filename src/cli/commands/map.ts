@@ -5,7 +5,7 @@ import { formatSize } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatMapRow } from '../../text/maps.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
-import { withExamples } from '../command.ts'
+import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseSizeFlag } from '../options/numbers.ts'
 import {
@@ -16,7 +16,6 @@ import {
   styleFor,
   formatTable,
 } from '../../terminal/output.ts'
-import { withMapPatterns, withMaps } from './with-roster.ts'
 
 export function mapCommand(): Command {
   const command = new Command('map')
@@ -76,7 +75,7 @@ function singleMapCommand(
 }
 
 async function list(options: GlobalOptions): Promise<void> {
-  const maps = await withMaps(options, (client) => client.maps())
+  const maps = await withClient(options, (client) => client.maps())
   if (options.json === true) return printJson(maps)
   if (maps.length === 0)
     return printToStderr('this leaf holds no map; "hearsay fleet grant" gives it one')
@@ -92,8 +91,7 @@ async function list(options: GlobalOptions): Promise<void> {
 
 async function create(name: string, options: GlobalOptions & { size?: string }): Promise<void> {
   const size = options.size === undefined ? {} : { bytesMax: parseSizeFlag(options.size, '--size') }
-  const withDaemon = name.endsWith('*') ? withMapPatterns : withMaps
-  const made = await withDaemon(options, (client) => client.createMap({ name, ...size }))
+  const made = await withClient(options, (client) => client.createMap({ name, ...size }))
   if (options.json === true) return printJson(made)
   const { changed, bytesMax = 0, matched, resized = 0 } = made
   if (matched !== undefined) {
@@ -113,13 +111,13 @@ async function drop(name: string, options: GlobalOptions & { force?: boolean }):
     const message = `this deletes all keys of ${name} on every daemon, and the name can never be used again. To do that, add --force`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  const dropped = await withMaps(options, (client) => client.dropMap(name))
+  const dropped = await withClient(options, (client) => client.dropMap(name))
   if (options.json === true) return printJson(dropped)
   await printLine(dropped.changed ? `dropped ${name}` : `${name} was dropped already`)
 }
 
 async function runResync(name: string, options: GlobalOptions): Promise<void> {
-  const done = await withMaps(
+  const done = await withClient(
     options,
     async (client) =>
       (await client.roster()).isLeaf === true ? client.map(name).resync() : client.resyncMap(name),

@@ -6,21 +6,19 @@ import { awaitReady } from '../../control/client/await-ready.ts'
 import { notReadyError } from '../../control/client/http.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { legacyWaitOption, parseTimeout } from '../../terminal/durations.ts'
+import { parseTimeout } from '../../terminal/durations.ts'
 import { printJson, printLine } from '../../terminal/output.ts'
 
 const POLL_MS = 200
 
 interface Options extends GlobalOptions {
   timeout?: string
-  wait?: string | true
 }
 
 export function readyCommand(): Command {
   const command = new Command('ready')
     .description('has this daemon copied the map? exit code 1 if not')
     .option('--timeout <duration>', 'wait at most this long until it has: 90s, 5m or "forever"')
-    .addOption(legacyWaitOption('--wait [seconds]'))
     .action(async (_options: unknown, self: Command) => runReady(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',
@@ -36,7 +34,8 @@ if it is ready, 1 if it is syncing or was removed, and 4 if there is no daemon.`
 }
 
 async function runReady(options: Options): Promise<void> {
-  const withinMs = await awaitSocketReturningMsLeft(options, parseWaitMs(options))
+  const waitMs = options.timeout === 'forever' ? Infinity : (parseTimeout(options.timeout) ?? 0)
+  const withinMs = await awaitSocketReturningMsLeft(options, waitMs)
   const answer = await withClient(options, (client) => awaitReady(client, withinMs), null)
   if (options.json === true) await printJson(answer)
   else if (answer.ready) await printLine('ready')
@@ -55,9 +54,4 @@ async function awaitSocketReturningMsLeft(
     await setTimeout(Math.min(POLL_MS, leftMs))
   }
   return Math.max(0, leftMs)
-}
-
-function parseWaitMs({ timeout, wait }: Options): number {
-  if (timeout === 'forever' || wait === true) return Infinity
-  return parseTimeout({ timeout, wait }) ?? 0
 }

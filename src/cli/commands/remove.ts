@@ -1,4 +1,3 @@
-/** `hearsay remove`, and its older spelling `hearsay forget`. */
 import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
@@ -15,25 +14,22 @@ import { revoke } from './fleet.ts'
 
 interface Options extends GlobalOptions {
   away?: string
-  fleet?: boolean
-}
-
-interface RemoveOptions extends Options {
+  local?: boolean
   revoke?: boolean
   ticket?: boolean
   keepTickets?: boolean
   timeout?: string
 }
 
-const PEER_ABOUT = 'its name, or its peer id, as "hearsay members" shows it'
 const AWAY_ABOUT = 'instead of a peer: all daemons that have been away for at least this long'
 const BRING_BACK = 'start the removed daemon once more'
 
 export function removeCommand(): Command {
   const command = new Command('remove')
     .description('remove another machine from the fleet')
-    .argument('[peer]', PEER_ABOUT)
+    .argument('[peer]', 'its name, or its peer id, as "hearsay members" shows it')
     .addOption(new Option('--away <duration>', AWAY_ABOUT).conflicts(['revoke', 'ticket']))
+    .addOption(new Option('--local', 'only this daemon forgets it').conflicts(['revoke', 'ticket']))
     .option('--revoke', 'keep it out permanently; needs a roster and the admin key')
     .option('--ticket', 'only revoke the tickets of this name; remove no member')
     .addOption(
@@ -44,7 +40,7 @@ export function removeCommand(): Command {
     )
     .option('--timeout <duration>', 'with --revoke: how long to wait for the members (10s)')
     .action(async (peer: string | undefined, _options: unknown, self: Command) =>
-      runRemovePeer(peer, self.optsWithGlobals<RemoveOptions>()),
+      runRemovePeer(peer, self.optsWithGlobals<Options>()),
     )
     .addHelpText(
       'after',
@@ -77,19 +73,7 @@ member or you run --away 0s.`,
   ])
 }
 
-export function legacyForgetCommand(): Command {
-  const command = new Command('forget')
-    .description('with --fleet, the older spelling of "hearsay remove"')
-    .argument('[peer]', PEER_ABOUT)
-    .option('--away <duration>', AWAY_ABOUT)
-    .option('--fleet', 'on every member, not only on this daemon')
-    .action(async (peer: string | undefined, _options: unknown, self: Command) =>
-      runForgetCommand(peer, self.optsWithGlobals<Options>()),
-    )
-  return withExamples(command, ['hearsay forget edge-7    # only on this daemon'])
-}
-
-async function runRemovePeer(peer: string | undefined, options: RemoveOptions): Promise<void> {
+async function runRemovePeer(peer: string | undefined, options: Options): Promise<void> {
   if (options.revoke === true || options.ticket === true) {
     if (peer === undefined) throw new HearsayError('BAD_ARGUMENT', 'name what to revoke')
     return revoke(peer, options)
@@ -100,48 +84,30 @@ async function runRemovePeer(peer: string | undefined, options: RemoveOptions): 
   if (options.keepTickets === true) {
     throw new HearsayError('BAD_ARGUMENT', '--keep-tickets: works only with --revoke')
   }
-  await runForgetCommand(peer, { ...options, fleet: true })
-  if (options.json === true || peer === undefined) return
+  if ((peer === undefined) === (options.away === undefined)) {
+    throw new HearsayError('BAD_ARGUMENT', 'name one daemon, or say --away DURATION')
+  }
+  if (peer === undefined) return forgetAbsentMembers(options)
+  await forgetPeerByNameOrId(peer, options)
+  if (options.json === true || options.local === true) return
   const { roster } = await withClient(options, (client) => client.status())
   if (roster !== undefined)
     printToStderr('the roster is unchanged; to keep the machine out, add --revoke')
 }
 
-function runForgetCommand(peer: string | undefined, options: Options): Promise<void> {
-  if ((peer === undefined) === (options.away === undefined)) {
-    throw new HearsayError('BAD_ARGUMENT', 'name one daemon, or say --away DURATION')
-  }
-  return peer === undefined ? forgetAbsentMembers(options) : forgetPeerByNameOrId(peer, options)
-}
-
-async function forget(
-  client: ControlClient,
-  peer: string,
-  { fleet = false }: Options,
-): Promise<void> {
-  // An older daemon would ignore the option, and forget only by itself.
-  const { version } = fleet ? await client.id() : { version: '' }
-  if (/^0\.[12]\./.test(version)) {
-    const message = `the daemon runs version ${version}, which cannot tell the fleet: upgrade and restart it, or run this on another member`
-    throw new HearsayError('UNKNOWN_VERSION', message)
-  }
-  await client.forget(peer, { fleet })
-}
-
 async function forgetPeerByNameOrId(text: string, options: Options): Promise<void> {
   const peer = await withClient(options, async (client) => {
     const isId = isPeerIdText(text)
-    // A daemon of version 0.1.0 does not list its members.
-    const members = await (isId ? client.members().catch(() => []) : client.members())
+    const members = await client.members()
     // A listed daemon may have the name of a silent one.
-    const silent =
-      members.some(({ name }) => name === text) || isId ? [] : await fetchLongOfflineMembers(client)
+    const isListed = isId || members.some(({ name }) => name === text)
+    const { silent = [] } = isListed ? {} : (await client.status()).members
     const known = [...members, ...silent]
     if (!known.some(({ name, peer: id }) => name === text || id === text))
       await rejectLeaf(client, text)
     const found = isId ? text : findPeer(known, text)
     const member = members.find((one) => one.peer === found)
-    await forget(client, found, options)
+    await client.forget(found, { fleet: options.local !== true })
     if (member !== undefined) warnIfBootstrapPeer(member)
     return found
   })
@@ -151,7 +117,7 @@ async function forgetPeerByNameOrId(text: string, options: Options): Promise<voi
 }
 
 async function rejectLeaf(client: ControlClient, text: string): Promise<void> {
-  // A leaf, and a daemon up to 0.4.0, list no leaves.
+  // A leaf lists no leaves.
   const { leaves } = await client.leaves().catch(() => ({ leaves: [] }))
   if (!leaves.some(({ name, peer }) => name === text || peer === text)) return
   const message = `${text} is a leaf, not a member: "hearsay remove --revoke ${text}" removes it`
@@ -161,10 +127,10 @@ async function rejectLeaf(client: ControlClient, text: string): Promise<void> {
 async function forgetAbsentMembers(options: Options): Promise<void> {
   const awayMs = parseDurationFlag('--away', options.away ?? '', { like: '7d or 12h' })
   const [members, gone, hadUnknown] = await withClient(options, async (client) => {
-    const { silent = [], unknown = false } = (await client.status()).members ?? {}
+    const { silent = [], unknown = false } = (await client.status()).members
     const all = [...(await client.members()), ...silent]
     const dead = all.filter((member) => isAbsentFor(member, awayMs))
-    for (const { peer } of dead) await forget(client, peer, options)
+    for (const { peer } of dead) await client.forget(peer, { fleet: options.local !== true })
     // Nobody knows for how long those have been away.
     if (unknown && awayMs === 0) await client.forgetUnknown()
     return [all, dead, unknown && awayMs === 0]
@@ -177,10 +143,6 @@ async function forgetAbsentMembers(options: Options): Promise<void> {
     await printLine(`forgot ${createMemberNameLookup(members)(member)}`)
     warnIfBootstrapPeer(member)
   }
-}
-
-async function fetchLongOfflineMembers(client: ControlClient): Promise<Member[]> {
-  return (await client.status()).members?.silent ?? []
 }
 
 function warnIfBootstrapPeer({ configuredAt = [] }: Member): void {

@@ -5,10 +5,9 @@ import { matchesMapPattern } from '../../api/maps.ts'
 import type { LostChangeView, RosterView } from '../../api/roster.ts'
 import { HearsayError } from '../../errors.ts'
 import { describeRefusal } from '../../text/roster.ts'
-import { withExamples } from '../command.ts'
+import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { formatTable, printJson, printLine, printToStderr } from '../../terminal/output.ts'
-import { withReview } from './with-roster.ts'
 
 interface Options extends GlobalOptions {
   accept?: string[]
@@ -44,7 +43,7 @@ name. Deciding needs the admin key.`,
 
 async function review(options: Options): Promise<void> {
   const { accept = [], dismiss = [], json = false } = options
-  const { decided, view } = await withReview(options, async (client) => {
+  const { decided, view } = await withClient(options, async (client) => {
     const before = await client.roster()
     const all = before.lostChanges ?? []
     if (accept.length + dismiss.length === 0) return { decided: [], view: before }

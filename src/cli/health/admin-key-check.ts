@@ -25,14 +25,14 @@ function describeUnknowns({ refused = [], unheard }: RosterSummary): string[] {
 export const adminKeyCheck: Check = {
   name: 'admin key',
   problem({ roster }) {
-    const { isLeaf, withOtherRoster, hasRivalRecoveryKey, pending } = roster!
+    const { isLeaf, withOtherRoster, hasRivalRecoveryKey } = roster!
     if (isLeaf === true) {
       return (
         withOtherRoster &&
         `This leaf obeys another admin key than its member ${formatPeerNames(withOtherRoster)}, so no change of the roster passes between them. "hearsay doctor" on a member says what to do.`
       )
     }
-    const { laterKeyOn, laterKeySigner, recoveryKey, cannotReport } = roster!
+    const { laterKeyOn, laterKeySigner, recoveryKey } = roster!
     const recovery =
       '"hearsay fleet rotate-key --recovery-key FILE", also if you have run it before' +
       (recoveryKey === undefined
@@ -43,7 +43,6 @@ export const adminKeyCheck: Check = {
       laterKeySigner === undefined
         ? 'its roster does not list this member. If that machine has replaced your hub, change no key here: "hearsay fleet review" there lets this member in, unless you have removed it'
         : `the removed ${laterKeySigner} has signed it`
-    const tooOld = pending.filter((one) => one.tooOld)
     const texts = [
       ...describeLosses(roster!),
       roster!.hasOldAdminKey === true &&
@@ -52,10 +51,6 @@ export const adminKeyCheck: Check = {
         `${laterKeyOn} obeys a later admin key, which this member cannot adopt: ${whyNotAdopted}. If this hub was restored, restore it again with the current --admin-key. Otherwise, or if that key is lost or stolen: ${recovery}.`,
       hasRivalRecoveryKey === true &&
         `The admin key has named a second recovery key, and each daemon trusts the first that it has heard of: this one ${roster!.recoveryKey}. If the admin key is stolen: "hearsay fleet rotate-key --recovery-key FILE".`,
-      cannotReport !== undefined &&
-        `Too old to report what the recovery has lost: ${formatPeerNames(cannotReport)}. A removal or revocation that only they knew is void. Check "hearsay fleet status --all", and repeat what is missing. Then "hearsay fleet rotate-key" ends this alarm.`,
-      tooOld.length > 0 &&
-        `Too old to adopt the new admin key: ${formatPeerNames(tooOld)}. Until an upgrade to 0.7.0, such a member obeys the old key, and hears of no removal, new machine or new map.`,
     ]
     const problems = texts.filter(Boolean)
     // A problem hides the note, which may be needed to decide it.

@@ -12,7 +12,6 @@ import { runChecks } from './checks.ts'
 import { diagnoseLargeCounters } from './counter-check.ts'
 import { diagnoseLockConflicts, diagnoseRefusedCommands } from './redis-findings.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
-import { missingMembers } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
 
@@ -170,7 +169,7 @@ export function probeBootstrapAddresses(status: Status): Promise<Probes['reach']
 /** Why the daemon's own last dial failed. Only the daemon has the proxy and the CA that a WebSocket may need. */
 function lastDialFailure(status: Status, address: string): string | undefined {
   const { peer } = parseHostAndPort(address)
-  const member = missingMembers(status).find(
+  const member = status.members.named.find(
     (one) =>
       (peer !== undefined && one.peer === peer) ||
       [...one.addresses, ...(one.configuredAt ?? [])].includes(address),

@@ -22,12 +22,12 @@ export function describeDataFormat({ format }: Status): string {
 }
 
 export function describeGarbage({ garbage }: Status): string | undefined {
-  if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
+  if (garbage.waitsFor.length === 0) return undefined
   return `${formatByteSize(garbage.bytes)} wait for ${formatTruncatedNames(garbage.waitsFor)}`
 }
 
 export function describeTombstones({ tombstones }: Status): string | undefined {
-  if (tombstones === undefined || tombstones.items === 0) return undefined
+  if (tombstones.items === 0) return undefined
   return `${formatCount(tombstones.items, 'tombstone')} of counters, ${formatByteSize(tombstones.bytes)}`
 }
 
@@ -41,10 +41,10 @@ export const expired: Check = {
   name: 'expired data',
   problem(status, now) {
     const { garbage, memory, counters, leaf } = status
-    if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
+    if (garbage.waitsFor.length === 0) return undefined
     const isShort =
       detectInStatus('full', status, now) ?? (counters['writesRefusedForMemory'] ?? 0) > 0
-    if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
+    if (!isShort || garbage.bytes < GARBAGE_SHARE * memory.mapBytesMax) return undefined
     const absent = formatPeerArgument(garbage.waitsFor[0]!, peersInStatus(status))
     const gone = leaf
       ? ''

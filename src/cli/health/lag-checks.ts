@@ -3,7 +3,7 @@ import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { detectInStatus } from '../../api/map-health.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { createMemberNameLookup } from '../output/member-lines.ts'
-import { missingMembers, displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
+import { displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
 import { isSignificantLag } from '../output/peer-lines.ts'
 import { byRule } from './check.ts'
 import type { Check } from './check.ts'
@@ -82,10 +82,10 @@ export const packets: Check = {
   note(status) {
     const linked = status.peers.filter(({ stalledLinks = 0 }) => stalledLinks >= STALLS_NOTED)
     // The exchange of rosters is large enough to stall before there is a link.
-    const missing = missingMembers(status).filter(({ stalled }) => stalled === true)
+    const missing = status.members.named.filter(({ stalled }) => stalled === true)
     const names = [
       ...linked.map(displayNamesFromStatus(status)),
-      ...missing.map(createMemberNameLookup(missingMembers(status))),
+      ...missing.map(createMemberNameLookup(status.members.named)),
     ]
     if (names.length === 0) return undefined
     return (

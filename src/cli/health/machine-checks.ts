@@ -43,7 +43,7 @@ const CAUSES: Record<NonNullable<EventLoop['last']>['cause'], string> = {
 export const loop: Check = {
   name: 'event loop',
   problem({ eventLoop: { recent, last } }) {
-    if (recent === undefined || last === undefined) return undefined
+    if (last === undefined) return undefined
     const { stalls, stalledMs } = recent
     if (stalls < STALLS_RECENT_MIN || stalledMs < STALLED_RECENT_MS_MIN) return undefined
     return (
@@ -64,7 +64,7 @@ export const heap: Check = {
   name: 'memory',
   problem(status, now) {
     const { memory } = status
-    const { heapUsedBytes, heapLimitBytes, mapBytes = 0, mapBytesMax = 0 } = memory
+    const { heapUsedBytes, heapLimitBytes, mapBytes, mapBytesMax } = memory
     const refused = 'Writes that make the map larger are refused, or will be soon.'
     // The check of the disk space reports a map that the disk bounds.
     if (detectInStatus('full', status, now) && memory.boundBy !== 'disk') {
@@ -93,7 +93,7 @@ export const heap: Check = {
     const leftOut = counters['itemsLeftOut'] ?? 0
     if (refused + leftOut === 0 || memory.boundBy === 'disk') return undefined
     // `boundBy` names the disk only while it is full.
-    const { mapBytes = 0, mapBytesMax = 0 } = memory
+    const { mapBytes, mapBytesMax } = memory
     const isDiskTighter = mapBytesMax - mapBytes >= 0.9 * (status.store.roomBytes ?? Infinity)
     return (
       `Since its start the daemon has refused ${formatCount(refused, 'write')} and left out ${formatCount(leftOut, 'value')} of peers, ` +
@@ -101,7 +101,7 @@ export const heap: Check = {
     )
   },
   fine({ memory }) {
-    const { rssBytes, heapUsedBytes, heapLimitBytes, mapBytes = 0, mapBytesMax = 0 } = memory
+    const { rssBytes, heapUsedBytes, heapLimitBytes, mapBytes, mapBytesMax } = memory
     const { bytes = 0 } = memory.valuesOnDisk ?? {}
     const room = formatByteSize(Math.max(0, mapBytesMax - mapBytes))
     const onDisk =
@@ -114,8 +114,7 @@ export const heap: Check = {
 
 function explainValuesInMemory({ valuesOnDisk, boundBy }: Status['memory']): string {
   if (boundBy === 'size' || boundBy === 'heap') return ''
-  if (valuesOnDisk === undefined)
-    return ' No value moves to the disk: store.valuesOnDisk is false, or the daemon is older than 0.7.0.'
+  if (valuesOnDisk === undefined) return ' No value moves to the disk: store.valuesOnDisk is false.'
   if (valuesOnDisk.roomBytes === 0)
     return ' No more values can move to the disk: make room on that of the data directory. It needs more than 256 MiB free, and must not be a tmpfs.'
   if (valuesOnDisk.bytes === 0) return ''
@@ -153,7 +152,7 @@ function suggestLowMemoryFix(
   { memory, tombstones, map }: Status,
   limitingFactor: Status['memory']['boundBy'] = 'heap',
 ): string {
-  const { heapLimitBytes, mapBytes = 0 } = memory
+  const { heapLimitBytes, mapBytes } = memory
   const ways = {
     heap: `Restart the daemon with more memory (NODE_OPTIONS=--max-old-space-size=${Math.ceil((2 * heapLimitBytes) / MiB)})`,
     'limits.memory': 'Raise limits.memory and restart the daemon',
@@ -161,7 +160,7 @@ function suggestLowMemoryFix(
     disk: 'Free some space on the disk',
     size: `Give the map a larger size with "hearsay map create ${map?.name} --size SIZE" on the member with the admin key`,
   }
-  const { items = 0, bytes = 0 } = tombstones ?? {}
+  const { items, bytes } = tombstones
   if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes) {
     if (map?.role === 'reader') return `${ways[limitingFactor]}, or delete keys on a member.`
     // A named map may be an outbox, whose keys are the only copy of what is not delivered yet.

@@ -4,7 +4,7 @@ import type { Member } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import type { Check } from './check.ts'
 import { formatAbsence, createMemberNameLookup } from '../output/member-lines.ts'
-import { joinFirstFew, missingMemberCount, missingMembers, peersInStatus } from '../output/names.ts'
+import { joinFirstFew, peersInStatus } from '../output/names.ts'
 import { formatShellWord } from '../output/shell-words.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
@@ -16,7 +16,7 @@ const NAMED_MAX = 5
 
 /** Daemons that have another network key. */
 export function membersWithOtherNetworkKey(status: Status): Member[] {
-  return missingMembers(status).filter(({ cause }) => cause === 'network-key')
+  return status.members.named.filter(({ cause }) => cause === 'network-key')
 }
 
 const networkKey: Check = {
@@ -24,7 +24,7 @@ const networkKey: Check = {
   problem(status) {
     const others = membersWithOtherNetworkKey(status)
     if (others.length === 0) return undefined
-    const who = formatNames(others, missingMembers(status))
+    const who = formatNames(others, status.members.named)
     const [hold, them] = others.length === 1 ? ['holds', 'it'] : ['hold', 'them']
     if (status.cluster.local) {
       return (
@@ -54,8 +54,8 @@ const networkKey: Check = {
 export const members: Check = {
   name: 'members',
   problem(status, now) {
-    const missing = missingMembers(status).filter(({ cause }) => cause !== 'network-key')
-    const nameOf = createMemberNameLookup(missingMembers(status))
+    const missing = status.members.named.filter(({ cause }) => cause !== 'network-key')
+    const nameOf = createMemberNameLookup(status.members.named)
     const refused = missing.filter(({ state }) => state === 'refused')
     const texts = refused
       .slice(0, NAMED_MAX)
@@ -79,12 +79,12 @@ export const members: Check = {
     return texts.length === 0 ? undefined : texts.join(' ')
   },
   note(status, now) {
-    const missing = missingMembers(status).filter(({ state }) => state !== 'refused')
+    const missing = status.members.named.filter(({ state }) => state !== 'refused')
     return missing.length === 0 ? describePartition(status) : describeAbsences(missing, status, now)
   },
   fine(status) {
     const { peers } = status
-    const known = status.members?.known ?? peers.length + 1
+    const { known } = status.members
     if (known === 1) return `no other ${status.leaves ? 'member' : 'daemon'} is known`
     // Any other missing daemon is a problem or a note of this check.
     const refused = membersWithOtherNetworkKey(status).length
@@ -104,7 +104,7 @@ function suggestRemoval(away: readonly Member[], status: Status, now: number): s
 
 /** A note and no problem: `members.forgetAfter` ends the alarm about a silent member. */
 function describePartition(status: Status): string | undefined {
-  const { silent = [], unknown = false } = status.members ?? {}
+  const { silent = [], unknown = false } = status.members
   if (status.peers.length > 0 || (silent.length === 0 && !unknown)) return undefined
   const why =
     silent.length === 0
@@ -124,7 +124,7 @@ function describePartition(status: Status): string | undefined {
 const versions: Check = {
   name: 'versions',
   problem(status) {
-    const old = status.members?.tooOld ?? []
+    const old = status.members.tooOld ?? []
     if (old.length === 0) return undefined
     const has = old.length === 1 ? 'has' : 'have'
     return (
@@ -147,10 +147,10 @@ function describeConnectedPeers(peers: readonly PeerStatus[]): string {
 
 /** `c has been away for 3h, d for 2m. No daemon has answered yet at ADDRESS.` */
 function describeAbsences(missing: readonly Member[], status: Status, now: number): string {
-  const nameOf = createMemberNameLookup(missingMembers(status))
+  const nameOf = createMemberNameLookup(status.members.named)
   const away = missing.filter(({ state }) => state === 'away')
   const unreached = missing.filter(({ state }) => state === 'unreached')
-  const total = missingMemberCount(status)
+  const total = status.members.missing
   const each = away
     .slice(0, NAMED_MAX)
     .map((one, i) => `${nameOf(one)}${i === 0 ? ' has been away' : ''}${formatAbsence(one, now)}`)
@@ -165,9 +165,9 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
       ),
     ...(unreached.length === 0
       ? []
-      : [`No daemon has answered yet at ${formatNames(unreached, missingMembers(status))}.`]),
+      : [`No daemon has answered yet at ${formatNames(unreached, status.members.named)}.`]),
     // A status names only so many.
-    ...(total > missingMembers(status).length
+    ...(total > status.members.named.length
       ? [`In all, ${formatCount(total, 'member')} are missing.`]
       : []),
   ].join(' ')

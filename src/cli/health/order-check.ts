@@ -8,7 +8,6 @@ import type { Check } from './check.ts'
 const TORN = 'can show in part, or before earlier ones'
 
 export function describeWriteOrder({ order }: Status): string {
-  if (order === undefined) return 'not kept by this release'
   const { state, members, isPartial, forMs, waitingWrites } = order
   if (state === 'off') return `off, while ${formatTruncatedNames(members)} must be upgraded`
   if (state === 'catching-up') {
@@ -25,7 +24,7 @@ export const order: Check = {
   note: byRule('out-of-order', ({ isSuspended }, status) => {
     if (!isSuspended)
       return 'Some writes were lost with their only disk, and later ones are shown without them. The log names them under ORDER_BROKEN.'
-    const { state, members, isPartial, forMs } = status.order!
+    const { state, members, isPartial, forMs } = status.order
     const names = formatTruncatedNames(members)
     if (state === 'off')
       return `Writes of other daemons ${TORN}, until ${names} ${members.length === 1 ? 'is' : 'are'} upgraded.`

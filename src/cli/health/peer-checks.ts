@@ -8,7 +8,7 @@ import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { formatShellWord } from '../output/shell-words.ts'
 import { suggestMtuCheck } from './lag-checks.ts'
 import { membersWithOtherNetworkKey } from './member-checks.ts'
-import { displayNamesFromStatus, joinFirstFew, missingMembers } from '../output/names.ts'
+import { displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
 import { isUnresponsive } from '../output/peer-lines.ts'
 import { formatCount, formatInstant, formatTimeSpan } from '../../text/quantities.ts'
 import { describeJoinStep, isUnjoined } from '../../text/roster.ts'
@@ -103,7 +103,7 @@ function describeNoPeers(status: Status): string {
 /** A member holds named maps only once it has joined the roster, however well it is connected. */
 export function describeUnjoinedMembers(status: Status): string | undefined {
   if ((status.map?.name ?? DEFAULT_MAP) === DEFAULT_MAP) return undefined
-  const missing = new Set(missingMembers(status).map(({ peer }) => peer))
+  const missing = new Set(status.members.named.map(({ peer }) => peer))
   const unjoined = status.roster?.pending.filter((one) => isUnjoined(one) && !missing.has(one.peer))
   const [first] = unjoined ?? []
   if (unjoined === undefined || first === undefined) return undefined

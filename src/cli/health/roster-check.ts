@@ -27,11 +27,7 @@ export const rosterCheck: Check = {
     if (roster!.needsRestart) {
       return 'The roster is in force only after a restart. "hearsay fleet init" prints the command again.'
     }
-    const { removed, pending } = roster!
-    // The check of the admin key has those that only need an upgrade.
-    const withOtherRoster = (roster!.withOtherRoster ?? []).filter(
-      ({ peer }) => !pending.some((one) => one.peer === peer && one.tooOld === true),
-    )
+    const { removed, pending, withOtherRoster = [] } = roster!
     if (withOtherRoster.length > 0) {
       return (
         `The fleet has two rosters: that of ${formatPeerNames(withOtherRoster)} has another admin key. Invitations, removals and named maps do not pass between them. ` +

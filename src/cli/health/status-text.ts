@@ -5,7 +5,7 @@
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from './checks.ts'
 import { describeDataFormat, describeGarbage, describeTombstones } from './expiry-checks.ts'
-import { missingMemberCount, displayNamesFromStatus } from '../output/names.ts'
+import { displayNamesFromStatus } from '../output/names.ts'
 import { formatTable } from '../../terminal/output.ts'
 import type { Style } from '../../terminal/output.ts'
 import { formatPeerTable, isAgreeing, needsAttention } from '../output/peer-lines.ts'
@@ -21,8 +21,8 @@ const FULL_TABLE_PEERS_MAX = 24
 const SHORT_TABLE_PEERS = 10
 
 export function formatStatus(status: Status, now: number, style: Style): string {
-  const title = `${status.name}  hearsay ${status.version}, up ${formatTimeSpan(status.upMs ?? now - status.startedAt)}`
-  const missing = status.leaf === undefined ? missingMemberCount(status) : 0
+  const title = `${status.name}  hearsay ${status.version}, up ${formatTimeSpan(status.upMs)}`
+  const missing = status.leaf === undefined ? status.members.missing : 0
   const lines = [
     style('bold', title),
     '',
@@ -179,8 +179,7 @@ function buildDaemonStatusRows(status: Status, now: number): string[][] {
 
 function describeMemory(status: Status): string {
   const { rssBytes, mapBytes, mapBytesMax, valuesOnDisk } = status.memory
-  if (isLeafWithoutDefaultMap(status) || mapBytes === undefined || mapBytesMax === undefined)
-    return formatByteSize(rssBytes)
+  if (isLeafWithoutDefaultMap(status)) return formatByteSize(rssBytes)
   const { bytes = 0 } = valuesOnDisk ?? {}
   const onDisk = bytes === 0 ? '' : `, with ${formatByteSize(bytes)} of values on disk`
   return `${formatByteSize(rssBytes)}; the map has ${formatByteSize(mapBytes)} of ${bytes === 0 ? 'at most' : 'roughly'} ${formatByteSize(mapBytesMax)}${onDisk}`

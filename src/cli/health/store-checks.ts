@@ -1,7 +1,6 @@
 /** Checks of the store and its disk. */
 import { byRule } from './check.ts'
 import type { Check } from './check.ts'
-import { freeBytesNeeded } from '../../api/map-health.ts'
 import {
   formatByteSize,
   formatCount,
@@ -84,23 +83,15 @@ const DELETES_BYTES_MIN = 1024 * 1024
 
 export const space: Check = {
   name: 'disk space',
-  problem({ store: { freeBytes, freeInodes, sizeBytes, roomBytes, failing }, memory, dataDir }) {
-    if (memory.boundBy === 'disk' || roomBytes === 0) {
-      if (freeInodes !== undefined && freeBytes >= DELETES_BYTES_MIN)
-        return `The disk of ${dataDir} is nearly full: it has only ${formatCount(freeInodes, 'free inode')}. Writes that make a map larger are refused, or will be soon, and new values of peers are skipped. Delete other files (df -i), or keys.`
-      if (failing !== undefined || freeBytes < DELETES_BYTES_MIN)
-        return `Only ${formatByteSize(freeBytes)} are free for ${dataDir}, so that deletes can fail too. Delete other data (df -h), or use a larger disk.`
-      return (
-        `The disk of ${dataDir} is nearly full: the ${formatByteSize(freeBytes)} that are free are kept for deletes and compaction. ` +
-        'Writes that make a map larger are refused, or will be soon, and new values of peers are skipped. Delete keys or other data (df -h), or use a larger disk.'
-      )
-    }
-    // A daemon that reports its room keeps free what it needs. Those up to 0.7.0 do not.
-    const wanted = roomBytes === undefined ? freeBytesNeeded(sizeBytes) : 0
-    if (freeBytes >= wanted) return undefined
+  problem({ store: { freeBytes, freeInodes, roomBytes, failing }, memory, dataDir }) {
+    if (memory.boundBy !== 'disk' && roomBytes !== 0) return undefined
+    if (freeInodes !== undefined && freeBytes >= DELETES_BYTES_MIN)
+      return `The disk of ${dataDir} is nearly full: it has only ${formatCount(freeInodes, 'free inode')}. Writes that make a map larger are refused, or will be soon, and new values of peers are skipped. Delete other files (df -i), or keys.`
+    if (failing !== undefined || freeBytes < DELETES_BYTES_MIN)
+      return `Only ${formatByteSize(freeBytes)} are free for ${dataDir}, so that deletes can fail too. Delete other data (df -h), or use a larger disk.`
     return (
-      `Only ${formatByteSize(freeBytes)} are free for ${dataDir}, but the store needs ${formatByteSize(wanted)} to rewrite its files. ` +
-      'Make room before it fails: delete old logs or other data (df -h), or use a larger disk.'
+      `The disk of ${dataDir} is nearly full: the ${formatByteSize(freeBytes)} that are free are kept for deletes and compaction. ` +
+      'Writes that make a map larger are refused, or will be soon, and new values of peers are skipped. Delete keys or other data (df -h), or use a larger disk.'
     )
   },
   fine: ({ store: { freeBytes, roomBytes } }) =>

@@ -12,7 +12,6 @@ export async function clientsByMap(
   const { map } = daemonAddress(options)
   if (map !== undefined) return new Map([[map, client]])
   const names = await client.mapNames()
-  // An older daemon does not know the path of a map.
   if (names.every((name) => name === DEFAULT_MAP)) return new Map([[DEFAULT_MAP, client]])
   return new Map(names.map((name) => [name, client.map(name)]))
 }

@@ -37,10 +37,7 @@ export function findPeer(members: readonly Member[], text: string): PeerId {
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 
-/**
- * Names for daemons that are given by peer id alone; the peer id if the name is unknown. A daemon of version 0.1.0 does not
- * list its members.
- */
+/** Names for daemons that are given by peer id alone; the peer id if the name is unknown. */
 export async function fetchPeerNameLookup(client: ControlClient): Promise<PeerNameLookup> {
   const members = await client.members().catch(() => [])
   return createPeerNameLookup([...members, ...(await fetchTimedOutMembers(client, members))])
@@ -53,7 +50,7 @@ export async function fetchTimedOutMembers(
 ): Promise<Member[]> {
   if (listedMembers.some(({ state }) => state === 'linked')) return []
   const status = await client.status().catch(() => undefined)
-  return status?.members?.silent ?? []
+  return status?.members.silent ?? []
 }
 
 export type PeerNameLookup = (peer: PeerId) => string

@@ -25,7 +25,7 @@ export function formatMemberTable(
     nameOf(member),
     formatMemberState(member, nameOf, members, now),
     formatLag(member, members),
-    formatVersion(member),
+    sanitizeForTerminal(member.release ?? '?'),
     stripPeerId(member.addresses[0] ?? '?'),
   ])
   const [first = '', ...lines] = formatTable([header, ...rows])
@@ -49,11 +49,6 @@ function formatLag({ state, behind, behindMs }: Member, members: readonly Member
   const most = (field: 'ahead' | 'aheadMs'): number =>
     members.reduce((max, member) => Math.max(max, member[field] ?? 0), 0)
   return formatNumber(most('ahead')) + formatLagSuffix(most('aheadMs'))
-}
-
-/** A connected daemon has said which version it is, unless it runs 0.1.0. */
-function formatVersion({ release, state }: Member): string {
-  return sanitizeForTerminal(release ?? (state === 'linked' ? '0.1.0' : '?'))
 }
 
 export type MemberNameLookup = (member: Member) => string

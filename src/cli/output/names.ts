@@ -2,7 +2,7 @@
  * Names of daemons in text for people. If two daemons have the same name, some characters of the peer id follow. They are
  * from its end, because all peer ids begin alike.
  */
-import type { Member, Status } from '../../api/daemon.ts'
+import type { Status } from '../../api/daemon.ts'
 import type { PeerId } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 
@@ -47,16 +47,7 @@ export function displayNamesFromStatus(status: Status): DisplayNameLookup {
 /** This daemon, its peers and the missing members. */
 export function peersInStatus(status: Status): Partial<PeerWithName>[] {
   const { name, peerId, peers } = status
-  return [{ peer: peerId, name }, ...peers, ...missingMembers(status)]
-}
-
-export function missingMemberCount({ members }: Status): number {
-  return members?.missing ?? 0
-}
-
-/** The missing members. A daemon of an older version does not report them. */
-export function missingMembers({ members }: Status): Member[] {
-  return members?.named ?? []
+  return [{ peer: peerId, name }, ...peers, ...status.members.named]
 }
 
 /** The first few texts, and how many more there are. */

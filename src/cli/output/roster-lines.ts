@@ -6,7 +6,7 @@ import {
   describeGrant,
   describeLosses,
   describeMemberState,
-  describeOldKey,
+  OBEYS_OLD_KEY,
   formatPeerNames,
   describeTicket,
 } from '../../text/roster.ts'
@@ -83,7 +83,7 @@ function formatLeafState(leaf: RosterLeaf, now: number): string {
   const { ownMap, joined, connected, lastSeen, oldKey } = leaf
   const seen = lastSeen === undefined ? '' : `, seen ${formatTimeSpan(now - lastSeen)} ago`
   const link = connected === true ? ', connected' : seen
-  const key = oldKey === true ? `, ${describeOldKey(leaf)}` : ''
+  const key = oldKey === true ? `, ${OBEYS_OLD_KEY}` : ''
   return `leaf${ownMap ? ' with its own map' : ''}${joined ? key : ', has not joined'}${link}`
 }
 

@@ -35,7 +35,7 @@ export async function prepareRecoveryInPlace(parts: InPlace): Promise<TakeOver> 
   }
   const notes: string[] = []
   const describe = ({ state, plan, now }: Awaited<ReturnType<typeof sign>>): void => {
-    const described = describePlan(backup, plan, { members: [], releases: new Map() })
+    const described = describePlan(backup, plan, [])
     const maps = [...state.roster.maps.sizeLimitsByMap.keys()].sort()
     const kept = { ...described.kept, maps }
     notes.push(...formatKeyChangePlan({ ...described, kept, unheard: [] }, now))

@@ -172,7 +172,7 @@ async function signingWithRecoveryKey(
   }
   return async (handover) => {
     const plan = planRecoveryOf(before, without, handover)
-    const described = describePlan(before, plan, { members: [], releases: new Map() })
+    const described = describePlan(before, plan, [])
     // The new machine is kept under the same name.
     const members = described.leftOut.members.map((one) =>
       one.peer === old.peer ? { ...one, name: `${one.name} (the old machine)` } : one,

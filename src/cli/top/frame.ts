@@ -6,7 +6,7 @@
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { isClockSkewed } from '../../api/map-health.ts'
 import { evaluateChecks } from '../health/checks.ts'
-import { missingMemberCount, displayNamesFromStatus } from '../output/names.ts'
+import { displayNamesFromStatus } from '../output/names.ts'
 import { formatTable } from '../../terminal/output.ts'
 import type { Style } from '../../terminal/output.ts'
 import { formatClockOffset, isUnresponsive } from '../output/peer-lines.ts'
@@ -59,18 +59,18 @@ export function renderFrame(
 }
 
 function renderTitle(status: Status, at: number): string {
-  const { name, version, startedAt, upMs, completeness } = status
+  const { name, version, upMs, completeness } = status
   const state =
     completeness.state === 'complete-as-of' ? 'not complete as of now' : completeness.state
   const fleet = describeFleet(status)
-  return `${name}  hearsay ${version}  up ${formatTimeSpan(upMs ?? at - startedAt)}  ${state}  ${fleet}  ${new Date(at).toISOString().slice(11, 19)}Z`
+  return `${name}  hearsay ${version}  up ${formatTimeSpan(upMs)}  ${state}  ${fleet}  ${new Date(at).toISOString().slice(11, 19)}Z`
 }
 
 function describeFleet(status: Status): string {
   const { peers, leaf, leaves } = status
   if (leaf !== undefined)
     return leaf.member ? `leaf of ${sanitizeForTerminal(leaf.member.name)}` : 'no member'
-  const missing = missingMemberCount(status)
+  const missing = status.members.missing
   return [
     formatCount(peers.length, 'peer'),
     ...(missing === 0 ? [] : [`${missing} missing`]),

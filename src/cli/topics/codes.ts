@@ -184,8 +184,6 @@ const LOGGED: Record<string, string> = {
     'Keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired. Keys that clients deleted meanwhile can be among them, so check each before you write it again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
   STORE_ROLLED_BACK:
     'The store is an old copy: it was restored or copied, or rolled back by its disk. Peers send back what they have.',
-  WATCHDOG_WITHHELD:
-    'A daemon of 0.4.0 or older cannot write its store, so it sends no watchdog ping. If this lasts, systemd restarts it.',
 }
 
 export const ERROR_MEANINGS = ERROR_CODES.map((code) => [code, MEANINGS[code]] as const)

@@ -10,7 +10,6 @@ import { KEY_BYTES_MAX } from '../../api/limits.ts'
 import { percentDecode, percentEncode } from '../../control/format/percent.ts'
 import { stripDatabasePrefix } from '../../core/data-types/keys/databases.ts'
 import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
-import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../../terminal/bytes.ts'
 import { escapeBytes } from '../../text/escapes.ts'
 import type { Row, Rows } from '../../api/web-ui.ts'
@@ -61,16 +60,11 @@ export async function addFolderCounts(
 ): Promise<Rows> {
   const folders = page.rows.filter((row) => 'folder' in row)
   const most = 10 ** Math.floor(Math.log10(COUNTED_KEYS_MAX / folders.length))
-  try {
-    for (const row of folders) {
-      const prefix = percentDecode(row.folder, 'folder')
-      const { count } = await client.count({ prefix, limit: most + 1 })
-      row.keys = Math.min(count, most)
-      if (count > most) row.hasMore = true
-    }
-  } catch (error) {
-    // A daemon of an earlier release refuses to count.
-    if (!(error instanceof HearsayError && error.code === 'BAD_REQUEST')) throw error
+  for (const row of folders) {
+    const prefix = percentDecode(row.folder, 'folder')
+    const { count } = await client.count({ prefix, limit: most + 1 })
+    row.keys = Math.min(count, most)
+    if (count > most) row.hasMore = true
   }
   return page
 }

@@ -38,7 +38,6 @@ import type { Query } from './collections-client.ts'
 import { readSyncStateHeader, parseJsonResponse, RequestSender } from './requests.ts'
 import type { SessionTracker } from './session.ts'
 import type { Attempt, Call, ClientOptions, Found, Stream } from './requests.ts'
-import { isTtlUnknown } from './retries.ts'
 import { parseWriteResponse, parseGroupedWriteResponse, streamWrites } from './streaming-writes.ts'
 import type {
   GroupedWriteResult,
@@ -54,7 +53,7 @@ import type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconne
 import { VALUE_KINDS } from '../../api/data-types.ts'
 import * as header from '../format/headers.ts'
 import { formatBytesField, parseObject } from '../format/json.ts'
-import { formatMutationJson, startTtl } from '../format/mutation-json.ts'
+import { formatMutationJson } from '../format/mutation-json.ts'
 import type { SentOperation } from '../format/mutation-json.ts'
 import { percentEncode, formatQueryString } from '../format/percent.ts'
 
@@ -64,7 +63,7 @@ export type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconne
 export type { Found } from './requests.ts'
 export type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 
-/** docs/guides/queries.md explains the options. A daemon of an earlier release refuses those that it does not know, with BAD_REQUEST. */
+/** docs/guides/queries.md explains the options. */
 export interface ListOptions extends KeyRange {
   /** The greatest key first. */
   reverse?: boolean | undefined
@@ -120,9 +119,9 @@ export interface AppendRequest {
   /** A unique id of the sender. With `sequence`, it makes a retry idempotent: see docs/guides/append.md. */
   producer?: string
   sequence?: number
-  /** Stored for `producer` in the same commit. Daemons up to 0.5.0 refuse it. */
+  /** Stored for `producer` in the same commit. */
   position?: Position | undefined
-  /** As for `put`. Not with `position`. Daemons up to 0.6.0 refuse it. */
+  /** As for `put`. Not with `position`. */
   wait?: number | undefined
   timeoutMs?: number | undefined
 }
@@ -191,7 +190,7 @@ export class ControlClient extends DaemonClient {
 
   /**
    * Opens a read view. `get`, `getAll`, `list`, `count` and `kinds` of its client read the map as it
-   * is now, or throw VIEW_ENDED. Daemons up to 0.4.0 reject it.
+   * is now, or throw VIEW_ENDED.
    */
   async openView(): Promise<ReadSnapshotHandle> {
     const requests = this.#requests
@@ -297,15 +296,6 @@ export class ControlClient extends DaemonClient {
     operations: readonly SentOperation[],
     options: ConfirmOptions = {},
   ): Promise<Written[]> {
-    try {
-      return await this.#batch(operations, options)
-    } catch (error) {
-      if (!isTtlUnknown(error)) throw error
-      return this.#batch(operations.map(startTtl), options)
-    }
-  }
-
-  async #batch(operations: readonly SentOperation[], options: ConfirmOptions): Promise<Written[]> {
     const { wait, timeoutMs: timeout } = options
     const path = `/v1/batch${formatQueryString({ wait, timeout })}`
     const body = operations.map((operation) => `${formatMutationJson(operation)}\n`).join('')
@@ -425,20 +415,13 @@ export class ControlClient extends DaemonClient {
   }
 
   async #export(range: KeyRange): Promise<Answer> {
-    // The options of a listing are a range, too. A daemon of 0.4.0 would ignore this one, so it is never sent.
+    // The options of a listing are a range, too. Without this check, a filter would be ignored.
     if ((range as ListOptions).whereJson !== undefined) {
       throw new HearsayError('BAD_REQUEST', 'an export takes no whereJson; list has filters')
     }
     const { prefix, from, before } = range
-    const isPartial = header.isKeyRangeRestricted(range)
-    const path = `/v1/export${isPartial ? formatQueryString({ prefix, from, before }) : ''}`
-    const answer = await this.#requests.open({ method: 'GET', path, stream: true })
-    if (!isPartial || answer.header(header.PARTIAL_HEADER) === 'true') return answer
-    answer.message.destroy()
-    throw new HearsayError(
-      'BAD_REQUEST',
-      `hearsayd still runs version ${answer.header(header.VERSION_HEADER)}, which exports only the whole map: restart hearsayd to run the installed version`,
-    )
+    const path = `/v1/export${formatQueryString({ prefix, from, before })}`
+    return this.#requests.open({ method: 'GET', path, stream: true })
   }
 
   /**
@@ -446,8 +429,7 @@ export class ControlClient extends DaemonClient {
    * is too far behind, and with STOPPING when the daemon stops. At a URL, it ends with TIMEOUT
    * when heartbeats are missing.
    *
-   * `after`: as in `Daemon.watch`. Daemons of version 0.1.0 refuse it with BAD_REQUEST, as those up
-   * to 0.4.0 do with `checkpoints`.
+   * `after`: as in `Daemon.watch`.
    */
   async watch(
     prefix: Uint8Array,
@@ -500,7 +482,7 @@ export class ControlClient extends DaemonClient {
     return this.#write(mutations, { ...options, blocks: true, decode: parseGroupedWriteResponse })
   }
 
-  /** As `writeBlocks`, for whole keys with their TTLs. Daemons up to 0.5.0 refuse each with BAD_REQUEST. */
+  /** As `writeBlocks`, for whole keys with their TTLs. */
   restoreKeys(
     restores: AsyncIterable<KeyRestore> | Iterable<KeyRestore>,
   ): AsyncIterable<GroupedWriteResult> {

@@ -73,7 +73,7 @@ export class DaemonClient {
     return this.#requests.json({ method: 'GET', path: '/v1/status' })
   }
 
-  /** Replication statistics of the last hour. Daemons up to 0.2.0 do not have them. */
+  /** Replication statistics of the last hour. */
   async lastHour(): Promise<LastHour> {
     return this.#requests.json({ method: 'GET', path: '/v1/last-hour' })
   }
@@ -111,7 +111,7 @@ export class DaemonClient {
     await this.#requests.json({ method: 'DELETE', path })
   }
 
-  /** Says that the other members of a restored backup will not return. Needs a daemon of 0.6.0 or later. */
+  /** Says that the other members of a restored backup will not return. */
   async forgetUnknown(): Promise<void> {
     await this.#requests.json({ method: 'DELETE', path: '/v1/members/unknown' })
   }
@@ -144,9 +144,9 @@ export class DaemonClient {
     return this.#requests.json(call)
   }
 
-  /** For a backup. Undefined without a roster, and from a daemon of 0.6.0 or older. */
+  /** For a backup. Undefined without a roster. */
   async rosterCopy(): Promise<RosterCopy | undefined> {
-    const call = { method: 'GET' as const, path: '/v1/roster/copy', accept: [404, 409] }
+    const call = { method: 'GET' as const, path: '/v1/roster/copy', accept: [409] }
     const copy = await this.#requests.json<Partial<RosterCopy>>(call)
     return copy.roster === undefined ? undefined : (copy as RosterCopy)
   }
@@ -197,11 +197,13 @@ export class DaemonClient {
     return (await this.#requests.json({ method: 'GET', path: '/v1/maps' })).maps as HeldMap[]
   }
 
-  /** The maps that the daemon should hold, also those that it has not opened. None from a daemon of 0.3.0 or older. */
+  /** The maps that the daemon should hold, also those that it has not opened. */
   async mapNames(): Promise<string[]> {
-    type Maps = { maps?: HeldMap[]; unopened?: string[] }
-    const call = { method: 'GET' as const, path: '/v1/maps', accept: [404] }
-    const { maps = [], unopened = [] } = await this.#requests.json<Maps>(call)
+    type Maps = { maps: HeldMap[]; unopened?: string[] }
+    const { maps, unopened = [] } = await this.#requests.json<Maps>({
+      method: 'GET',
+      path: '/v1/maps',
+    })
     return [...maps.map(({ name }) => name), ...unopened]
   }
 

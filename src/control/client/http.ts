@@ -269,7 +269,7 @@ async function validateResponse(
   message.destroy()
   throw new HearsayError(
     'UNKNOWN_VERSION',
-    `the daemon at ${endpoint.name} has ignored the session: it needs 0.7.0 and runs ${header(VERSION_HEADER)}, or a proxy removes the header Hearsay-Session. If this was a write, it is done`,
+    `the daemon at ${endpoint.name} has ignored the session: does a proxy remove the header Hearsay-Session? If this was a write, it is done`,
   )
 }
 

@@ -110,7 +110,6 @@ export class Producer {
         at++
         continue
       }
-      // A daemon of 0.5.0 answers a retry for the attempt that was stored, whatever its length.
       at += answer.stored
       await this.#account(answer)
     }

@@ -1,15 +1,13 @@
 /**
  * A watch that survives a restart of its daemon. When the daemon stops, this client retries until it is back, and
  * continues after the last change that was read. Leaving the loop or aborting ends it.
- *
- * A daemon of version 0.1.0 has no cursors. A watch of one ends with it, unless the next daemon is a later version. That
- * one then sends every key.
  */
 import { setTimeout } from 'node:timers/promises'
 import type { WatchEvent, WatchNotices } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
 import type { Stream } from './requests.ts'
+import { hasCode } from './retries.ts'
 
 /** How often it tries to reach a daemon that has stopped, milliseconds. */
 const RETRY_MS = 200
@@ -31,8 +29,6 @@ export interface ReconnectingWatchOptions extends WatchNotices {
    * the end.
    */
   retryTimeoutMs?: number
-  /** The older name of `retryTimeoutMs`, which wins if both are given. */
-  patienceMs?: number
   signal?: AbortSignal
 }
 
@@ -47,16 +43,15 @@ export async function watchWithReconnect(
   watch: Watch,
   options: ReconnectingWatchOptions,
 ): Promise<Stream<ReconnectingWatchEvent>> {
-  const { after = 'now', signal: outer } = options
-  const retryTimeoutMs = options.retryTimeoutMs ?? options.patienceMs ?? Infinity
+  const { after = 'now', retryTimeoutMs = Infinity, signal: outer } = options
   const ended = new AbortController()
   const signal = outer === undefined ? ended.signal : AbortSignal.any([outer, ended.signal])
-  const first = await openWatch(watch, after, signal)
+  const first = await watch({ after }, signal)
   return {
     completeness: first.completeness,
     async *[Symbol.asyncIterator]() {
       let changes: Stream<WatchEvent> | undefined = first
-      // An empty cursor means every key: it is used after a daemon that gives none.
+      // An empty cursor means every key, which is safe if the daemon stops before its first event.
       let cursor = after === 'now' ? '' : after
       try {
         while (!signal.aborted) {
@@ -86,28 +81,7 @@ export async function watchWithReconnect(
   }
 }
 
-/** Opens the first watch. A daemon of 0.1.0 refuses `after`, so its notice is made here. */
-async function openWatch(
-  watch: Watch,
-  after: string,
-  signal: AbortSignal,
-): Promise<Stream<WatchEvent>> {
-  try {
-    return await watch({ after }, signal)
-  } catch (error) {
-    if (after !== 'now' || !hasErrorCode(error, 'BAD_REQUEST')) throw error
-  }
-  const changes = await watch({}, signal)
-  return {
-    completeness: changes.completeness,
-    async *[Symbol.asyncIterator]() {
-      yield { key: new Uint8Array(0), notice: 'caught-up' as const }
-      yield* changes
-    },
-  }
-}
-
-/** Reopens the watch after an outage. Throws `loss` if no daemon is back in time, or if the new one has no cursors. */
+/** Reopens the watch after an outage. Throws `loss` if no daemon is back in time. */
 async function reopenWatch(
   watch: Watch,
   after: string,
@@ -120,9 +94,8 @@ async function reopenWatch(
     try {
       return await watch({ after }, signal)
     } catch (error) {
-      if (hasErrorCode(error, 'BAD_REQUEST')) break
       // The daemon of a session may have to catch up after its restart.
-      if (!isOutage(error) && !hasErrorCode(error, 'NOT_HERE_YET')) throw error
+      if (!isOutage(error) && !hasCode(error, 'NOT_HERE_YET')) throw error
     }
   }
   throw loss
@@ -131,8 +104,4 @@ async function reopenWatch(
 /** Whether the error is one of a daemon that is being restarted. */
 export function isOutage(error: unknown): boolean {
   return error instanceof HearsayError && OUTAGES.has(error.code)
-}
-
-function hasErrorCode(error: unknown, code: ErrorCode): boolean {
-  return error instanceof HearsayError && error.code === code
 }

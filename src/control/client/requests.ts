@@ -7,11 +7,10 @@ import { findDaemon } from '../../config/find-daemon.ts'
 import type { DaemonAddress, MapOptions, UrlOptions } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { endpointOf } from './endpoint.ts'
-import { readBody, readBodyLines, readErrorResponse, sendAndAwaitHeaders } from './http.ts'
+import { readBody, readBodyLines, sendAndAwaitHeaders } from './http.ts'
 import type { Answer, Call as HttpCall, Endpoint } from './http.ts'
 import type { SessionAttempt, SessionTracker } from './session.ts'
 import * as header from '../format/headers.ts'
-import { isMapScopedPath } from '../format/map-path.ts'
 import { findRoute } from '../format/routes.ts'
 import { parseObject } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
@@ -48,9 +47,6 @@ const shared = new WeakMap<
   ClientOptions,
   { kept: Agent; endpoint?: Endpoint; address?: DaemonAddress }
 >()
-
-/** The releases before named maps. */
-const WITHOUT_MAPS = /^0\.[0-3]\./
 
 export class RequestSender {
   readonly address: DaemonAddress
@@ -117,30 +113,7 @@ export class RequestSender {
   }
 
   /** Sends a request, and resolves with the headers of its response. */
-  open(call: Call): Promise<Answer> {
-    return this.address.map === undefined
-      ? this.#sendRequest(call)
-      : this.#sendMapScopedRequest(call)
-  }
-
-  /** A daemon without named maps does not know their paths. Its 404 must not pass for an absent key. */
-  async #sendMapScopedRequest(call: Call): Promise<Answer> {
-    if (!isMapScopedPath(call.path)) return this.#sendRequest(call)
-    const answer = await this.#sendRequest({ ...call, accept: [...(call.accept ?? []), 404] })
-    if (answer.status !== 404) return answer
-    if (answer.header(header.COMPLETENESS_HEADER) === undefined) {
-      const version = answer.header(header.VERSION_HEADER) ?? ''
-      // A later daemon has maps, and lacks only this route.
-      if (!WITHOUT_MAPS.test(version)) throw await readErrorResponse(answer)
-      answer.message.destroy()
-      const message = `hearsayd runs version ${version}, in which no map can be chosen: restart it to run the installed version`
-      throw new HearsayError('NO_SUCH_MAP', message)
-    }
-    if (call.accept?.includes(404) === true) return answer
-    throw new HearsayError('NOT_FOUND', String(parseJsonResponse(await readBody(answer)).message))
-  }
-
-  async #sendRequest(call: Call): Promise<Answer> {
+  async open(call: Call): Promise<Answer> {
     // Deno's `node:http` repeats a request by itself if a reused connection breaks, which would apply a write twice.
     const mayBeResent = process.versions['deno'] !== undefined && isWriteCall(call)
     const isAlone = call.stream === true || call.isIncremental === true || mayBeResent

@@ -42,11 +42,6 @@ export function failedBeforeDaemonActed(error: unknown): boolean {
   return hasCode(error, 'NO_DAEMON', 'STOPPING') || isRateLimited(error)
 }
 
-/** Daemons up to 0.6.0 take only "expiresAt" in a line of JSON. They have written nothing. */
-export function isTtlUnknown(error: unknown): boolean {
-  return hasCode(error, 'BAD_REQUEST') && (error as Error).message.includes('unknown field "ttlMs"')
-}
-
 export type Repeatable = 'read' | 'idempotent' | 'write'
 
 /**

@@ -87,15 +87,11 @@ export function parseWriteResponse(text: string): WriteAnswer {
   return { line, written: object.written as Written }
 }
 
-/** Daemons up to 0.4.0 answer each line, which is a run of one. */
 export function parseGroupedWriteResponse(text: string): GroupedWriteResult {
   const object = parseObject(text)
   const line = object.line as number
   if (object.error !== undefined) return { line, error: parseErrorJson(object.error) }
-  if (object.written === undefined) return object as unknown as WrittenRun
-  const { dot, clockDoubt } = object.written as Written
-  const changed = dot === undefined ? 0 : 1
-  return { line, writes: 1, changed, ...(clockDoubt !== undefined && { clockDoubt }) }
+  return object as unknown as WrittenRun
 }
 
 /** Lines are collected until the next turn of the event loop, so that many small ones share a chunk and none waits long. */

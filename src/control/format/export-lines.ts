@@ -7,7 +7,7 @@
  *
  * Each concurrent value of a field is an entry of its own, and all but the first say `beside`. The one that is shown comes last.
  *
- * The sibling has no value, so `import` of version 0.1.0 refuses the line. Otherwise it would read the key as an empty string.
+ * The sibling has no value, so that a reader of strings does not take the key for an empty one.
  */
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { EntryView, Kinds, SiblingView } from '../../api/daemon.ts'

@@ -15,7 +15,7 @@ export const WARNING_HEADER = 'hearsay-warning'
 export const AWAITED_HEADER = 'hearsay-awaited'
 /** On a request: `new` or a session token, and perhaps `; timeout=MS`. Its response then has the next token. */
 export const SESSION_HEADER = 'hearsay-session'
-/** On a read of a session: if the daemon cannot catch up, it answers with what it has. A header of its own, which 0.7.0 ignores. */
+/** On a read of a session: if the daemon cannot catch up, it answers with what it has. */
 export const ALLOW_BEHIND_HEADER = 'hearsay-allow-behind'
 /** The same for a write, which may then leave a sibling beside an earlier write of the session. */
 export const ALLOW_WRITE_BEHIND_HEADER = 'hearsay-allow-write-behind'
@@ -38,7 +38,7 @@ export const KIND_HEADER = 'hearsay-kind'
 export const RANK_HEADER = 'hearsay-rank'
 /** How many elements a collection has. */
 export const SIZE_HEADER = 'hearsay-size'
-/** On an export: whether it is that of a range. Earlier releases ignore a range and send the whole map, without this header. */
+/** On an export: whether it is that of a range. The client of 0.9.0 refuses a part without it. */
 export const PARTIAL_HEADER = 'hearsay-partial'
 export const WRITER_HEADER = 'hearsay-writer'
 export const EXPIRES_HEADER = 'hearsay-expires-at'

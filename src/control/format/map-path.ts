@@ -1,7 +1,4 @@
-/**
- * A path chooses its map: `/v1/maps/NAME/keys` is `/v1/keys` of that map (N7 map-routing). A header
- * would not do, because 0.3.0 ignores it, and would write to `default`.
- */
+/** A path chooses its map: `/v1/maps/NAME/keys` is `/v1/keys` of that map (N7 map-routing). */
 import { scopeOfPath } from './routes.ts'
 
 const MAPS = '/v1/maps/'

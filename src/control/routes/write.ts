@@ -6,7 +6,7 @@
  * - With `wait`, each line is answered when so many peers have it on disk. If too few have in time, its answer is TOO_FEW_PEERS,
  *   and it is still durable here.
  * - With `blocks`, lines that arrive together share a transaction, and a run of written lines gets one answer
- *   (`block-answers.ts`). Daemons up to 0.4.0 ignore the parameter, and answer each line.
+ *   (`block-answers.ts`).
  * - With `whole-keys`, each line is a key with its contents (`restore-json.ts`). They are written and answered as with `blocks`.
  * - Many lines are in progress at once: the daemon commits them in groups, in the order of the lines.
  *   At most WRITE_LINES_IN_FLIGHT_MAX lines and WRITE_BYTES_IN_FLIGHT_MAX bytes wait for theirs.

@@ -92,7 +92,7 @@ export class MapScopedStatus {
     const { members, roster, http, leaves } = status
     return {
       ...pick(status, PASSED_ON),
-      ...(members && { members: this.#redactMemberSummary(members) }),
+      members: this.#redactMemberSummary(members),
       ...(leaves && { leaves: pick(leaves, ALLOWED.leaves) }),
       ...(roster && { roster: redactRosterSummary(roster) }),
       ...(http && { http: redactHttpListenerStatus(http, status.map !== undefined) }),

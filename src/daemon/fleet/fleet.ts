@@ -42,5 +42,5 @@ export interface Fleet {
   listLeafNodes(filter?: LeafFilter): LeafList
   /** What the leaves of other members have of a map. */
   queryRemoteLeafSyncStates(map: string, withinMs: number): Promise<LeafSyncState[]>
-  statusFields(map: string): Partial<Status>
+  statusFields(map: string): Partial<Status> & Pick<Status, 'members'>
 }

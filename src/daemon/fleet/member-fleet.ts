@@ -9,7 +9,6 @@ import type {
   RosterLeaf,
   Status,
 } from '../../api/daemon.ts'
-import { cannotAdopt } from '../../api/limits.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import { LEAVES_MAX } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
@@ -86,7 +85,6 @@ export class MemberFleet implements Fleet {
       createMap: (name) => maps.bootstrapNewMap(name),
       restoredMaps: () => this.maps.findRestoredMapsNotInRoster(),
       leavesSeen: () => this.#leafPresence(),
-      releases: () => this.#releases(),
       applied: () => maps.reconcileWithRoster(),
       assertMapsOffered: () => this.#assertAllMembersSupportMaps(),
     })
@@ -117,19 +115,14 @@ export class MemberFleet implements Fleet {
     })
   }
 
-  #leafPresence(): Map<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen' | 'oldKey' | 'tooOld'>> {
-    const seen = this.listLeafNodes().leaves.map(({ peer, lastSeen, release, problems }) => {
+  #leafPresence(): Map<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen' | 'oldKey'>> {
+    const seen = this.listLeafNodes().leaves.map(({ peer, lastSeen, problems }) => {
       const here = this.#tracker.isConnectedHere(peer) && { connected: true }
       const oldKey = problems.some(({ kind }) => kind === 'old-key' || kind === 'cannot-adopt')
-      const key = oldKey && { oldKey, ...(cannotAdopt(release) && { tooOld: true }) }
+      const key = oldKey && { oldKey }
       return [peer, { ...(here || (lastSeen !== undefined && { lastSeen })), ...key }] as const
     })
     return new Map(seen)
-  }
-
-  #releases(): Map<PeerId, string> {
-    const all = [...this.membership.members(), ...this.#tracker.records.all()]
-    return new Map(all.flatMap(({ peer, release }) => (peer && release ? [[peer, release]] : [])))
   }
 
   listLeafNodes(filter?: LeafFilter): LeafList {
@@ -216,7 +209,7 @@ export class MemberFleet implements Fleet {
     return peer
   }
 
-  statusFields(map: string): Partial<Status> {
+  statusFields(map: string): Partial<Status> & Pick<Status, 'members'> {
     const members = this.membership.summariseMembers(this.#default.driver.map.hasKinds)
     const formation = this.#fleetFormationProgress()
     const roster = this.membership.roster?.summary()

@@ -76,7 +76,7 @@ export class HealthMonitor {
     } catch {}
   }
 
-  runtimeStats(): Pick<Status, 'upMs' | 'quietMs' | 'memory' | 'eventLoop'> {
+  runtimeStats() {
     const { count, totalMs, recent, last } = this.#loop.stalls()
     const { used_heap_size: heapUsedBytes, heap_size_limit: heapLimitBytes } = getHeapStatistics()
     return {

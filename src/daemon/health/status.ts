@@ -28,7 +28,7 @@ export interface StatusSources {
   watchers: number
 }
 
-export async function buildStatus(sources: StatusSources): Promise<Status> {
+export async function buildStatus(sources: StatusSources): Promise<Omit<Status, 'members'>> {
   const { config, cluster, data, transport, driver, health, checker } = sources
   // First, so that all the rest is of one moment.
   const disk = await health.diskSizes(data)

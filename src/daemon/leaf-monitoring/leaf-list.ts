@@ -1,6 +1,5 @@
 /** The leaves of the fleet as an operator sees them: the roster joined with the records. */
 import type { Leaf, LeafFilter, LeafList, LeafProblem, LeavesStatus } from '../../api/daemon.ts'
-import { cannotAdopt } from '../../api/limits.ts'
 import { LEAF_PROBLEMS } from '../../api/problems.ts'
 import type { Member } from '../../api/membership.ts'
 import type { RosterLeaf } from '../../api/roster.ts'
@@ -15,7 +14,6 @@ const SILENT_MS = 24 * 60 * 60_000
 /** A copy that was stopped leaves no other trace, so it is shown until somebody has looked. */
 const CLONE_SHOWN_MS = 24 * 60 * 60_000
 const NAMED_MAX = 5
-const WITHOUT_REPORTS = /^0\.[0-4]\./
 
 export interface LeafSources {
   listed: readonly RosterLeaf[]
@@ -68,11 +66,7 @@ export function summariseLeafProblems(
 }
 
 /** Whether the records of a member arrive here. Right after a start, `known` is only presumed. */
-function canMemberReportItsLeaves(
-  { state, release = '' }: Member,
-  { members }: LeafSources,
-): boolean {
-  if (WITHOUT_REPORTS.test(release)) return false
+function canMemberReportItsLeaves({ state }: Member, { members }: LeafSources): boolean {
   return state === 'linked' || (state === 'known' && members.some((one) => one.state === 'linked'))
 }
 
@@ -88,8 +82,8 @@ function buildLeafNodeStatus(
   const own = room && { ownMap: { bytes: room.mapBytes, bytesMax: room.mapBytesMax } }
   const problems = findLeafProblems(name, record, room, sources)
   if (sources.obeysOldKey(listed, record?.admin)) {
-    const detail = whyNotAdopting(listed, record?.release)
-    if (detail === undefined) problems.push({ kind: 'old-key' })
+    const detail = 'the new key is not endorsed'
+    if (listed.joined) problems.push({ kind: 'old-key' })
     else
       problems.splice(Number(problems[0]?.kind === 'cloned'), 0, { kind: 'cannot-adopt', detail })
   }
@@ -120,11 +114,6 @@ function buildLeafNodeStatus(
     ...(arrivedExpired !== undefined && { arrivedExpired }),
     problems,
   }
-}
-
-function whyNotAdopting({ joined }: RosterLeaf, release: string | undefined): string | undefined {
-  if (!joined) return 'the new key is not endorsed'
-  return cannotAdopt(release) ? `it runs ${release}` : undefined
 }
 
 function findLeafProblems(

@@ -2,8 +2,7 @@
  * The member list across restarts: `members.json` in the data directory. If the file cannot be read, it is moved aside, and
  * peers send the list again.
  *
- * Version 0.2.0 reads `members`, and refuses more than 1,024. So those that it must not list are under `others`: this
- * daemon, members that are gone or forgotten, and the rest of a longer list. Releases up to 0.3.0 ignore `silent`.
+ * Members are written under `others`, because 0.9.0 refuses more than 1,024 under `members`. Its files have both lists.
  */
 import * as z from 'zod'
 import { DROPPED_MEMBERS_MAX } from '../../core/members/member-list.ts'
@@ -11,8 +10,6 @@ import type { StoredMember } from '../../core/members/member-entry.ts'
 import { MEMBERS_MAX } from '../../core/members/record.ts'
 import type { Log } from '../../log.ts'
 import { CacheFile } from '../../store/state-file.ts'
-
-const LISTED_MAX = 1024
 
 const SavedMember = z.object({
   peer: z.string(),
@@ -31,7 +28,7 @@ const SavedMember = z.object({
 })
 const Content = z.object({
   version: z.literal(1),
-  members: z.array(SavedMember).max(LISTED_MAX),
+  members: z.array(SavedMember).max(MEMBERS_MAX),
   others: z.array(SavedMember).max(MEMBERS_MAX).optional(),
   silent: z.array(SavedMember).max(DROPPED_MEMBERS_MAX).optional(),
 })
@@ -47,9 +44,7 @@ export interface LocalNotes {
 export type SavedMember = StoredMember & LocalNotes
 
 export interface MemberLists {
-  /** The members that version 0.2.0 should list after a downgrade. */
-  listed: readonly SavedMember[]
-  hidden: readonly SavedMember[]
+  members: readonly SavedMember[]
   silent: readonly SavedMember[]
 }
 
@@ -59,14 +54,14 @@ export function createMemberFile(path: string, log: Log): CacheFile<MemberLists>
 
 function decode(json: unknown): MemberLists {
   const { members, others = [], silent = [] } = Content.parse(json)
-  return { listed: members, hidden: others, silent }
+  return { members: [...members, ...others], silent }
 }
 
-function encode({ listed, hidden, silent }: MemberLists): string {
+function encode({ members, silent }: MemberLists): string {
   return JSON.stringify({
     version: 1,
-    members: listed.slice(0, LISTED_MAX).map(toJson),
-    others: [...listed.slice(LISTED_MAX), ...hidden].map(toJson),
+    members: [],
+    others: members.map(toJson),
     ...(silent.length > 0 && { silent: silent.map(toJson) }),
   })
 }

@@ -16,12 +16,7 @@ import type { PeerId } from '../../net/transport.ts'
 import type { CacheFile } from '../../store/state-file.ts'
 import { createMemberFile } from './member-file.ts'
 import type { MemberLists, LocalNotes, SavedMember } from './member-file.ts'
-import {
-  nameAndReleaseOf,
-  isHiddenFromLists,
-  buildMemberList,
-  summariseMembers,
-} from './member-states.ts'
+import { nameAndReleaseOf, buildMemberList, summariseMembers } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import { readSystemClocks } from '../base/now.ts'
 
@@ -111,8 +106,8 @@ export class Members implements MemberView {
 
   static async open(path: string, options: MembersOptions, log: Log): Promise<Members> {
     const file = createMemberFile(path, log)
-    const { listed = [], hidden = [], silent = [] } = (await file.load()) ?? {}
-    const stored = [...listed, ...hidden, ...silent.map((one) => ({ ...one, isSilent: true }))]
+    const { members = [], silent = [] } = (await file.load()) ?? {}
+    const stored = [...members, ...silent.map((one) => ({ ...one, isSilent: true }))]
     return new Members(file, options, stored)
   }
 
@@ -303,15 +298,11 @@ export class Members implements MemberView {
   #save(): void {
     this.#hasNewNotes = false
     this.#saved = { revision: this.list.revision, at: performance.now() }
-    const lists = { listed: [] as SavedMember[], hidden: [] as SavedMember[] }
-    for (const entry of this.list.entries()) {
-      const isListed = entry !== this.list.self && !isHiddenFromLists(entry) && !entry.record.isGone
-      lists[isListed ? 'listed' : 'hidden'].push(this.#toSavedMember(entry))
-    }
+    const members = Array.from(this.list.entries(), (entry) => this.#toSavedMember(entry))
     const silent = this.list
       .silent()
       .map(({ record, ...times }) => ({ peer: record.peer, record: record.bytes, ...times }))
-    this.#file.save({ ...lists, silent })
+    this.#file.save({ members, silent })
   }
 
   #toSavedMember(entry: MemberEntry): SavedMember {

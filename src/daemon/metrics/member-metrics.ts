@@ -5,12 +5,12 @@ export const FLEET_GAUGES = gauges([
   {
     name: 'hearsay_members',
     help: 'Known daemons of the fleet, this one included.',
-    read: (s) => s.members?.known ?? 0,
+    read: (s) => s.members.known,
   },
   {
     name: 'hearsay_members_missing',
     help: 'Known daemons that are away, refused or were never reached.',
-    read: (s) => s.members?.missing ?? 0,
+    read: (s) => s.members.missing,
   },
   {
     name: 'hearsay_roster_lost_changes',
@@ -36,7 +36,7 @@ export const MEMBER_GAUGES = gauges([
     help: 'For how long this daemon of the fleet has been missing; absent for connected daemons.',
     labels: { peer: '12D3KooW...', name: '...' },
     read: ({ members }) =>
-      members?.named.flatMap(({ peer = '', name = '', lastSeen }) =>
+      members.named.flatMap(({ peer = '', name = '', lastSeen }) =>
         lastSeen === undefined
           ? []
           : { labels: { peer, name }, value: (Date.now() - lastSeen) / SECOND_MS },

@@ -25,22 +25,22 @@ export const GAUGES = gauges([
   {
     name: 'hearsay_garbage_bytes',
     help: 'Memory of expired data that is not freed yet.',
-    read: (s) => s.garbage?.bytes ?? 0,
+    read: (s) => s.garbage.bytes,
   },
   {
     name: 'hearsay_garbage_absent_members',
     help: 'Absent members for which expired data waits; the status names them.',
-    read: (s) => s.garbage?.waitsFor.length ?? 0,
+    read: (s) => s.garbage.waitsFor.length,
   },
   {
     name: 'hearsay_tombstones',
     help: 'Tombstones that deleted or overwritten counters have left.',
-    read: (s) => s.tombstones?.items ?? 0,
+    read: (s) => s.tombstones.items,
   },
   {
     name: 'hearsay_tombstone_bytes',
     help: 'Memory of those tombstones.',
-    read: (s) => s.tombstones?.bytes ?? 0,
+    read: (s) => s.tombstones.bytes,
   },
   {
     name: 'hearsay_format',
@@ -80,17 +80,17 @@ export const GAUGES = gauges([
   {
     name: 'hearsay_order_kept',
     help: '1 while the writes of each other daemon show whole and in their order.',
-    read: (s) => +(s.order?.state === 'kept'),
+    read: (s) => +(s.order.state === 'kept'),
   },
   {
     name: 'hearsay_order_waiting_writes',
     help: 'Writes of other daemons that wait for earlier ones.',
-    read: (s) => s.order?.waitingWrites ?? 0,
+    read: (s) => s.order.waitingWrites,
   },
   {
     name: 'hearsay_order_waiting_bytes',
     help: 'Memory of the changes that have arrived and wait for their turn.',
-    read: (s) => s.order?.waitingBytes ?? 0,
+    read: (s) => s.order.waitingBytes,
   },
   {
     name: 'hearsay_clock_in_doubt',
@@ -155,12 +155,12 @@ export const GAUGES = gauges([
   {
     name: 'hearsay_map_size_bytes',
     help: 'Size of the map, with the values that are on disk.',
-    read: (s) => s.memory.mapBytes ?? 0,
+    read: (s) => s.memory.mapBytes,
   },
   {
     name: 'hearsay_map_limit_bytes',
     help: 'Size up to which writes may enlarge the map, a forecast if values can move to the disk. Beyond it they are refused (MEMORY_FULL, or STORE_FAILED if the disk is the limit).',
-    read: (s) => s.memory.mapBytesMax ?? 0,
+    read: (s) => s.memory.mapBytesMax,
   },
   {
     name: 'hearsay_values_on_disk_bytes',

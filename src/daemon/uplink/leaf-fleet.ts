@@ -119,7 +119,7 @@ export class LeafNodeFleet implements Fleet {
     return Promise.resolve([])
   }
 
-  statusFields(): Partial<Status> {
+  statusFields(): Partial<Status> & Pick<Status, 'members'> {
     const roster = this.#parts.roster.summary()
     const members = summariseMembers(this.#members(), false)
     return { members, leaf: this.#linkStatus(), ...(roster && { roster }) }

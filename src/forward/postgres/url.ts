@@ -40,7 +40,7 @@ export function parsePostgresUrl(url: string): [name: string, value: string][] {
 function parsePair(pair: string): [string, string] {
   const [name, value, ...more] = pair.split('=').map(decode)
   if (value === undefined) throw malformed('a parameter has no "="')
-  // libpq refuses a second "=", but a release has taken `options=-c search_path=plant`.
+  // libpq refuses a second "=", but people write `options=-c search_path=plant`.
   const whole = [value, ...more].join('=')
   if (name === 'ssl' && whole === 'true') return ['sslmode', 'require']
   if (name === 'requiressl') return ['sslmode', whole.startsWith('1') ? 'require' : 'prefer']

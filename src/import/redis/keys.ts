@@ -78,11 +78,9 @@ const NOTHING = new Uint8Array(0)
 export class Converter {
   readonly #skipReport: SkipReport
   readonly #prefix: string
-  readonly #isFormat1: boolean
 
   /** `prefix` is added to each key later. Here it only counts towards the length of names. */
-  constructor(skipReport: SkipReport, { prefix = NOTHING, isFormat1 = false }: ReadOptions) {
-    this.#isFormat1 = isFormat1
+  constructor(skipReport: SkipReport, { prefix = NOTHING }: ReadOptions) {
     this.#skipReport = skipReport
     this.#prefix = latin1Of(prefix)
   }
@@ -123,9 +121,6 @@ export class Converter {
   #reasonToSkip(key: RedisKey): SkipReason | undefined {
     const { database, name, value } = key
     if (value.type === 'skipped') return value
-    if (this.#isFormat1 && value.type !== 'string' && COLLECTIONS[value.type].format > 1) {
-      return makeSkipReason(COLLECTIONS[value.type].label, ', because the fleet still has format 1')
-    }
     if (database >= DATABASE_COUNT) {
       return makeSkipReason('key', ` in a database above ${DATABASE_COUNT - 1}`)
     }

@@ -9,7 +9,6 @@ import * as z from 'zod'
 import type { Log } from '../../log.ts'
 import { CacheFile } from '../../store/state-file.ts'
 import type { StateFormat } from '../../store/state-file.ts'
-import { isWebSocket } from '../../text/addresses.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Peers in the book: more than most fleets have. The members of a larger fleet are found through any of these. At most about 1 MiB on disk. */
@@ -18,10 +17,7 @@ export const BOOK_PEERS_MAX = 1024
 export const BOOK_ADDRESSES_PER_PEER_MAX = 32
 /** How many addresses of a peer are kept because they have worked. They are never replaced by others. */
 export const MET_ADDRESSES_MAX = 4
-/**
- * Version 0.1.0 accepts at most this many addresses of a peer, in its file and from other peers. If there are more, it
- * refuses everything.
- */
+/** How many addresses of a peer are advertised. The file has the others in `more`: 0.9.0 refuses a longer list. */
 export const ADVERTISED_ADDRESSES_MAX = 8
 /** Remembered ports: more than any daemon listens on. */
 const PORTS_MAX = 16
@@ -45,7 +41,7 @@ const BookFile = z.object({
     Addresses.extend({
       peer: z.string(),
       lastSeen: z.number(),
-      /** All addresses, if some are WebSockets. After a rollback to 0.3.0, one of those would fail every dial of its peer. */
+      /** In files up to 0.9.0: all addresses, if some are WebSockets. */
       withWebSockets: Addresses.optional(),
     }),
   ),
@@ -256,15 +252,11 @@ export class AddressBook {
     this.#saveTimer = undefined
     const peers = Array.from(this.#entries.values(), (known) => {
       const { peer, addresses, lastSeen } = toEntry(known)
-      const overTcp = addresses.filter((address) => !isWebSocket(address))
-      return {
-        peer,
-        ...toStoredAddresses(overTcp, known),
-        lastSeen,
-        ...(overTcp.length < addresses.length && {
-          withWebSockets: toStoredAddresses(addresses, known),
-        }),
-      }
+      const [first, more] = [
+        addresses.slice(0, ADVERTISED_ADDRESSES_MAX),
+        addresses.slice(ADVERTISED_ADDRESSES_MAX),
+      ]
+      return { peer, addresses: first, more, met: known.met.length, lastSeen }
     })
     this.#file?.save({ version: 1, peers, ports: Object.fromEntries(this.#ports) })
   }
@@ -273,17 +265,6 @@ export class AddressBook {
   async close(): Promise<void> {
     if (this.#saveTimer !== undefined) this.#save()
     await this.#file?.flush()
-  }
-}
-
-function toStoredAddresses(
-  addresses: string[],
-  { met }: PeerAddressRecord,
-): z.infer<typeof Addresses> {
-  return {
-    addresses: addresses.slice(0, ADVERTISED_ADDRESSES_MAX),
-    more: addresses.slice(ADVERTISED_ADDRESSES_MAX),
-    met: met.filter((address) => addresses.includes(address)).length,
   }
 }
 

@@ -22,7 +22,7 @@ export interface WriteOrder {
 }
 
 export interface PendingPayload {
-  /** The author's latest dot; absent if it has none, or runs an older release. */
+  /** The author's latest dot; absent if it has none. */
   dot: Dot | undefined
   bytes: number
   deliver(): void

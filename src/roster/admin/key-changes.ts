@@ -79,7 +79,7 @@ async function tryToChangeAdminKey(
   const { size } = before
   const now = Date.now()
   const plan = planSuccessor(state, self, request, now)
-  const known = { members: fleet.members.all(), releases: fleet.releases?.() ?? new Map() }
+  const known = fleet.members.all()
   const described = { adminKeyFile: files.adminKey, ...describePlan(state, plan, known) }
   if (request.dryRun === true) return described
   if ((request.digest ?? described.digest) !== described.digest) throw changedMeanwhileError()

@@ -12,7 +12,6 @@ import type {
   RosterSummary,
   RosterView,
 } from '../../api/roster.ts'
-import { cannotAdopt, cannotReport } from '../../api/limits.ts'
 import type { PeerId } from '../../net/transport.ts'
 import { ROSTER_BYTES_MAX } from '../records/limits.ts'
 import type { LaterKey } from '../protocol/adoption.ts'
@@ -68,29 +67,24 @@ export function lossesViewOf(
 }
 
 /**
- * The machines that may know of lost changes and have not reported them. After a recovery, these are the daemons too
- * old to report, and the leaves (daemons that hold only some maps) last seen with an old key. After the only member was
- * restored from a backup without a recovery, they are the leaves that no member remembers seeing.
+ * The machines that may know of lost changes and have not reported them. After a recovery, these are the leaves
+ * (daemons that hold only some maps) last seen with an old key. After the only member was restored from a backup
+ * without a recovery, they are the leaves that no member remembers seeing.
  */
 export function silentMachinesOf(
   roster: Roster,
-  fleet: Pick<RosterFleet, 'releases' | 'leavesSeen'> | undefined,
-): Pick<RosterSummary, 'cannotReport' | 'unheard'> {
+  fleet: Pick<RosterFleet, 'leavesSeen'> | undefined,
+): Pick<RosterSummary, 'unheard'> {
   const isRecovered = roster.lineage.endsWithRecovery
   if (!isRecovered && !isSoleMemberByTakeOver(roster)) return {}
-  const [releases, seen] = [fleet?.releases?.(), fleet?.leavesSeen?.()]
-  if (releases === undefined || seen === undefined) return {}
-  const all = roster.memberAndLeafNodes()
-  const tooOld = all.filter(({ peer }) => isRecovered && cannotReport(releases.get(peer)))
-  const unheard = all.filter(({ peer }) => {
+  const seen = fleet?.leavesSeen?.()
+  if (seen === undefined) return {}
+  const unheard = roster.memberAndLeafNodes().filter(({ peer }) => {
     const leaf = seen.get(peer)
     if (isRecovered) return leaf?.oldKey === true
     return leaf !== undefined && leaf.connected !== true && leaf.lastSeen === undefined
   })
-  return {
-    ...(tooOld.length > 0 && { cannotReport: tooOld.slice(0, LISTED_MAX) }),
-    ...(unheard.length > 0 && { unheard: unheard.slice(0, LISTED_MAX) }),
-  }
+  return unheard.length === 0 ? {} : { unheard: unheard.slice(0, LISTED_MAX) }
 }
 
 /** Whether the only member has replaced another by `restore --take-over`, which gives it the removed one's name. */
@@ -126,31 +120,20 @@ function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
  * Marks the members that still use an old admin key. A member publishes a signed confirmation as soon as it has saved
  * the new roster, which sets `joined`. So one without `joined` counts as not having switched.
  */
-export function withKeyStanding(
-  { lineage }: Roster,
-  members: RosterMember[],
-  releases: () => ReadonlyMap<PeerId, string> | undefined,
-): RosterMember[] {
-  if (lineage.length === 0 || members.every(({ joined }) => joined)) return members
-  const known = releases()
-  return members.map((one) =>
-    one.joined
-      ? one
-      : { ...one, oldKey: true, ...(cannotAdopt(known?.get(one.peer)) && { tooOld: true }) },
-  )
+export function withKeyStanding({ lineage }: Roster, members: RosterMember[]): RosterMember[] {
+  if (lineage.length === 0) return members
+  return members.map((one) => (one.joined ? one : { ...one, oldKey: true }))
 }
 
 export function describePlan(
   { roster, wasRemoved }: RosterState,
   { members, leaves, grants, tickets, leftOut }: SuccessorPlan,
-  known: { members: readonly Member[]; releases: ReadonlyMap<PeerId, string> },
+  known: readonly Member[],
 ): Omit<KeyChanged, 'admin' | 'adminKeyFile'> {
   const maps = [...roster.maps.sizeLimitsByMap.keys()].sort()
   const kept = { members, leaves, grants, tickets: tickets.map(invitationOf), maps }
   const reached = new Set(
-    known.members.flatMap(({ peer, state }) =>
-      ['self', 'linked', 'known'].includes(state) ? [peer] : [],
-    ),
+    known.flatMap(({ peer, state }) => (['self', 'linked', 'known'].includes(state) ? [peer] : [])),
   )
   const signer = members[0]!
   const isRemoved = wasRemoved === true || roster.membershipOf(signer.peer) === 'removed'
@@ -163,7 +146,7 @@ export function describePlan(
       grants: leftOut.grants,
       tickets: leftOut.tickets.map(invitationOf),
     },
-    tooOld: [...members, ...leaves].filter(({ peer }) => cannotAdopt(known.releases.get(peer))),
+    tooOld: [],
     unheard: members.filter(({ peer }) => !reached.has(peer)),
     // The key change is refused if this digest differs from that of the plan which the operator has confirmed. It
     // ignores maps: the new roster keeps all of them anyway, and a thief could stall a recovery by creating some.

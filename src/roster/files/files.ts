@@ -55,16 +55,12 @@ const Content = z.object({
    * The settings may still name such a ticket, which must not cause another join.
    */
   joinedWith: z.array(TicketId),
-  /** Version 0.3.0 drops `ticketAddresses` and `pendingTicket`. */
   ticketAddresses: z.array(z.string()).max(TICKET_ADDRESSES_MAX).optional(),
   pendingTicket: TicketId.optional(),
-  /** Releases up to 0.5.0 drop this field. */
   wasRemoved: z.literal(true).optional(),
-  /** Releases up to 0.6.0 drop the next three fields. */
   firstSeen: z.record(z.string(), z.number()).optional(),
   losses: Losses.optional(),
   keptOut: z.array(z.string()).optional(),
-  /** Releases up to 0.7.0 drop the next two fields. */
   lostChanges: z.array(LostChange).optional(),
   lacksLineage: z.literal(true).optional(),
   secrets: z.record(TicketId, z.hex()),
@@ -154,8 +150,7 @@ export class RosterFiles {
   /** Saves the state as of this call, or a later one. Throws STORE_FAILED. */
   async write(state: RosterState): Promise<void> {
     try {
-      // The version of the data directory is raised first, so that release 0.3.0, which knows no leaves or named maps,
-      // refuses to start on a roster that has them.
+      // The version of the data directory is raised first, so that it never says less than the roster has.
       if (state.roster.maps.isUsed) await upgradeFormatForRoster(this.#directory, true)
       this.#noteNewFacts(state, Date.now())
       await this.#roster.write(state)

@@ -25,7 +25,7 @@ const PRIVATE_KEY = /(?<![0-9a-f])[0-9a-f]{128}(?![0-9a-f])/i
 const WRAPPED_PRIVATE_KEY = /(?<![0-9a-f])(?:[0-9a-f]\s*){127}[0-9a-f](?![0-9a-f])/i
 /** The pattern allows white space, because the digits may have been wrapped. */
 const LINEAGE = /lineage:([0-9a-f\s]*)/i
-/** The comment in which 0.7.0 writes and reads the endorsements, in base64url. */
+/** The comment in which a file of 0.7.0 has the endorsements, in base64url. */
 const LINEAGE_COMMENT = /#\s*lineage\s+(\S+)/i
 
 const Content = z.object({
@@ -66,9 +66,7 @@ export function formatLineage({
 export function formatAdminKey(key: PrivateKey, lineage: Lineage | undefined): string {
   if (lineage === undefined)
     return formatKey(key, 'An admin key of a hearsay fleet, whose history is unknown.')
-  const encoded = Buffer.from(JSON.stringify(lineage.endorsements)).toString('base64url')
-  const comment = lineage.length === 0 ? '' : `# lineage ${encoded}\n`
-  return formatKey(key, ADMIN_COMMENT) + formatLineage({ lineage }) + comment
+  return formatKey(key, ADMIN_COMMENT) + formatLineage({ lineage })
 }
 
 /** The file of a recovery key without its lineage, which is appended when the fleet has certified the key. */

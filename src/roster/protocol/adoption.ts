@@ -36,7 +36,7 @@ import {
 } from '../records/signed.ts'
 import { keptOutPeers } from '../files/standing.ts'
 
-/** `proof` is the record that lists the sender in its own roster. Release 0.7.0 sends no proof. */
+/** `proof` is the record that lists the sender in its own roster. */
 const Offer = z.object({ endorsements: Endorsements, proof: Signed.optional() })
 
 export interface AdoptionHost {

@@ -24,8 +24,8 @@ import { Hash, parseJson, Signed, sizeOf, protocolViolationError } from '../reco
 const Message = z.object({
   /** The fingerprint of the sender's admin key, which is its roster's `label`. */
   admin: z.string().max(64),
-  /** The fingerprint of the fleet's first admin key. Releases up to 0.6.0, which cannot change keys, omit it. */
-  origin: z.string().max(64).optional(),
+  /** The fingerprint of the fleet's first admin key. */
+  origin: z.string().max(64),
   digests: z.tuple([Hash, Hash]),
   /** The receiver's membership according to the sender's roster. The field explains a refusal, and admits nobody. */
   you: z.enum(['member', 'leaf', 'removed', 'unlisted']),
@@ -33,7 +33,7 @@ const Message = z.object({
   buckets: z.array(z.string().max(16)).max(64).default([]),
   records: z.array(Signed).default([]),
   receipts: z.array(Signed).default([]),
-  /** The record that lists the sender. Version 0.3.0 ignores it. */
+  /** The record that lists the sender. */
   proof: Signed.optional(),
   /**
    * The certificate of the offline key that can replace the admin key. An unlisted peer gets it instead of records,
@@ -53,7 +53,7 @@ type RosterDelta = Pick<Message, 'records' | 'receipts' | 'proof'>
 export interface Exchanged {
   /** The fingerprint of the peer's admin key. */
   admin: string
-  origin: string | undefined
+  origin: string
   /** This daemon's membership according to the peer's roster. */
   standing: MembershipState
   /**
@@ -147,8 +147,7 @@ export async function exchangeRoster(
     // roster.
     if (theirs.admin !== admin) return result
     if (sameRecords && (sameReceipts || !withReceipts)) return result
-    // Proofs keep the exchange going only if both sides have sent one. A peer of release 0.3.0 sends none and ignores
-    // this daemon's, so it ends the exchange here.
+    // Proofs keep the exchange going only if both sides have sent one.
     const hasProofs = delta.proof !== undefined && theirs.proof !== undefined
     if (round > 0 && isEmpty(delta) && isEmpty(theirs) && !hasProofs) return result
     if (hasProofs) {

@@ -115,7 +115,7 @@ export function createJoinEncrypter(
 ): ConnectionEncrypter {
   const inbound: Side = async (connection, options) => {
     const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
-    const { ticket, adopts, compresses = false } = decodeRequest(await plain.receive())
+    const { ticket, compresses = false } = decodeRequest(await plain.receive())
     const secret = await inviter.secretOf(ticket)
     plain.send({ isKnown: secret !== undefined })
     if (secret === undefined) return plain.waitForPeerClose()
@@ -126,12 +126,10 @@ export function createJoinEncrypter(
     )
     const peer = secured.remotePeer.toString()
     const channel = new StreamChannel(secured.connection, options?.signal)
-    const welcome = await inviter
-      .redeem({ ticket, peer, isOlder: adopts !== true })
-      .catch((error: unknown) => {
-        if (!(error instanceof HearsayError)) throw error
-        channel.send({ refusal: error.message, isTransient: !FINAL_CODES.includes(error.code) })
-      })
+    const welcome = await inviter.redeem({ ticket, peer }).catch((error: unknown) => {
+      if (!(error instanceof HearsayError)) throw error
+      channel.send({ refusal: error.message, isTransient: !FINAL_CODES.includes(error.code) })
+    })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
       // The handshake's deadline is lifted, because the peer is admitted now and a large roster may take long to send.

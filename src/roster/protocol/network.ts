@@ -125,8 +125,8 @@ export class RosterNetwork implements RosterPort {
   }
 
   /**
-   * Finds a connected peer with a roster by opening a stream to each peer. Identify is not enough, because releases up
-   * to 0.5.0 push none after `fleet init`. Only a daemon without a roster calls this.
+   * Finds a connected peer with a roster by opening a stream to each peer. Identify is not enough, because its push after
+   * `fleet init` may not have arrived yet. Only a daemon without a roster calls this.
    */
   async findPeerWithRoster(): Promise<PeerId | undefined> {
     const queries = (this.#node?.getConnections() ?? []).map(async (connection) => {

@@ -171,7 +171,7 @@ function* derivedChanges(roster: Roster, saved: readonly LostChange[]): Generato
   // A grant that was lost and then accepted has two records, and its revocation may have named only one of them.
   for (const id of roster.maps.undoneGrants.keys())
     if (roster.maps.grantsById().has(id)) yield { kind: 'ungrant', id, from: ANY_ROSTER }
-  // A member that runs 0.7.0 reports lost changes only in its receipt, the signed state that it publishes.
+  // A receipt, the signed state that a member publishes, has its losses even while that member is away.
   for (const receipt of roster.receiptsWithLosses()) {
     const { removed, dropped } = receipt.losses!
     const knownBy = roster.nameOf(receipt.peer)

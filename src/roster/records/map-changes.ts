@@ -60,8 +60,8 @@ export function mapsMatching({ maps }: Roster, pattern: string): string[] {
 }
 
 /**
- * Raises the size of each named map that the pattern matches. Each map gets a record of its own, so that release 0.4.0
- * understands the change. Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL.
+ * Raises the size of each named map that the pattern matches. Each map gets a record of its own.
+ * Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL.
  */
 export function statementsToResizeMaps(
   roster: Roster,

@@ -51,8 +51,8 @@ const isGrantable = ({ map, access }: z.infer<typeof Grant>): boolean =>
   access === 'read' || map !== DEFAULT_MAP
 
 /**
- * Leaves and maps have record types of their own, instead of new fields in older types: 0.3.0 would ignore such a
- * field, and take a leaf for a member (L1 new-record-types).
+ * Leaves and maps have record types of their own, instead of new fields in older types: a daemon that ignores
+ * such a field would take a leaf for a member (L1 new-record-types).
  */
 const MapStatement = z.discriminatedUnion('type', [
   Invite.extend({ type: z.literal('inviteLeaf'), ownMapBytes: Count.optional() }),
@@ -71,7 +71,7 @@ const MapStatement = z.discriminatedUnion('type', [
   z.object({ type: z.literal('ungrant'), grant: Hash }),
   /**
    * `wasOwn` marks a map that an earlier roster created for a leaf that is now removed. Such a map does not count as in
-   * use unless another leaf may write it. Releases up to 0.8.0 ignore the field.
+   * use unless another leaf may write it.
    */
   z.object({
     type: z.literal('map'),
@@ -94,7 +94,7 @@ export const Statement = z.discriminatedUnion('type', [
     peer: Peer,
     name: Name,
     at: Count,
-    /** The ticket with which the peer joined stays open. Version 0.4.0 ignores this field. */
+    /** The ticket with which the peer joined stays open. */
     keepsTicket: z.boolean().optional(),
   }),
   Invite.extend({ type: z.literal('invite') }),
@@ -152,10 +152,7 @@ const Loss = z.discriminatedUnion('kind', [
     isLeaf: z.boolean(),
     ownMapBytes: Count.optional(),
   }),
-  /**
-   * With `isResize`, only the map's size was lost. This is a flag and not a kind of its own, because 0.8.0 would not
-   * open a roster file with an unknown kind.
-   */
+  /** With `isResize`, only the map's size was lost. */
   z.object({
     kind: z.literal('map'),
     map: NamedMap,
@@ -173,10 +170,7 @@ export type Loss = z.infer<typeof Loss>
 export const LostChange = z.intersection(Loss, z.object({ from: Label, knownBy: Name.optional() }))
 export type LostChange = z.infer<typeof LostChange>
 
-/**
- * The part of a member's lost changes that is copied into its receipt, because 0.7.0 reads them only there
- * (A8 report-losses).
- */
+/** The part of a member's lost changes that is copied into its receipt (A8 report-losses). */
 export const Losses = z.object({
   /**
    * The fingerprint of the member's previous admin key, if the current key does not descend from it, but has won

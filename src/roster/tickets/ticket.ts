@@ -3,8 +3,8 @@
  *
  *     CRC-32 of the rest, 4 | id, 8 | secret, 32 | cluster id, 16 | admin key's fingerprint, 8 | peer id | addresses
  *
- * A fleet with several maps or with leaves (daemons that hold only some maps) makes `hearsay2-` tickets, which 0.3.0
- * refuses without using them up. Such a ticket has one more byte after the checksum: 0 for a member, 1 for a leaf.
+ * A fleet with several maps or with leaves (daemons that hold only some maps) makes `hearsay2-` tickets.
+ * Such a ticket has one more byte after the checksum: 0 for a member, 1 for a leaf.
  *
  * The peer id and each address are in their binary form, after one byte with their length. A ticket is a secret, so no
  * error message quotes one.

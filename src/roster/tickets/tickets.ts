@@ -264,8 +264,6 @@ const NEW_TICKET_ADVICE = 'Ask for a new one: "hearsay fleet invite NAME"'
 export interface JoinRequest {
   ticket: string
   peer: PeerId
-  /** The peer runs a release up to 0.6.0, which accepts only the admin key in its ticket. */
-  isOlder?: boolean
 }
 
 export interface InviterHost {
@@ -334,23 +332,16 @@ export async function redeemTicket(
 export async function admitPeerWithTicket(
   roster: Roster,
   host: InviterHost,
-  { ticket, peer, isOlder = false }: JoinRequest,
+  { ticket, peer }: JoinRequest,
   now: number,
 ): Promise<void> {
   const state = roster.tickets.get(ticket)
   if (state?.invite === undefined)
     throw ticketRefusedError(`the ticket is unknown. ${NEW_TICKET_ADVICE}`)
   const { invite, usedBy } = state
-  if (isOlder && invite.mask !== undefined) {
-    throw ticketRefusedError(
-      `the admin key has changed since the ticket was made, and this daemon is too old to follow that. Upgrade it to 0.7.0, or use a new ticket`,
-    )
-  }
   const standing = roster.membershipOf(peer)
   if (standing === 'removed') {
-    throw ticketRefusedError(
-      `${REMOVED_PEER_ID}. Upgrade this daemon: since 0.6.0 it joins again with its data`,
-    )
+    throw ticketRefusedError(REMOVED_PEER_ID)
   }
   const type = invite.type === 'inviteLeaf' ? 'leaf' : 'member'
   // A listed peer cannot change its role: a leaf must never get the fleet's secret, and a member already knows it

@@ -37,8 +37,6 @@ const CHARTS: Chart[] = [
   },
 ]
 
-const OLDER =
-  'The daemon runs a version that does not keep the last hour. Restart hearsayd after an update.'
 const HEIGHT = 120
 /** The shortest span of a chart, so that the first minutes of a daemon do not look like an hour. */
 const SHOWN_S_MIN = 600
@@ -54,7 +52,7 @@ export function Charts({
     <section class="panel">
       <h3>Last hour</h3>
       {hour === undefined ? (
-        <p class="empty">{failure === undefined ? 'Loading…' : OLDER}</p>
+        <p class="empty">{failure?.message ?? 'Loading…'}</p>
       ) : (
         <div class="charts">
           {CHARTS.map((chart) => (

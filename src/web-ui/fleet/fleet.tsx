@@ -85,7 +85,7 @@ function Figures({ status, hour }: { status: Status; hour: LastHour | undefined 
     ['Changes / s', rate],
     ['On disk', formatByteSize(status.store.sizeBytes)],
   ]
-  const { valuesOnDisk, mapBytes = 0, mapBytesMax = 0 } = status.memory
+  const { valuesOnDisk, mapBytes, mapBytesMax } = status.memory
   if (valuesOnDisk !== undefined && valuesOnDisk.bytes > 0) {
     figures.push(
       ['Values on disk', formatByteSize(valuesOnDisk.bytes)],

@@ -52,8 +52,8 @@ export function LeavesView() {
       />
       {list.unheard.length > 0 && list.connected < list.listed && (
         <p>
-          Leaves of {formatTruncatedList(list.unheard)} look offline: a member that is away or runs
-          0.4.0 reports none.
+          Leaves of {formatTruncatedList(list.unheard)} look offline: a member that is away reports
+          none.
         </p>
       )}
       <div class="scroll">

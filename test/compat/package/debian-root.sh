@@ -10,7 +10,7 @@ service() {
     env HEARSAY_DATA=/var/lib/hearsay HEARSAY_SOCKET=/run/hearsay/hearsay.sock HEARSAY_SOCKET_MODE=0660 \
     hearsayd --config /etc/hearsay/hearsay.yaml >/dev/null &
   daemon=$!
-  as ann hearsay ready --wait 60
+  as ann hearsay ready --timeout 60s
 }
 stop() { kill "$daemon"; wait "$daemon"; }
 
@@ -24,7 +24,7 @@ echo "listen: [/ip4/127.0.0.1/tcp/$1]" >>/etc/hearsay/hearsay.yaml
 service
 own=$(as ann mktemp -d)
 as ann hearsayd --data "$own" --bootstrap "127.0.0.1:$1" >/dev/null &
-as ann hearsay --socket "$own/hearsay.sock" ready --wait 60
+as ann hearsay --socket "$own/hearsay.sock" ready --timeout 60s
 as ann hearsay put greeting hello --wait 1
 test "$(as ann hearsay --socket "$own/hearsay.sock" get greeting)" = hello
 as ann hearsay --socket "$own/hearsay.sock" leave

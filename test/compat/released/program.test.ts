@@ -1,13 +1,14 @@
 /**
- * Programs as people wrote them for version 0.1.0. They are compiled with the project. So everything that they use must
- * stay, and new members of settings and options must be optional.
+ * Programs as people wrote them for the latest release: the settings of an embedded daemon, and the example of
+ * docs/internals/architecture.md. They are compiled with the project. So everything that they use must stay, and new
+ * members of settings and options must be optional.
  */
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 
-import { Engine, Loader, encodeBirth } from '../../../src/index.ts'
+import { decodeGossip, Engine, Loader } from '../../../src/index.ts'
 import type {
-  CoreEffect,
+  CoreEvent,
   CoreSettings,
   DaemonConfig,
   EngineOptions,
@@ -54,7 +55,7 @@ export const config: DaemonConfig = {
   store: { scrubInterval: 0 },
 }
 
-const options: EngineOptions = {
+const shared = {
   settings,
   sizes: {
     chunkBytes: 32 * 1024,
@@ -70,37 +71,39 @@ const options: EngineOptions = {
   hash: (bytes) => createHash('sha256').update(bytes).digest().subarray(0, 16),
   random: { bytes: (count) => randomBytes(count), float: () => Math.random() },
   map: new Uint8Array(16),
-  peerHash: new Uint8Array(8),
-  peerId: 'example',
-  name: 'example',
-  hasPeers: false,
-  first: false,
+  hasPeers: true,
+} satisfies Partial<EngineOptions>
+
+const now = (): Now => ({ wall: Date.now(), mono: performance.now() })
+
+function createEngine(name: string, first: boolean): Engine {
+  const { replica, meta } = new Loader(shared.hash).finish()
+  const peerHash = shared.hash(Buffer.from(name)).subarray(0, 8)
+  return new Engine({ ...shared, name, peerId: name, peerHash, first }, replica, meta, now())
 }
 
-describe('a program written against the 0.1.0 API', () => {
-  it('can drive the engine with its own I/O layer, and read back what it stored', () => {
-    const loader = new Loader(options.hash)
-    const { replica, meta } = loader.finish()
-    const now: Now = { wall: Date.now(), mono: performance.now() }
-    const engine = new Engine(options, replica, meta, now)
-    const key = Buffer.from('greeting').toString('latin1')
-    const value = Buffer.from('hello')
-    const records = [encodeBirth(options.map, options.hash)]
-    const written: CoreEffect[] = []
-    const mutations = [{ op: 'put' as const, key, value }]
-    let effects = engine.handle({ type: 'write', id: 1, mutations }, now)
-    while (effects.length > 0) {
-      const commit = effects.find((effect) => effect.type === 'commit')
-      written.push(...effects.filter((effect) => effect.type === 'written'))
-      if (commit !== undefined) records.push(commit.batch)
-      effects = commit === undefined ? [] : engine.handle({ type: 'committed' }, now)
+describe('a program written for the latest release', () => {
+  it('replicates a write between two engines, with its own I/O layer', () => {
+    const engines = { a: createEngine('a', true), b: createEngine('b', false) }
+    const put = { op: 'put', key: 'greeting', value: Buffer.from('hello') } as const
+    const queue: ['a' | 'b', CoreEvent][] = [
+      ['a', { type: 'linkUp', peer: 'b' }],
+      ['b', { type: 'linkUp', peer: 'a' }],
+      ['a', { type: 'write', id: 1, mutations: [put] }],
+    ]
+    for (const [name, event] of queue) {
+      const other = name === 'a' ? 'b' : 'a'
+      for (const effect of engines[name].handle(event, now())) {
+        if (effect.type === 'commit') queue.push([name, { type: 'committed' }])
+        if (effect.type === 'send')
+          queue.push([other, { type: 'message', peer: name, bytes: effect.bytes }])
+        if (effect.type === 'publish') {
+          const deltas = decodeGossip(effect.bytes, shared.hash)!
+          queue.push([other, { type: 'gossip', author: name, deltas, bytes: effect.bytes.length }])
+        }
+      }
     }
-    assert.equal(written.length, 1)
-
-    const again = new Loader(options.hash)
-    again.add(records.flatMap(({ puts }) => puts).sort((a, b) => Buffer.compare(a.key, b.key)))
-    const loaded = again.finish()
-    assert.deepEqual(loaded.damage, [])
-    assert.equal(loaded.replica.size, 1)
+    const [sibling] = engines.b.replica.siblings('greeting')
+    assert.equal(Buffer.from(sibling!.value()).toString(), 'hello')
   })
 })

@@ -19,7 +19,6 @@ export interface Surface {
   settings: string[]
   errorCodes: string[]
   exports: string[]
-  /** Recorded since 0.3.0, as are the Redis commands. */
   clientExports: string[]
   redisCommands: string[]
   /** Name and type. */
@@ -104,7 +103,7 @@ function httpOf({ paths, components }: Description): string[] {
   return [...found].sort()
 }
 
-/** Every option and subcommand under each of its names, also the older spellings that help hides. */
+/** Every option and subcommand under each of its names, also those that help hides. */
 function commandLines({ options, commands }: Command): string[] {
   return [
     '--help',

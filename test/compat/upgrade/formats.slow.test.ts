@@ -93,7 +93,7 @@ describe('storage format upgrades:', () => {
       /to be freed later: .* wait for b\n/.test((await hearsay(a, 'status')).out),
     )
     assert.match(await a.client.metrics(), /^hearsay_garbage_absent_members 1$/m)
-    assert.equal((await hearsay(a, 'forget', '--fleet', 'b')).code, 0)
+    assert.equal((await hearsay(a, 'remove', 'b')).code, 0)
     await until('a to free it', async () => (await a.client.status()).digest.items === 0)
   })
 })

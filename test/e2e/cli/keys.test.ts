@@ -144,7 +144,7 @@ describe('the CLI', function () {
         ['put', 'k', 'v', '--version-token', '*'],
         ['put', 'k', 'v', '--ttl', '3000000d', '--version-token', '"a", "b"'],
         ['repair', 'nobody'],
-        ['forget', '/v2'],
+        ['remove', '--local', '/v2'],
         ['allow', 'remove', 'nobody'],
       ]) {
         const { err } = await home.hearsay(...args)

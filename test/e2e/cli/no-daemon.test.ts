@@ -69,7 +69,7 @@ describe('the CLI', function () {
       ['leaves'],
       ['fleet', 'status'],
       ['map', 'list'],
-      ['forget', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
+      ['remove', '--local', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
       ['remove', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
       ['allow', 'list'],
       ['network-key', 'reload'],

@@ -63,7 +63,7 @@ describe('hearsayd', function () {
       stdio: ['ignore', log, log],
     })
     try {
-      await home.ok('ready', '--wait', '60')
+      await home.ok('ready', '--timeout', '60s')
       await home.ok('put', 'k', 'v')
       const exited = once(child, 'exit')
       child.kill()

@@ -48,7 +48,7 @@ describe('graceful shutdown:', () => {
     assert.deepEqual(await stopped, { code: 130, signal: null })
   })
 
-  it('peers do not report a daemon as missing after `leave` or `forget --fleet`', async () => {
+  it('peers do not report a daemon as missing after `leave` or `remove`', async () => {
     const [a, b, c, d] = (await fleet().startMany(4)) as [
       TestDaemon,
       TestDaemon,
@@ -61,7 +61,7 @@ describe('graceful shutdown:', () => {
     assert.match(left.out, /^left the fleet; all changes are on [abc]\./, left.err)
     assert.deepEqual(await within('its end', ended), CLEAN)
     await c.kill()
-    assert.equal((await hearsay(a, 'forget', '--fleet', 'c')).code, 0)
+    assert.equal((await hearsay(a, 'remove', 'c')).code, 0)
     await until('b to miss nobody', async () =>
       /^2 daemons, none is missing$/m.test((await hearsay(b, 'members')).out),
     )

@@ -77,7 +77,7 @@ describe('member tracking', () => {
     await until('a to be content', async () => /All is well/.test(await run(a, 'status')))
     await c.stop()
     await seen(a, c.peerId, { state: 'away' })
-    assert.match(await run(a, 'forget', 'c'), /^forgot c/)
+    assert.match(await run(a, 'remove', '--local', 'c'), /^forgot c/)
     // c is listed again for as long as b's advertisement of their link is stale.
     await until('a to list two daemons', async () =>
       /^2 daemons, none is missing$/m.test(await run(a, 'members')),
@@ -115,7 +115,7 @@ describe('member tracking', () => {
     await seen(a, before, { state: 'replaced', replacedBy: b.peerId })
     assert.deepEqual((await a.client.status()).members, { known: 2, missing: 0, named: [] })
     assert.match(await run(a, 'members'), /^b …\S+ +replaced by b …/m)
-    assert.match(await run(a, 'forget', '--away', '0s'), /^forgot b …/)
+    assert.match(await run(a, 'remove', '--local', '--away', '0s'), /^forgot b …/)
     assert.match(await run(a, 'members'), /^2 daemons, none is missing/m)
   })
 
@@ -140,7 +140,7 @@ describe('member tracking', () => {
     await seen(a, b.peerId, { state: 'linked', name: b.name })
     await b.stop()
     await seen(a, b.peerId, { state: 'away' })
-    const said = await home.hearsay('--socket', a.socket, 'forget', b.name)
+    const said = await home.hearsay('--socket', a.socket, 'remove', '--local', b.name)
     assert.match(said.out, new RegExp(`^forgot ${b.name}$`, 'm'))
     assert.match(said.err, /^hearsay: \/ip4\S+ is in the setting bootstrap/m)
     await until('its address to be missing', async () =>

@@ -168,7 +168,7 @@ describe(`hearsay fleet${lack}`, () => {
     }
     await assertPageShows(home.path('machine1/hearsay.sock'))
     const router = await run('router', 'hearsayd')
-    const confirmed = await ok('machine1', 'hearsay fleet remove pump-7 --wait 60')
+    const confirmed = await ok('machine1', 'hearsay remove --revoke pump-7 --timeout 60s')
     assert.equal(confirmed, 'removed pump-7; every member has confirmed')
     await until('the pump to know why', async () =>
       (await clientOf('pump').members()).some(({ reason }) => reason?.includes('was removed')),

@@ -16,14 +16,14 @@ describe('a deployed daemon', function () {
   beforeEach(() => (home = new Home()))
   afterEach(() => home.close())
 
-  it('keeps "hearsay ready --wait" blocked until it has started and synced', async () => {
+  it('keeps "hearsay ready --timeout forever" blocked until it has started and synced', async () => {
     const address = `127.0.0.1:${await freePort()}`
-    const waiting = home.hearsay('ready', '--wait').then(async ({ code, out }) => {
+    const waiting = home.hearsay('ready', '--timeout', 'forever').then(async ({ code, out }) => {
       return [code, out, await home.ok('ready', '--json')] as const
     })
     home.spawn('hearsayd', ['--bootstrap', address])
     await until('it is syncing', async () => (await home.hearsay('ready')).code === 1)
-    const late = await home.hearsay('ready', '--wait', '10ms', '--json')
+    const late = await home.hearsay('ready', '--timeout', '10ms', '--json')
     assert.equal(late.code, 1)
     assert.deepEqual(JSON.parse(late.out), { ready: false, completeness: { state: 'syncing' } })
     home.spawn('hearsayd', ['--data', home.path('old'), '--listen', address])
@@ -38,7 +38,7 @@ describe('a deployed daemon', function () {
     const umask = process.umask(0o077)
     home.spawn('hearsayd', [], { env: { HEARSAY_EXTRA_SOCKETS: JSON.stringify(sockets) } })
     process.umask(umask)
-    await home.ok('ready', '--wait', '60')
+    await home.ok('ready', '--timeout', '60s')
     const modes = ['run', 'run/read', 'd'].map((name) => statSync(home.path(name)).mode & 0o777)
     assert.deepEqual(modes, [0o755, 0o755, 0o700])
   })
@@ -71,7 +71,7 @@ describe('a deployed daemon', function () {
       return data.result[0]?.value[1]
     }
     try {
-      await home.ok('ready', '--wait', '60')
+      await home.ok('ready', '--timeout', '60s')
       await home.ok('put', 'k', 'v')
       await until('Prometheus has the key count', async () => (await query('hearsay_keys')) === '1')
       assert.equal(await query('up'), '1')

@@ -41,7 +41,7 @@ describe('the command "hearsay converged"', () => {
     assert.ok(yes >= QUESTIONS / 2, `${yes} of ${QUESTIONS} times yes under load`)
     stop.abort()
     await Promise.all(load)
-    const { code, out } = await hearsay(daemons[1]!, 'converged', '--wait', '30')
+    const { code, out } = await hearsay(daemons[1]!, 'converged', '--timeout', '30s')
     assert.equal(code, 0, out)
     assert.match(
       out,
@@ -67,7 +67,7 @@ describe('the command "hearsay converged"', () => {
     } finally {
       c!.resume()
     }
-    const ran = await hearsay(a!, 'converged', '--wait', '60s', '--json')
+    const ran = await hearsay(a!, 'converged', '--timeout', '60s', '--json')
     assert.equal(ran.code, 0, ran.out + ran.err)
     const answer = JSON.parse(ran.out) as Converged
     assert.equal(answer.converged, true)
@@ -80,7 +80,7 @@ describe('the command "hearsay converged"', () => {
     const c = await fleet().start({ settings: { bootstrap: [b.address] } })
     await until('links', async () => (await b.client.peers()).length === 2)
     await c.client.put(bytes('k'), bytes('far'))
-    const { code, out, err } = await hearsay(a!, 'converged', '--fleet', '--wait', '60')
+    const { code, out, err } = await hearsay(a!, 'converged', '--fleet', '--timeout', '60s')
     assert.equal(code, 0, out + err)
     assert.match(
       out,

@@ -1,7 +1,6 @@
 /** Bulk writes in blocks: each write ends as it would alone, and `import` and `del --prefix` use them. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import type { DaemonMap, Operation } from '../../../src/api/daemon.ts'
 import { MAP_BYTES } from '../../../src/api/limits.ts'
@@ -11,7 +10,6 @@ import { TRANSACTION_BYTES_MAX } from '../../../src/control/format/limits.ts'
 import { collect, rawRequest, utf8 } from '../../harness/control.ts'
 import { describeEachMap } from '../../harness/each-map.ts'
 import { MapFleet, sees, textOf } from '../../harness/map-fleet.ts'
-import { ScriptedSocket } from '../../harness/scripted-socket.ts'
 import { typingAt } from '../../harness/typing.ts'
 
 const LATER = Date.now() + 3_600_000
@@ -180,23 +178,5 @@ describe('bulk writes', () => {
     await sees(leaf, 'default', 'k599', 'v')
     const { refused } = await summary(fleet.client('shop').writeBlocks([put('a'), remove('k1')]))
     assert.deepEqual(refused, ['1 READ_ONLY', '2 READ_ONLY'])
-  })
-})
-
-describe('bulk writes to a daemon of version 0.4.0', () => {
-  const daemon = new ScriptedSocket()
-
-  it('work although that version responds to each line separately', async () => {
-    const answers = collect(daemon.client.writeBlocks([put('a'), remove('b')]))
-    const { request, response } = await daemon.next()
-    response.flushHeaders()
-    await text(request)
-    response.end(
-      '{"line":1,"written":{"dot":{},"token":"T","clockDoubt":"ahead"}}\n{"line":2,"written":{"token":"T"}}\n',
-    )
-    assert.deepEqual(await answers, [
-      { line: 1, writes: 1, changed: 1, clockDoubt: 'ahead' },
-      { line: 2, writes: 1, changed: 0 },
-    ])
   })
 })

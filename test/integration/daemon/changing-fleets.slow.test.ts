@@ -277,7 +277,7 @@ describe('a cluster', () => {
         await a.stop()
 
         a = await daemons.start('a', { ...settings, repair: QUICK })
-        assert.equal((await type('forget', '--fleet', '--away', '0s')).out, 'forgot b\n')
+        assert.equal((await type('remove', '--away', '0s')).out, 'forgot b\n')
         await isContentAlone(a)
         assert.equal((await type('leave')).code, 0)
       } finally {

@@ -57,18 +57,6 @@ describe('import of Redis RDB files', () => {
     })
   }
 
-  it('skips sorted sets and lists if the cluster uses data format 1', async () => {
-    const leftOut = new SkipReport()
-    const keys = await readKeys(pieces(snapshot('redis-7.0'), 500), leftOut, { isFormat1: true })
-    const all = await readRedis(keys, leftOut)
-    const why = ', because the fleet still has format 1'
-    assert.deepEqual(all.leftOut.filter((one) => one.endsWith(why)).sort(), [
-      `1 list${why}`,
-      `2 sorted set${why}`,
-    ])
-    assert.equal(Object.keys(all.found).length, Object.keys(SAMPLE).length - 3)
-  })
-
   it('reads a file that is compressed, has no checksum, or ends with a replication EOF marker', async () => {
     const bytes = snapshot('redis-7.0')
     const mark = Buffer.from('0123456789'.repeat(4))

@@ -4,7 +4,6 @@ import { writeFileSync } from 'node:fs'
 import type { KeyRestore, Operation } from '../../../src/api/daemon.ts'
 import type { RestoreDryRunReport } from '../../../src/cli/restore/dry-run.ts'
 import type { Revived } from '../../../src/cli/restore/revive.ts'
-import { ControlClient } from '../../../src/control/client/client.ts'
 import { RESTORE_PARTS_MAX } from '../../../src/control/format/limits.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { collect, utf8 } from '../../harness/control.ts'
@@ -345,50 +344,6 @@ describeOneMap(
   },
   { isIsolated: true },
 )
-
-describeOneMap('import and revive with a daemon of 0.5.0', (served) => {
-  const { hearsay, map, lose, type, replace, disk } = useTools(served)
-  const [text, counter, expiresAt] = [utf8('text'), utf8('counter'), Date.now() + HOUR]
-  beforeEach(async () => {
-    const id = { ...(await served.client.id()), version: '0.5.0' }
-    replace(ControlClient.prototype, 'id', () => Promise.resolve(id))
-    replace(ControlClient.prototype, 'restoreKeys', () => assert.fail('it would refuse this'))
-  })
-
-  it('imports every type with plain writes, and warns', async () => {
-    const { token } = await served.map.delete(text)
-    await served.map.writeBlock([
-      ...['a', 'b'].map((value): Operation => ({
-        op: 'put',
-        key: text,
-        value: utf8(value),
-        token,
-      })),
-      { op: 'incr', key: counter, by: 5n },
-      hset('a'),
-      hset('b'),
-      ...[key, counter].map((one): Operation => ({ op: 'expire', key: one, expiresAt })),
-    ])
-    const exported = await type('export')
-    writeFileSync(disk.at('file'), exported)
-    await served.map.write([hset('c'), { op: 'put', key: text, value: utf8('c') }])
-    assert.match(
-      (await hearsay('import ~/file')).err,
-      /warning: .*version 0\.5\.0.*\n.*imported 3 keys/,
-    )
-    assert.equal(steady(await type('export')), steady(exported))
-  })
-
-  it('revives only with --overwrite', async () => {
-    await lose([hset('a')])
-    for (const line of [REVIVE, `${REVIVE} --merge`]) {
-      const { code, err } = await hearsay(line)
-      assert.match(err, /version 0\.5\.0, which would replace what clients write meanwhile/)
-      assert.deepEqual([code, map()], [1, {}])
-    }
-    assert.match((await hearsay(`${REVIVE} --overwrite`)).err, /1 key written again/)
-  })
-})
 
 describeOneMap('a write request with whole-keys', (served) => {
   const LINE = { op: 'restore', key: 'k', kind: 'set', existing: 'keep', parts: [{ member: 'm' }] }

@@ -129,7 +129,7 @@ describe('a cluster with a signed member list', () => {
         // The new hub has never heard of this one, nor this one of it.
         await arrives(hub, 'meanwhile')
         await arrives(await start('early', BEHIND_NAT), 'meanwhile')
-        await home.ok(...socket, 'fleet', 'remove', old.peerId, '--wait', '60')
+        await home.ok(...socket, 'remove', '--revoke', old.peerId, '--timeout', '60s')
         assert.deepEqual(names(hub), ['early', 'hub', 'late'])
         await hub.waits.freshen({ staleMs: 0, timeoutMs: 60_000 })
         await arrives(await add(hub, 'new'), 'saved')

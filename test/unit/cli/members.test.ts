@@ -28,7 +28,6 @@ describe('the CLI', () => {
       release: '0.2.0',
       behind: 0,
     },
-    // Only version 0.1.0 does not say which it is.
     { peer: Y, name: 'twin', state: 'linked', addresses: [] },
     { peer: id('two'), name: 'twin', state: 'known', addresses: [] },
   ]
@@ -40,7 +39,7 @@ describe('the CLI', () => {
         'NAME            STATE                     BEHIND  VERSION  ADDRESS',
         'c               away for 1m               1,204   ?        /ip4/10.0.0.3/tcp/1',
         'a               this daemon               0       0.2.0    /ip4/10.0.0.1/tcp/1',
-        'twin …BBBBBBBy  connected                 ?       0.1.0    ?',
+        'twin …BBBBBBBy  connected                 ?       ?        ?',
         'twin …BBBBBtwo  known, but not connected  ?       ?        ?',
         '',
         '4 daemons, 1 missing',

@@ -6,9 +6,9 @@ const PEER = '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'
 
 describe('hearsay rejects', () => {
   const cases: [line: string, why: RegExp][] = [
-    ['forget', /name one daemon, or say --away/],
-    [`forget ${PEER} --away 7d`, /name one daemon, or say --away/],
-    ['forget --away 7', /--away: expected a duration/],
+    ['remove', /name one daemon, or say --away/],
+    [`remove ${PEER} --away 7d`, /name one daemon, or say --away/],
+    ['remove --away 7', /--away: expected a duration/],
     ['allow add', /name a peer, or use --connected/],
     ['put k v --timeout 1s', /--timeout: works only with --wait/],
     ['put k v --wait 0', /--wait: expected an integer from 1/],
@@ -20,7 +20,7 @@ describe('hearsay rejects', () => {
     ['watch --timeout 5', /--timeout: expected a duration/],
     ['web --port 65536', /--port: expected a number up to 65535/],
     ['restore nowhere --overwrite', /--overwrite goes with --revive/],
-    ['converged --wait soon', /--wait/],
+    ['converged --timeout soon', /--timeout/],
     ['converged --timeout 30', /--timeout: .*lacks a unit/],
     ['remove a --timeout 1s', /--timeout: works only with --revoke/],
     ['remove --revoke', /name what to revoke/],

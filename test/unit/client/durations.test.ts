@@ -13,7 +13,7 @@ describe('Node client: durations', () => {
   async function answer(status: number, body: string): Promise<Record<string, unknown>> {
     const { request, response } = await daemon.next()
     const sent = await text(request)
-    response.writeHead(status, { 'hearsay-version': '0.6.0' }).end(body)
+    response.writeHead(status, { 'hearsay-version': '0.9.0' }).end(body)
     return JSON.parse(sent) as Record<string, unknown>
   }
 
@@ -24,16 +24,5 @@ describe('Node client: durations', () => {
     const written = map.batch([{ op: 'put', key: 'k', value: 'v', ttlMs: 5 }])
     assert.deepEqual(await answer(200, WRITTEN), { op: 'put', key: 'k', value: 'v', ttlMs: 5 })
     await Promise.all([expired, written])
-  })
-
-  it('falls back to its clock for a daemon of 0.6.0', async () => {
-    const map = await open()
-    const earliest = Date.now() + 60_000
-    const expired = map.expire('k', 60_000)
-    const message = 'line 1: unknown field "ttlMs"; did you mean "expiresAt"'
-    await answer(400, JSON.stringify({ code: 'BAD_REQUEST', message }))
-    const { expiresAt, ...rest } = await answer(200, WRITTEN)
-    assert.deepEqual([rest, await expired], [{ op: 'expire', key: 'k' }, true])
-    assert.ok(Number(expiresAt) >= earliest && Number(expiresAt) <= Date.now() + 60_000)
   })
 })

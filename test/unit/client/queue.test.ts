@@ -74,14 +74,6 @@ describe('Node client: writes of one key', () => {
     assert.deepEqual([again.values, await results], ['c', ['OVERLOADED', 't', 'again']])
   })
 
-  it('are sent alone if a daemon of 0.6.0 has refused their duration', async () => {
-    const { results, response } = await share(await open(), { ttlMs: 5 })
-    response.end(written(1) + refused(2, 'BAD_REQUEST', 'unknown field "ttlMs"'))
-    const again = await next()
-    again.response.end('{"token":"alone"}')
-    assert.deepEqual([again.values, await results], ['b', ['t', 'alone', 'DAEMON_FAILED']])
-  })
-
   it('wait for an aborted write that is in flight, and skip one that was aborted in the queue', async () => {
     const map = await open()
     const abort = new AbortController()

@@ -97,16 +97,16 @@ describe('Node client: connect', () => {
     })
   })
 
-  it('waits for the daemon only if patienceMs is set', async () => {
+  it('waits for the daemon only if retryTimeoutMs is set', async () => {
     const socket = daemon.socketPath
     await assert.rejects(refuse(connect({ socket })), stopping)
-    const patient = connect({ socket, patienceMs: 60_000 })
+    const patient = connect({ socket, retryTimeoutMs: 60_000 })
     await refuse(Promise.resolve())
     assert.equal((await daemon.answer(patient, '{}')).socket, socket)
   })
 
   it('passes its retry timeout on to later calls', async () => {
-    const map = await daemon.answer(connect({ socket: daemon.socketPath, patienceMs: 0 }), '{}')
+    const map = await daemon.answer(connect({ socket: daemon.socketPath, retryTimeoutMs: 0 }), '{}')
     await assert.rejects(refuse(map.get('k')), stopping)
   })
 })

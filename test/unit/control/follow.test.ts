@@ -92,7 +92,7 @@ describe('a reconnecting watch', () => {
     )
     const { watch: noRetry } = daemons([notice('caught-up', '1'), ended])
     await assert.rejects(
-      readUntil('-', await watchWithReconnect(noRetry, { patienceMs: 0 })),
+      readUntil('-', await watchWithReconnect(noRetry, { retryTimeoutMs: 0 })),
       ended,
     )
   })
@@ -106,27 +106,18 @@ describe('a reconnecting watch', () => {
     )
   })
 
-  it('works with a daemon that does not support cursors, and refetches all keys once that daemon is upgraded', async () => {
-    const { watch, asked } = daemons(unknown, [change('a'), ended], [change('end')])
-    const texts = await readUntil('end', await watchWithReconnect(watch, {}))
-    assert.deepEqual(texts, ['caught-up', 'a', 'waiting', 'end'])
-    assert.deepEqual(asked, ['now', undefined, ''])
-    const { watch: both } = daemons(unknown, [ended], unknown)
-    await assert.rejects(readUntil('-', await watchWithReconnect(both, {})), ended)
-  })
-
   it('throws if the daemon rejects its cursor, instead of retrying without the cursor', async () => {
     await assert.rejects(watchWithReconnect(daemons(unknown, []).watch, { after: 'C' }), unknown)
   })
 
   it('aborts its request when the consumer stops', async () => {
-    const { watch } = daemons(unknown, [change('a')])
+    const { watch } = daemons([change('a')])
     let request: AbortSignal | undefined
     const events = await watchWithReconnect((after, signal) => {
       request = signal
       return watch(after)
     }, {})
-    await readUntil('caught-up', events)
+    await readUntil('a', events)
     assert.ok(request?.aborted, 'the request is still open')
   })
 
@@ -146,7 +137,7 @@ describe('a watch that has lost its daemon', () => {
   const time = useStoppedTime()
   const broken = new HearsayError('STORE_FAILED', 'the disk is gone')
 
-  const cases: [title: string, patienceMs: number, answers: Answer[], seen: string[]][] = [
+  const cases: [title: string, retryTimeoutMs: number, answers: Answer[], seen: string[]][] = [
     [
       'retries five times a second until its retry timeout',
       400,
@@ -167,12 +158,12 @@ describe('a watch that has lost its daemon', () => {
       ['waiting', 'the daemon ended the watch without a reason'],
     ],
   ]
-  for (const [title, patienceMs, answers, expected] of cases) {
+  for (const [title, retryTimeoutMs, answers, expected] of cases) {
     it(title, async () => {
       const { watch, asked } = daemons(...answers)
       const seen: string[] = []
       const read = async (): Promise<void> => {
-        for await (const event of await watchWithReconnect(watch, { after: 'C', patienceMs }))
+        for await (const event of await watchWithReconnect(watch, { after: 'C', retryTimeoutMs }))
           seen.push(textOf(event))
       }
       await Promise.all([read().catch((error: Error) => seen.push(error.message)), time.passAll()])

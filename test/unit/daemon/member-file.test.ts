@@ -19,7 +19,7 @@ const MEMBERS: SavedMember[] = [
   },
   { peer: 'b', firstSeen: 4, lastSeen: 5, isForgotten: true, record: Buffer.of(1, 2) },
 ]
-const LISTS = { listed: MEMBERS.slice(0, 1), hidden: MEMBERS.slice(1), silent: [] }
+const LISTS = { members: MEMBERS, silent: [] }
 
 describe('the member file', () => {
   let directory: string
@@ -47,6 +47,12 @@ describe('the member file', () => {
     assert.deepEqual(await load(), LISTS)
     assert.equal(((await stat(file)).mode & 0o777).toString(8), '600')
     assert.equal(log.text(), '')
+  })
+
+  it('is read whole if it has both lists, as 0.9.0 writes it', async () => {
+    const [first, second] = ['a', 'b'].map((peer) => ({ peer, firstSeen: 1, lastSeen: 2 }))
+    await writeFile(file, JSON.stringify({ version: 1, members: [first], others: [second] }))
+    assert.deepEqual(await load(), { members: [first, second], silent: [] })
   })
 
   it('is moved aside with a warning if it is damaged, and a new list begins', async () => {

@@ -142,17 +142,12 @@ describe('the persisted member list', () => {
     assert.equal(log.text(), '')
   })
 
-  it('shows neither removed members nor the daemon itself after a downgrade to 0.2.0', async () => {
+  it('remembers across a restart that a member was removed', async () => {
     await remember(['b', 'c', 'd'].map((peer) => ({ peer, firstSeen: 0, lastSeen: NOW })))
     const members = await start()
     members.forget('b', true)
     members.forget('c', false)
     await members.stop()
-    const stored = JSON.parse(await readFile(file, 'utf8')) as { members: { peer: string }[] }
-    assert.deepEqual(
-      stored.members.map(({ peer }) => peer),
-      ['d'],
-    )
     assert.equal((await start()).isPermanentlyGone('b'), true)
   })
 

@@ -49,12 +49,10 @@ describe('address book', () => {
     assert.equal(book.get('p')!.addresses[0], at(9))
   })
 
-  it('stores WebSocket addresses in a field that version 0.3.0 ignores', async () => {
-    const book = await AddressBook.open(file, log)
-    book.markSeen('p', [`${at(1)}/ws`], [at(2)])
-    await book.close()
-    const { peers } = JSON.parse(await readFile(file, 'utf8')) as { peers: Stored[] }
-    assert.deepEqual(peers[0]?.addresses, [at(2)])
+  it('reads the WebSocket addresses that 0.9.0 has stored apart', async () => {
+    const withWebSockets = { addresses: [`${at(1)}/ws`, at(2)], met: 1 }
+    const peers = [{ peer: 'p', addresses: [at(2)], lastSeen: Date.now(), withWebSockets }]
+    await writeFile(file, JSON.stringify({ version: 1, peers }))
     const again = await AddressBook.open(file, log)
     assert.deepEqual(again.get('p')?.addresses, [`${at(1)}/ws`, at(2)])
   })

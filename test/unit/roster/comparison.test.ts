@@ -1,15 +1,11 @@
 /** Each field of each type of record is either found as a lost change, or has a reason why its loss needs no decision (A8). */
 import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
-import { silentMachinesOf } from '../../../src/roster/admin/key-views.ts'
-import { certify } from '../../../src/roster/records/lineage.ts'
 import { changesLostTo } from '../../../src/roster/records/lost-changes.ts'
 import { Statement } from '../../../src/roster/records/records.ts'
 import type { StatementOf } from '../../../src/roster/records/records.ts'
 import { decideLostChanges, lostChangeViews } from '../../../src/roster/admin/review.ts'
 import { Roster } from '../../../src/roster/records/roster.ts'
-import { keyToText } from '../../../src/roster/records/signed.ts'
-import { planSuccessor, signSuccessor } from '../../../src/roster/admin/successor.ts'
 
 const MiB = 2 ** 20
 const ticket = '0123456789abcdef'
@@ -201,35 +197,5 @@ describe('a review that stops halfway', () => {
       decideLostChanges(state, reviewer, { accept }, 0),
       /stopped at the leaf valve: the roster has another valve.*in force: accepted the leaf pump\./,
     )
-  })
-})
-
-describe('the machines that are too old to report lost changes', () => {
-  it('are named after a recovery, and not before', async () => {
-    const { roster, key } = await rosterOf([site, pump])
-    const fleet = {
-      releases: () =>
-        new Map([
-          ['pump', '0.7.0'],
-          ['site', '0.8.0'],
-        ]),
-      leavesSeen: () => new Map(),
-    }
-    assert.deepEqual(silentMachinesOf(roster, fleet), {})
-    const recovery = await generateKeyPair('Ed25519')
-    const certificate = await certify(key, keyToText(recovery.publicKey))
-    const state = { roster, adopts: false, joinedWith: [], secrets: new Map() }
-    const plan = planSuccessor(state, { peer: 'hub', name: 'hub' }, { recoveryKey: '' }, 0)
-    const endorser = { key: recovery, base: { lineage: roster.lineage, certificate } }
-    const successor = await signSuccessor(
-      roster,
-      plan,
-      endorser,
-      await generateKeyPair('Ed25519'),
-      0,
-    )
-    assert.deepEqual(silentMachinesOf(successor, fleet), {
-      cannotReport: [{ peer: 'pump', name: 'pump' }],
-    })
   })
 })

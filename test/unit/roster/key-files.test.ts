@@ -58,7 +58,8 @@ describe('a key file', () => {
 
   it('of 0.7.0 yields its lineage only while its comments are intact, and is otherwise reported as lacking or damaged', async () => {
     const { first, origin, key, lineage, file } = await secondKey()
-    const old = withoutLineage(file)
+    const encoded = Buffer.from(JSON.stringify(lineage.endorsements)).toString('base64url')
+    const old = `${withoutLineage(file)}# lineage ${encoded}\n`
     assert.deepEqual(await parseAdminLineage(WAYS['indented']!(old), key), lineage)
     assert.deepEqual(
       await parseAdminLineage(withoutLineage(formatAdminKey(first, origin)), first),

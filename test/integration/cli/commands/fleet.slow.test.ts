@@ -69,8 +69,14 @@ describe('fleet commands', () => {
       /; saved by 1 other daemon, too/,
     )
     await refused('put k v --wait 2 --timeout 1ms', 5, 'TOO_FEW_PEERS')
-    assert.match(printed(await hearsay('converged --wait 30s')), /^yes: .* and 1 connected peer\n$/)
-    assert.match(printed(await hearsay('converged --fleet --wait 30s')), /^yes: .* all 2 daemons/)
+    assert.match(
+      printed(await hearsay('converged --timeout 30s')),
+      /^yes: .* and 1 connected peer\n$/,
+    )
+    assert.match(
+      printed(await hearsay('converged --fleet --timeout 30s')),
+      /^yes: .* all 2 daemons/,
+    )
     assert.match(printed(await hearsay('repair far')), /^far: equal, nothing to do/)
     const [receipt] = (await json('repair')) as { outcome: string }[]
     assert.equal(receipt?.outcome, 'equal')
@@ -107,11 +113,11 @@ describe('fleet commands', () => {
     // A daemon that runs would dial again, and be known again.
     await world.far.stop()
     await until('far has left', () => world.daemon.peers().length === 0)
-    await refused('forget nobody', 1, 'no daemon is known by the name "nobody"')
-    assert.match((await hearsay('forget --away 7d')).err, /no daemon has been away for 7d/)
-    assert.deepEqual(JSON.parse((await hearsay('forget --away 7d --json')).out), [])
-    assert.equal(printed(await hearsay('forget far')), 'forgot far\n')
-    await refused('forget far', 1, 'UNKNOWN_PEER')
+    await refused('remove --local nobody', 1, 'no daemon is known by the name "nobody"')
+    assert.match((await hearsay('remove --away 7d')).err, /no daemon has been away for 7d/)
+    assert.deepEqual(JSON.parse((await hearsay('remove --away 7d --json')).out), [])
+    assert.equal(printed(await hearsay('remove --local far')), 'forgot far\n')
+    await refused('remove --local far', 1, 'UNKNOWN_PEER')
   })
 
   it('require a signed member list (roster) for "remove --revoke", and leave the list unchanged without --revoke', async () => {

@@ -61,7 +61,7 @@ describeOneMap('membership commands:', (served) => {
     const changes: [words: string, change: AllowChange][] = [
       [`add anna ${OUTSIDER}`, { add: [ANNA, OUTSIDER] }],
       ['add --connected', { add: [], addLinked: true }],
-      ['add --linked', { add: [], addLinked: true }],
+      ['add --connected', { add: [], addLinked: true }],
       ['add anna --force', { add: [ANNA], force: true }],
       ['remove ben', { remove: [BEN] }],
       ['off', { off: true }],
@@ -91,22 +91,22 @@ describeOneMap('membership commands:', (served) => {
       return peers
     }
 
-    it('with "hearsay forget" warns if the peer is still configured as a bootstrap address', async () => {
+    it('with "hearsay remove --local" warns if the peer is still configured as a bootstrap address', async () => {
       const peers = forgotten()
-      await shows('forget ben', { out: 'forgot ben\n', err: stillDialled })
-      assert.deepEqual(await json('forget anna'), { peer: ANNA })
+      await shows('remove --local ben', { out: 'forgot ben\n', err: stillDialled })
+      assert.deepEqual(await json('remove --local anna'), { peer: ANNA })
       assert.deepEqual(peers, [BEN, ANNA])
     })
 
-    it('with "hearsay forget --away" affects only peers that have been offline for at least the given time', async () => {
+    it('with "hearsay remove --local --away" affects only peers that have been offline for at least the given time', async () => {
       const peers = forgotten()
-      await shows('forget --away 4h', { err: said('no daemon has been away for 4h') })
-      await shows('forget --away 2h', {
+      await shows('remove --local --away 4h', { err: said('no daemon has been away for 4h') })
+      await shows('remove --local --away 2h', {
         out: lines('forgot ben', 'forgot carla'),
         err: stillDialled,
       })
       assert.deepEqual(peers, [BEN, idOf('c')])
-      assert.deepEqual(await json('forget --away 3h'), [{ peer: idOf('c'), name: 'carla' }])
+      assert.deepEqual(await json('remove --local --away 3h'), [{ peer: idOf('c'), name: 'carla' }])
     })
 
     it('with "hearsay remove" requests the removal on all cluster members, not only locally', async () => {
@@ -125,8 +125,8 @@ describeOneMap('membership commands:', (served) => {
         throw new HearsayError('UNKNOWN_PEER', 'it is not known')
       })
       const refused = { code: 1, err: said('it is not known (UNKNOWN_PEER)') }
-      await shows('forget ben', refused)
-      await shows('forget --away 3h', refused)
+      await shows('remove --local ben', refused)
+      await shows('remove --local --away 3h', refused)
     })
   })
 

@@ -130,7 +130,7 @@ export const replaced: Scenario = {
 
 /** As an operator should do it: it stops only after a yes that covers its last write. */
 async function retire(cluster: PlainCluster, one: TestDaemon): Promise<void> {
-  const { code, out, err } = await hearsay(one, 'converged', '--wait', '5m')
+  const { code, out, err } = await hearsay(one, 'converged', '--timeout', '5m')
   assert.equal(code, 0, `${one.name} cannot be retired: ${out}${err}`)
   await cluster.stage.workload.quiesce(one.name)
   await cluster.stage.workload.write(cluster.client(one))

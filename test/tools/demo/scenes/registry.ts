@@ -8,7 +8,7 @@ import type { Scene } from './scene.ts'
 const PROGRAM = import.meta.filename
 // The service that is killed is a process of its own. It runs until its input ends.
 if (process.argv[1] === PROGRAM) {
-  await announce(await connect({ patienceMs: Infinity }), 'api', process.argv[2] ?? '')
+  await announce(await connect({ retryTimeoutMs: Infinity }), 'api', process.argv[2] ?? '')
   process.stdin.resume()
 }
 

@@ -34,8 +34,7 @@ describe('the warning of remove about skipped values', () => {
     'remove large --json',
     'remove --away 0s',
     'remove --revoke large',
-    'forget --fleet large',
-    'fleet remove large',
+    'remove --local large',
   ]) {
     it(`is given by ${command}`, async () => assert.match(await warningOf(command), WARNING))
   }

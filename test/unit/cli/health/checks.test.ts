@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 
 import { CHECKS, evaluateChecks } from '../../../../src/cli/health/checks.ts'
 import type { Member, PeerStatus, Status } from '../../../../src/api/daemon.ts'
-import { differingPeer, NOW, peer, status } from '../../../harness/status-fixture.ts'
+import { NOW, peer, status } from '../../../harness/status-fixture.ts'
 
 const MINUTE_MS = 60_000
 
@@ -78,7 +78,7 @@ describe('the health check', () => {
       'memory',
       85,
       'at 85 % heap usage',
-      (heapUsedBytes) => ({ memory: { rssBytes: 1, heapUsedBytes, heapLimitBytes: 100 } }),
+      (heapUsedBytes) => ({ memory: { ...status.memory, heapUsedBytes, heapLimitBytes: 100 } }),
     ],
   ]
   for (const [check, limit, what, at] of limits) {
@@ -158,14 +158,6 @@ describe('passing health checks:', () => {
     it(`the "${name}" check ${does}`, () =>
       assert.equal(fine(name, { ...status, ...changes }), text))
   }
-
-  it('the "members" check counts connected peers if an old daemon sends no member list', () => {
-    const { members: _, ...old } = status
-    assert.equal(
-      fine('members', { ...old, peers: [peer, differingPeer] }),
-      '3 daemons, none is missing; 2 connected, 1 agreed at the last comparison',
-    )
-  })
 })
 
 describe('the health checks report', () => {
@@ -247,7 +239,7 @@ describe('the health checks report', () => {
     [
       'a full disk as one problem, without blaming the network for the stuck repair',
       {
-        ...withStore({ failing: 'no space', freeBytes: 0 }),
+        ...withStore({ failing: 'no space', freeBytes: 0, roomBytes: 0 }),
         ...withPeer({ stuckMs: 4 * MINUTE_MS }),
       },
       /^! Only 0 bytes are free .*\nThe store has failed.*\nRepair is stuck.* takes no writes\.$/,

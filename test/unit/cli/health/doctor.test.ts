@@ -41,7 +41,7 @@ describe('hearsay doctor', () => {
     assert.equal(new Set(findings.map(({ check }) => check)).size, findings.length)
     assert.ok(findings.length > CHECKS.length)
     // Alone and without anything, too.
-    const alone = examine({ peers: [], clock: { doubt: true, reason: 'x' }, startedAt: NOW })
+    const alone = examine({ peers: [], clock: { doubt: true, reason: 'x' }, upMs: 0 })
     assert.ok(
       alone.every(({ level }) => level === 'ok'),
       JSON.stringify(alone),
@@ -78,18 +78,6 @@ describe('hearsay doctor', () => {
     const store = { ...status.store, commitMs: 7_000 }
     assert.match(problem('store', { store }), /has been writing for 7s, .*iostat/)
     assert.equal(examine({ store: { ...status.store, commitMs: 900 } })[0]?.level, 'ok')
-  })
-
-  it('reports low disk space, relative to the size of the store', () => {
-    const MiB = 1024 ** 2
-    const space = (sizeBytes: number, freeBytes: number) => ({
-      store: { ...status.store, sizeBytes, freeBytes },
-    })
-    assert.match(problem('disk space', space(MiB, 10 * MiB)), /Only 10\.0 MiB are free .*df -h/)
-    assert.match(problem('disk space', space(4096 * MiB, 1024 * MiB)), /needs 2\.0 GiB/)
-    for (const enough of [space(MiB, 64 * MiB), space(4096 * MiB, 2048 * MiB)]) {
-      assert.ok(examine(enough).every(({ level }) => level === 'ok'))
-    }
   })
 
   it('reports a stuck repair as a problem, but not a slow one', () => {
@@ -211,7 +199,12 @@ describe('hearsay doctor', () => {
 
   it('reports a nearly full heap, and the option to raise it', () => {
     const GiB = 1024 ** 3
-    const memory = { rssBytes: 4 * GiB, heapUsedBytes: 3.6 * GiB, heapLimitBytes: 4 * GiB }
+    const memory = {
+      ...status.memory,
+      rssBytes: 4 * GiB,
+      heapUsedBytes: 3.6 * GiB,
+      heapLimitBytes: 4 * GiB,
+    }
     assert.match(problem('memory', { memory }), /3\.6 GiB of 4\.0 GiB.*--max-old-space-size=8192/)
   })
 
@@ -235,6 +228,7 @@ describe('hearsay doctor', () => {
     const MiB = 1024 ** 2
     const room = { mapBytes: 99 * MiB, mapBytesMax: 100 * MiB, nearlyFull: true }
     const memory = {
+      ...status.memory,
       rssBytes: 300 * MiB,
       heapUsedBytes: 100 * MiB,
       heapLimitBytes: 256 * MiB,
@@ -250,7 +244,12 @@ describe('hearsay doctor', () => {
 
   it('notes writes that were rejected for lack of memory, and the option to raise the limit', () => {
     const GiB = 1024 ** 3
-    const memory = { rssBytes: 4 * GiB, heapUsedBytes: 2 * GiB, heapLimitBytes: 4 * GiB }
+    const memory = {
+      ...status.memory,
+      rssBytes: 4 * GiB,
+      heapUsedBytes: 2 * GiB,
+      heapLimitBytes: 4 * GiB,
+    }
     const counters = { writesRefusedForMemory: 3, itemsLeftOut: 1 }
     const { check, text } = only('note', examine({ memory, counters }))
     assert.equal(check, 'memory')

@@ -52,7 +52,7 @@ All is well: complete, and the connected peer agrees.
   clock    fine
   data     /var/lib/hearsay, 11.8 MiB
   format   1
-  memory   88.0 MiB
+  memory   88.0 MiB; the map has 1.0 MiB of at most 1.0 GiB
   socket   /run/hearsay/hearsay.sock
   cluster  ${'c'.repeat(32)}
   peer id  12D3KooWSelf
@@ -225,20 +225,12 @@ All is well: complete, and the connected peer agrees.
       assert.match(verdict({ members, cluster }), /^! This daemon has no network key, and edge-9/)
     })
 
-    it('"All is well" for a daemon of version 0.1.0, which sends no member list', () => {
-      const { members: _, ...old } = status
-      assert.match(
-        formatStatus(old, NOW, (_format, text) => text),
-        /\n\nAll is well/,
-      )
-    })
-
     it('an untrusted clock, but not one that has yet to be compared with peers', () => {
       const clock = { doubt: true, reason: 'the clock jumped by 90 s' }
       assert.match(verdict({ clock }), /^! The clock is in doubt: the clock jumped by 90 s\. .*NTP/)
-      assert.match(verdict({ clock, startedAt: NOW - 60_000 }), /^All is well/)
+      assert.match(verdict({ clock, upMs: 60_000 }), /^All is well/)
       const off = [{ ...peer, clockOffsetMs: -90_000 }]
-      const text = plain({ clock, startedAt: NOW - 60_000, peers: off })
+      const text = plain({ clock, upMs: 60_000, peers: off })
       assert.match(text, /! The clock is in doubt/)
       assert.match(text, /1m 30s behind/)
     })

@@ -115,7 +115,7 @@ describe('the display of "hearsay top"', () => {
       completeness: { state: 'complete-as-of', asOf: NOW },
       members: { known: 4, missing: 2, named: [] },
       context: { ...status.context, gaps: 3 },
-      eventLoop: { stalls: 2, stalledMs: 4_000 },
+      eventLoop: { ...status.eventLoop, stalls: 2, stalledMs: 4_000 },
     })
     assert.deepEqual(draw(troubled, undefined, { columns: 100 }).slice(0, 3), [
       'edge-7  hearsay 1.2.3  up 5s  not complete as of now  1 peer, 2 missing  03:00:00Z',
