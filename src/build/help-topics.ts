@@ -9,6 +9,7 @@ import type { MarkedToken, Token, Tokens } from 'marked'
 
 import { TOPICS } from '../cli/topics/index.ts'
 import { COLUMNS, formatDefinitions, INDENT, wrapText } from '../cli/topics/layout.ts'
+import { formatTable } from '../terminal/table.ts'
 
 const MARK = /^<!-- help: (.+) -->/
 
@@ -95,9 +96,7 @@ function renderTable({ header, rows }: Tokens.Table): string {
     subkeys.map(({ tokens }, column) => renderInline(tokens, column > 0)),
   )
   const widths = head.map((_, at) => Math.max(...[head, ...body].map((row) => row[at]!.length)))
-  const aligned = [head, widths.map((width) => '-'.repeat(width)), ...body].map((row) =>
-    `${INDENT}${row.map((subkey, at) => subkey.padEnd(widths[at]!)).join(INDENT)}`.trimEnd(),
-  )
+  const aligned = formatTable([head, widths.map((width) => '-'.repeat(width)), ...body], INDENT)
   if (aligned.every((line) => line.length <= COLUMNS)) return aligned.join('\n')
   const rule = '-'.repeat(COLUMNS - INDENT.length)
   if (head.length === 2) return formatDefinitions([head, [rule], ...body])

@@ -1,8 +1,9 @@
 /** What a roster changes in the settings: it brings its own network key, and its members must be able to reach each other. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { HearsayError } from '../errors.ts'
 import type { DaemonConfig } from './config.ts'
+import { readTextFile } from '../util/decode-text.ts'
 
 export const ROSTER_FILE = 'roster.json'
 export const NETWORK_KEY_FILE = 'network.key'
@@ -21,11 +22,11 @@ export function usesRoster({ data, init = false, join, joinFile }: DaemonConfig)
 /** The file may have the whole line that `fleet invite` prints. Throws BAD_TICKET. */
 export function readTicketFile(file: string): string {
   try {
-    return readFileSync(file, 'utf8').replace(/^\s*hearsayd --join /, '')
+    return readTextFile(file).replace(/^\s*hearsayd --join /, '')
   } catch (cause) {
     const what = /hearsay\d+-[\w-]{40}/.test(file)
       ? 'this is the ticket itself, not the path of a file: use --join'
-      : `${file} cannot be read (${(cause as NodeJS.ErrnoException).code})`
+      : `${file} cannot be read (${(cause as NodeJS.ErrnoException).code ?? (cause as Error).message})`
     throw new HearsayError('BAD_TICKET', `joinFile: ${what}`)
   }
 }

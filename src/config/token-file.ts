@@ -1,5 +1,5 @@
 /** Files of bearer tokens: one token on each line. Blank lines and comments are skipped. No message quotes the content of a file. */
-import { readFileSync } from 'node:fs'
+import { readTextFile } from '../util/decode-text.ts'
 
 /** So many random characters cannot be guessed, at any rate of requests. */
 const TOKEN_LENGTH_MIN = 32
@@ -13,7 +13,7 @@ const TOKEN_IN_PATH = /[\w+/]{31,}=+|[\w+-]{32,}/g
 
 /** Throws an `Error` whose message is the reason. */
 export function readTokens(file: string): string[] {
-  const lines = readFileSync(file, 'utf8').split('\n')
+  const lines = readTextFile(file).split('\n')
   const tokens = lines.flatMap((line, index) => {
     const token = line.trim()
     if (token === '' || token.startsWith('#')) return []

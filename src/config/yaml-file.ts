@@ -5,6 +5,7 @@ import type { Document, ParsedNode, ScalarTag } from 'yaml'
 
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
+import { decodeText } from '../util/decode-text.ts'
 
 /** People type files of settings. A larger file is a mistake in the path (a device, a data file). */
 const FILE_BYTES_MAX = 1024 * 1024
@@ -98,9 +99,7 @@ function readTextWithSizeLimit(path: string, file: string, code: ErrorCode): str
     return decodeYamlBytes(bytes)
   } catch (error) {
     if (error instanceof HearsayError) throw error
-    const reason =
-      error instanceof TypeError ? 'not UTF-8 text; save it as UTF-8' : describeFileError(error)
-    throw new HearsayError(code, `${file}: ${reason}`, { cause: error })
+    throw new HearsayError(code, `${file}: ${describeFileError(error)}`, { cause: error })
   }
 }
 
@@ -121,13 +120,10 @@ function readFirstBytes(path: string, bytesMax: number): Buffer {
   }
 }
 
-/** UTF-8, or UTF-16 with a byte-order mark. Throws TypeError for anything else. */
+/** Throws as `decodeText` does. */
 export function decodeYamlBytes(bytes: Uint8Array): string {
-  const mark = Buffer.from(bytes.subarray(0, 2)).toString('hex')
-  const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8'
-  const text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
   // Old programs of the Mac end lines with a single carriage return.
-  return text.replaceAll(/\r(?!\n)/g, '\n')
+  return decodeText(bytes).replaceAll(/\r(?!\n)/g, '\n')
 }
 
 function rejectLookalikeSpaces(text: string, options: YamlFileOptions, code: ErrorCode): void {

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { formatTimeSpan } from '../text/quantities.ts'
+import { backoffMs } from '../core/base/backoff.ts'
 
 export const BACKOFF_MS = { first: 250, most: 15_000 }
 
@@ -14,7 +15,7 @@ export class Backoff {
   readonly #subject: string
   readonly #options: BackoffOptions
   #failure: { cause: string; since: number } | undefined
-  #delayMs = BACKOFF_MS.first
+  #waits = 0
 
   constructor(subject: string, options: BackoffOptions) {
     this.#subject = subject
@@ -30,13 +31,12 @@ export class Backoff {
   }
 
   async wait(leastMs = 0): Promise<void> {
-    const delayMs = this.#delayMs
-    this.#delayMs = Math.min(2 * delayMs, BACKOFF_MS.most)
+    const delayMs = backoffMs(BACKOFF_MS.first, this.#waits++, BACKOFF_MS.most)
     await sleep(Math.max(delayMs, leastMs), undefined, { signal: this.#options.signal })
   }
 
   onSuccess(): void {
-    this.#delayMs = BACKOFF_MS.first
+    this.#waits = 0
     if (this.#failure === undefined) return
     const outage = formatTimeSpan(performance.now() - this.#failure.since)
     this.#options.say(`${this.#subject} works again after ${outage}`)

@@ -1,6 +1,5 @@
 /** A URL as the target: one POST of NDJSON for each batch. Only a 2xx acknowledges it. */
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { request, validateHeaderName, validateHeaderValue } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { unescape } from 'node:querystring'
@@ -17,6 +16,7 @@ import { sanitizeForTerminal } from '../terminal/bytes.ts'
 import { parseRetryAfter, quoteBody } from './http-answer.ts'
 import { toNdjson, TargetError } from './target.ts'
 import type { FailureKind, Target, Value } from './target.ts'
+import { readTextFile } from '../util/decode-text.ts'
 
 const CONNECT_TIMEOUT_MS = 10_000
 /** Other statuses need a probe: many servers answer a bad value with 500, and firewalls with 403. */
@@ -128,10 +128,12 @@ function readHeaders(file: string): Record<string, string> {
     new HearsayError('BAD_ARGUMENT', `--to-header-file: ${reason}`)
   let text: string
   try {
-    text = readFileSync(file, 'utf8')
+    text = readTextFile(file)
   } catch (error) {
     // The path may be a header that was given in place of a file.
-    throw refuse(`cannot read the file (${(error as NodeJS.ErrnoException).code})`)
+    throw refuse(
+      `cannot read the file (${(error as NodeJS.ErrnoException).code ?? (error as Error).message})`,
+    )
   }
   const headers: Record<string, string> = {}
   for (const [index, line] of text.split('\n').entries()) {

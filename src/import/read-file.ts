@@ -68,6 +68,7 @@ export async function readKeys(
   )
   if (isRdb(head)) return readPipedSnapshot(all, skipReport, options)
   const [, line = '', end] = FIRST_CONTENT.exec(head.toString('utf8')) ?? []
+  if (line.includes('\0')) throw unknownFormatError(line)
   const asText = async (format: TextFormat) =>
     readText(await readAllText(all), format, skipReport, options)
   const chosen = formatFromOptions(options, head)
@@ -120,7 +121,6 @@ export async function readKeys(
       'it is only the list of the files that have the data: import their directory',
     )
   }
-  if (line.includes('\0')) throw unknownFormatError(line)
   if (looksLikeEnvFile(line) && !isSeparatorLine(line)) return asText('env')
   if (looksLikeYaml(line)) return asText('yaml')
   if (looksLikeCsv(line)) return asText('csv')
@@ -142,6 +142,7 @@ export async function readPropertiesFile(
     return readKeys(input, skipReport, options)
   }
   const text = await readAllText(decodeToUtf8(input, options.encoding))
+  if (text.includes('\0')) throw unknownFormatError(text)
   const recognised = (counts: SkipReport) => readKeys(Readable.from([Buffer.from(text)]), counts)
   const agreement = async (): Promise<boolean> => {
     const plain = ({ key }: FileKey) => key
@@ -294,8 +295,9 @@ function rejectDuplicateKeys(keys: FileKey[], remedy = KEEP_ONE): FileKey[] {
 
 function describeUnknownFormat(line: string): string {
   if (/\0ustar/.test(line)) return 'it is a tar archive'
-  if (line.includes('\0') || line.includes('\uFFFD'))
-    return 'it is binary, or text in an old code page'
+  if (line.includes('\0'))
+    return 'it is binary, or UTF-16 with neither a byte-order mark nor --encoding utf-16le'
+  if (line.includes('\uFFFD')) return 'it is binary, or text in an old code page'
   if (line.startsWith('<')) return 'it looks like XML'
   if (/^(?:\/[/*]|```)/.test(line)) return `its first line begins with ${line.slice(0, 2)}`
   if (line.startsWith('[')) return 'it looks like an INI or TOML file'

@@ -84,19 +84,3 @@ export function warnIfNotFullySynced(completeness: Completeness): void {
 export function warnIfClockSuspect(reason: string | undefined): void {
   if (reason !== undefined) printToStderr(`warning: ${formatClockWarning(reason)}`)
 }
-
-/** Columns aligned to their widest cell; the last one is not padded. Widths are measured before colours are added. */
-export function formatTable(rows: string[][], indent = ''): string[] {
-  const widths: number[] = []
-  for (const row of rows) {
-    row.forEach((cell, i) => (widths[i] = Math.max(widths[i] ?? 0, cell.length)))
-  }
-  return rows.map(
-    (row) =>
-      indent +
-      row
-        .map((cell, i) => (i === row.length - 1 ? cell : cell.padEnd(widths[i] ?? 0)))
-        .join('  ')
-        .trimEnd(),
-  )
-}

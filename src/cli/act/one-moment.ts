@@ -4,6 +4,7 @@ import { setTimeout } from 'node:timers/promises'
 import type { ControlClient, ReadSnapshotHandle } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { printToStderr } from '../../terminal/output.ts'
+import { backoffMs } from '../../core/base/backoff.ts'
 
 const ATTEMPTS_MAX = 5
 /** The first pause when the daemon has too many views. It doubles with each attempt. */
@@ -39,7 +40,7 @@ export class SnapshotReader {
         if (!(error instanceof HearsayError)) throw error
         if (view === undefined ? error.code === 'TIMEOUT' : error.code !== 'VIEW_ENDED') throw error
         reason = error.code
-        if (error.code === 'OVERLOADED') await setTimeout(BACKOFF_MS * 2 ** attempt)
+        if (error.code === 'OVERLOADED') await setTimeout(backoffMs(BACKOFF_MS, attempt, Infinity))
       } finally {
         await view?.close()
       }

@@ -10,6 +10,7 @@ import type { ControlClient, ReconnectingWatchEvent } from '../../control/client
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import { SyncedMapReader } from './synced-map-reader.ts'
 import type { TrackedMapView } from './tracked-map-view.ts'
+import { backoffMs } from '../../core/base/backoff.ts'
 
 /** Changes that never pause delay the action by at most this many debounce times. */
 const DEBOUNCES_MAX = 10
@@ -42,7 +43,7 @@ export async function runOnChanges<T>(
   const changes = new KeyDependencyWatcher(client, () => reader.onConnectionLost())
   const delayMs = DEBOUNCES_MAX * debounceMs
   let dueAt = performance.now() + delayMs
-  let retryMs = RETRY_MS.first
+  let failures = 0
   try {
     for (;;) {
       const result = await reader.readWhenSynced(
@@ -52,8 +53,10 @@ export async function runOnChanges<T>(
       // A change during the reading is debounced like any other.
       if (!changes.hasChangedSinceRead || performance.now() >= dueAt) {
         const isDone = (await reaction.act(result)) === 'done'
-        await changes.waitForChange(isDone ? undefined : retryMs)
-        retryMs = isDone ? RETRY_MS.first : Math.min(2 * retryMs, RETRY_MS.most)
+        await changes.waitForChange(
+          isDone ? undefined : backoffMs(RETRY_MS.first, failures, RETRY_MS.most),
+        )
+        failures = isDone ? 0 : failures + 1
         dueAt = performance.now() + delayMs
       }
       await changes.waitUntilQuiet(debounceMs, dueAt)

@@ -14,6 +14,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { confirm } from '../input.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
+import { decodeText } from '../../util/decode-text.ts'
 
 /** Enough for the longest lineage. */
 const KEY_FILE_LENGTH_MAX = 128 * 1024
@@ -168,16 +169,12 @@ async function rotateKey(options: RotateOptions): Promise<void> {
 }
 
 /** Throws BAD_ARGUMENT. */
-export function readRecoveryKey(file: string): Promise<string> {
-  return readFile(file, 'utf8').then(
-    // The NULs of a file in UTF-16 would count against the limit.
-    (text) => text.replaceAll('\0', '').slice(0, KEY_FILE_LENGTH_MAX),
-    (cause: unknown) => {
-      throw new HearsayError('BAD_ARGUMENT', `--recovery-key: ${(cause as Error).message}`, {
-        cause,
-      })
-    },
-  )
+export async function readRecoveryKey(file: string): Promise<string> {
+  try {
+    return decodeText(await readFile(file)).slice(0, KEY_FILE_LENGTH_MAX)
+  } catch (cause) {
+    throw new HearsayError('BAD_ARGUMENT', `--recovery-key: ${(cause as Error).message}`, { cause })
+  }
 }
 
 /** Milliseconds since 1970. A date without a zone is local, also without a time of day. */

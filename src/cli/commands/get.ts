@@ -16,13 +16,7 @@ import {
 import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import {
-  print,
-  printLine,
-  printToStderr,
-  formatTable,
-  warnIfNotFullySynced,
-} from '../../terminal/output.ts'
+import { print, printLine, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { shellQuote } from '../output/shell-words.ts'
 import { printElementsWithSiblings, printCollectionResponse } from '../output/print-collection.ts'
@@ -156,6 +150,8 @@ async function printEntryJson(
 }
 
 async function printEntry(entry: EntryView, form: Encoding, nameOf: NameOf): Promise<void> {
+  // Loaded only here, because it would slow down the start of every command for keys.
+  const { formatTable } = await import('../../terminal/table.ts')
   const now = Date.now()
   for (const sibling of entry.siblings) {
     await printLine(formatTable(siblingRows(sibling, form, now, nameOf)).join('\n'))

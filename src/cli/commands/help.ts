@@ -4,6 +4,7 @@ import { ERROR_CODES, HearsayError } from '../../errors.ts'
 import { findClosestName } from '../../util/nearest.ts'
 import { print } from '../../terminal/output.ts'
 import { TOPICS, topicText } from '../topics/index.ts'
+import { formatTable } from '../../terminal/table.ts'
 
 export function helpCommand(): Command {
   return new Command('help')
@@ -14,11 +15,8 @@ export function helpCommand(): Command {
 }
 
 export function topicList(): string {
-  const width = Math.max(...Object.keys(TOPICS).map((name) => name.length))
-  const lines = Object.entries(TOPICS).map(
-    ([name, { about }]) => `  ${name.padEnd(width)}  ${about}`,
-  )
-  return ['Topics ("hearsay help TOPIC"):', ...lines].join('\n')
+  const rows = Object.entries(TOPICS).map(([name, { about }]) => [name, about])
+  return ['Topics ("hearsay help TOPIC"):', ...formatTable(rows, '  ')].join('\n')
 }
 
 async function runHelp(words: string[], self: Command): Promise<void> {

@@ -8,7 +8,8 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
-import { printJson, printLine, formatTable } from '../../terminal/output.ts'
+import { printJson, printLine } from '../../terminal/output.ts'
+import { formatTable } from '../../terminal/table.ts'
 
 interface Options extends GlobalOptions {
   silent?: string

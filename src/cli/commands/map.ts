@@ -14,8 +14,8 @@ import {
   printToStderr,
   printIfTerminal,
   styleFor,
-  formatTable,
 } from '../../terminal/output.ts'
+import { formatTable } from '../../terminal/table.ts'
 
 export function mapCommand(): Command {
   const command = new Command('map')

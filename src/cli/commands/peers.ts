@@ -3,15 +3,10 @@ import { Command } from 'commander'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { createDisplayNameLookup } from '../output/names.ts'
-import {
-  printJson,
-  printLine,
-  printToStderr,
-  styleFor,
-  formatTable,
-} from '../../terminal/output.ts'
+import { printJson, printLine, printToStderr, styleFor } from '../../terminal/output.ts'
 import { formatPeerTable } from '../output/peer-lines.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
+import { formatTable } from '../../terminal/table.ts'
 
 interface Options extends GlobalOptions {
   known?: true

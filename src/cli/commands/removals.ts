@@ -5,7 +5,8 @@ import { formatKey, encodingOf, withEncodingOptions } from '../../terminal/bytes
 import type { EncodingOptions } from '../../terminal/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, formatTable } from '../../terminal/output.ts'
+import { printJson, printLine } from '../../terminal/output.ts'
+import { formatTable } from '../../terminal/table.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 

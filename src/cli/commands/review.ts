@@ -7,7 +7,8 @@ import { HearsayError } from '../../errors.ts'
 import { describeRefusal } from '../../text/roster.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { formatTable, printJson, printLine, printToStderr } from '../../terminal/output.ts'
+import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
+import { formatTable } from '../../terminal/table.ts'
 
 interface Options extends GlobalOptions {
   accept?: string[]

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises'
 import { Command } from 'commander'
 
 import { formatDuration } from '../../config/units.ts'
@@ -13,6 +12,7 @@ import { notifyIfSlow } from '../output/slow-notice.ts'
 import { renderFrame } from '../top/frame.ts'
 import type { Sample } from '../top/frame.ts'
 import { Screen } from '../top/screen.ts'
+import { pause } from '../../util/pause.ts'
 
 interface Options extends GlobalOptions {
   once?: boolean
@@ -119,7 +119,7 @@ async function runLiveView(client: ControlClient, intervalMs: number): Promise<v
     for (;;) {
       draw()
       const signal = AbortSignal.any([quit.signal, awake.signal])
-      await pause(intervalMs, undefined, { signal }).catch(() => undefined)
+      await pause(intervalMs, signal)
       if (quit.signal.aborted) return
       awake = new AbortController()
       try {

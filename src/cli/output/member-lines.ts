@@ -2,7 +2,7 @@
 import type { Member } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { createDisplayNameLookup, joinFirstFew } from './names.ts'
-import { formatTable } from '../../terminal/output.ts'
+import { formatTable } from '../../terminal/table.ts'
 import type { Style } from '../../terminal/output.ts'
 import { formatLagSuffix } from './peer-lines.ts'
 import { formatCount, formatNumber, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'

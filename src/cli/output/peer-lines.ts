@@ -2,7 +2,7 @@
 import type { PeerStatus } from '../../api/daemon.ts'
 import { isClockSkewed, LAG_SHOWN_MS } from '../../api/map-health.ts'
 import type { DisplayNameLookup } from './names.ts'
-import { formatTable } from '../../terminal/output.ts'
+import { formatTable } from '../../terminal/table.ts'
 import type { Style } from '../../terminal/output.ts'
 import { formatCount, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
 

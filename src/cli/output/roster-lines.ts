@@ -10,7 +10,8 @@ import {
   formatPeerNames,
   describeTicket,
 } from '../../text/roster.ts'
-import { styleFor, formatTable } from '../../terminal/output.ts'
+import { styleFor } from '../../terminal/output.ts'
+import { formatTable } from '../../terminal/table.ts'
 
 /** Rows of each kind, in a fleet with leaves or maps. Members are always all shown. */
 const ROWS_MAX = 10

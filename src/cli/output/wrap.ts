@@ -1,7 +1,6 @@
 /** A terminal breaks a long line in the middle of a word. Reports are wrapped before that, but not for a pipe, which `grep` may read. */
-import { stripVTControlCharacters } from 'node:util'
-
-const widthOf = (text: string): number => stripVTControlCharacters(text).length
+import stringWidth from 'string-width'
+import { wrapText } from '../topics/layout.ts'
 
 export function wrapForTerminal(
   text: string,
@@ -9,22 +8,12 @@ export function wrapForTerminal(
 ): string {
   // A pseudo-terminal without a size says 0.
   if (isTTY !== true || !columns) return text
-  return text
-    .split('\n')
-    .flatMap((line) => wrapLine(line, columns))
-    .join('\n')
+  return text.replaceAll(/^.+$/gm, (line) => wrapLine(line, columns))
 }
 
-/** The rest of a row goes below the last column that begins in the left half. A word that is too long for that stays whole. */
-function wrapLine(line: string, columns: number): string[] {
-  const leftHalf = stripVTControlCharacters(line).slice(0, columns / 2 + 1)
-  const indent = ' '.repeat(/^.* {2}(?=\S)|^! |^/.exec(leftHalf)![0].length)
-  const [first = '', ...words] = line.split(/(?<! )(?= )/)
-  const lines = [first]
-  for (const word of words) {
-    const width = widthOf(lines.at(-1)!)
-    if (width <= indent.length || width + widthOf(word) <= columns) lines[lines.length - 1] += word
-    else lines.push(indent + word.trimStart())
-  }
-  return lines
+/** The rest of a row goes below the last column that begins in the left half. */
+function wrapLine(line: string, columns: number): string {
+  const starts = Array.from(line.matchAll(/(?<= {2}|^! )\S/g), ({ index }) => line.slice(0, index))
+  const prefix = starts.findLast((start) => stringWidth(start) <= columns / 2) ?? ''
+  return wrapText(line.slice(prefix.length), prefix, columns)
 }

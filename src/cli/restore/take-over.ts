@@ -39,6 +39,8 @@ import { formatPeerNames, LACKS_LINEAGE } from '../../text/roster.ts'
 import { formatKeyChangePlan, readRecoveryKey } from '../commands/admin-key.ts'
 import { prepareRecoveryInPlace } from './recover-in-place.ts'
 import type { TakeOver } from './rejoin.ts'
+import { decodeText } from '../../util/decode-text.ts'
+import { describeFileError } from '../../config/yaml-file.ts'
 
 export interface TakeOverOptions {
   networkKey?: string
@@ -281,9 +283,11 @@ async function signingWithoutRoster(
 }
 
 async function readAdminKey(file: string) {
-  const text = await readFile(file, 'utf8').catch((error: unknown) => {
-    throw refusal((error as Error).message)
-  })
+  const text = await readFile(file)
+    .then(decodeText)
+    .catch((error: unknown) => {
+      throw refusal(`${file}: ${describeFileError(error)}`)
+    })
   const key = await parsePrivateKey(text)
   if (key === undefined) throw refusal(`${file} is damaged`)
   if ((await parseCertified(text, key)) !== undefined)

@@ -3,11 +3,13 @@
  * the right, and the list of peers at its end. It begins with the peers that need attention most. 80 columns and 24 rows are
  * enough.
  */
+import stringWidth from 'string-width'
+import wrapAnsi from 'wrap-ansi'
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { isClockSkewed } from '../../api/map-health.ts'
 import { evaluateChecks } from '../health/checks.ts'
 import { displayNamesFromStatus } from '../output/names.ts'
-import { formatTable } from '../../terminal/output.ts'
+import { formatTable } from '../../terminal/table.ts'
 import type { Style } from '../../terminal/output.ts'
 import { formatClockOffset, isUnresponsive } from '../output/peer-lines.ts'
 import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
@@ -29,6 +31,7 @@ export interface FrameOptions {
 }
 
 const PROBLEMS_MAX = 3
+const CUT = { hard: true, wordWrap: false, trim: false }
 
 export function renderFrame(
   sample: Sample,
@@ -37,7 +40,7 @@ export function renderFrame(
 ): string[] {
   const { columns, rows, style, footer } = options
   const truncate = (line: string): string =>
-    line.length > columns ? `${line.slice(0, columns - 1)}…` : line
+    stringWidth(line) > columns ? `${wrapAnsi(line, columns - 1, CUT).split('\n')[0]}…` : line
   const { status, at } = sample
   const head = [
     style('bold', truncate(renderTitle(status, at))),

@@ -1,4 +1,6 @@
 /** Lays out the text of help topics for a terminal. */
+import stringWidth from 'string-width'
+import wrapAnsi from 'wrap-ansi'
 
 export const COLUMNS = 80
 export const INDENT = '  '
@@ -14,16 +16,7 @@ export function formatDefinitions(rows: readonly (readonly string[])[]): string 
 }
 
 /** Fills lines without splitting a word. The first line begins with `prefix`, and the others are indented as far. */
-export function wrapText(text: string, prefix = ''): string {
-  const [first = '', ...words] = text.split(' ')
-  const lines: string[] = []
-  let line = `${prefix}${first}`
-  for (const word of words) {
-    if (line.length + 1 + word.length <= COLUMNS) line += ` ${word}`
-    else {
-      lines.push(line)
-      line = `${' '.repeat(prefix.length)}${word}`
-    }
-  }
-  return [...lines, line].join('\n')
+export function wrapText(text: string, prefix = '', columns = COLUMNS): string {
+  const indent = ' '.repeat(stringWidth(prefix))
+  return prefix + wrapAnsi(text, columns - indent.length).replaceAll('\n', `\n${indent}`)
 }

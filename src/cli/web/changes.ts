@@ -1,8 +1,8 @@
 /** The changes under a prefix, for the web UI: only which keys, and a few times a second, however much is written. */
-import { setTimeout as pause } from 'node:timers/promises'
 import type { ControlClient, ReconnectingWatchEvent } from '../../control/client/client.ts'
 import { percentEncode } from '../../control/format/percent.ts'
 import type { Changes } from '../../api/web-ui.ts'
+import { pause } from '../../util/pause.ts'
 
 const EVERY_MS = 250
 const KEYS_MAX = 200
@@ -31,7 +31,7 @@ export async function* streamChanges(
         sentAt = performance.now()
         yield `${JSON.stringify(pending.take())}\n`
       }
-      await pause(EVERY_MS, undefined, { signal: either }).catch(() => undefined)
+      await pause(EVERY_MS, either)
     }
     await reading
   } finally {

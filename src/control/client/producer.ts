@@ -1,6 +1,5 @@
 /** Appends values in batches, and retries a batch until it is stored exactly once. */
 import { randomBytes } from 'node:crypto'
-import { setTimeout } from 'node:timers/promises'
 import { HearsayError } from '../../errors.ts'
 import { producerDeduplicationKey } from '../format/append.ts'
 import type { Appended, Position } from '../format/append.ts'
@@ -8,6 +7,8 @@ import { WRITE_BLOCK_BYTES } from '../format/limits.ts'
 import type { ControlClient } from './client.ts'
 import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
 import { hasCode } from './retries.ts'
+import { backoffMs } from '../../core/base/backoff.ts'
+import { pause } from '../../util/pause.ts'
 
 export const BATCH_VALUES = 1_000
 const BACKOFF_MS = { least: 50, most: 1_000 }
@@ -138,7 +139,7 @@ export class Producer {
   ): Promise<Appended> {
     const { whenFull, retryTimeoutMs, signal, onWait } = this.#options
     let downSince: number | undefined
-    for (let waitMs = BACKOFF_MS.least; ;) {
+    for (let waits = 0; ;) {
       signal?.throwIfAborted()
       const batch = sliceFirstBatch(values, this.#batchValues)
       try {
@@ -166,8 +167,7 @@ export class Producer {
         }
         onWait?.(error as HearsayError)
       }
-      await setTimeout(waitMs, undefined, { signal }).catch(() => undefined)
-      waitMs = Math.min(2 * waitMs, BACKOFF_MS.most)
+      await pause(backoffMs(BACKOFF_MS.least, waits++, BACKOFF_MS.most), signal)
     }
   }
 

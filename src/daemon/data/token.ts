@@ -19,7 +19,7 @@ import { SnapshotView } from '../../core/data-types/index.ts'
 import { compareDots, KIND_COUNTER } from '../../core/items/item.ts'
 import type { Dot } from '../../core/items/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
-import { unpackNumbers } from '../../core/wire/numbers.ts'
+import { packNumbers, unpackNumbers } from '../../core/wire/numbers.ts'
 import { HearsayError } from '../../errors.ts'
 
 const FORMAT = 1
@@ -119,11 +119,7 @@ function encodeDots(dots: readonly Dot[]): string {
   return text
 }
 
-function encodeVarint(number: number): string {
-  return number < 0x80
-    ? String.fromCharCode(number)
-    : String.fromCharCode(0x80 + (number % 0x80)) + encodeVarint(Math.floor(number / 0x80))
-}
+const encodeVarint = (number: number): string => toBinaryString(packNumbers([number]))
 
 function decodeTokenPayload(format: number, payload: Uint8Array): TokenParts | undefined {
   const reader = new PayloadReader(payload)

@@ -21,7 +21,7 @@ import { IN_PROTOCOL, readCommands } from './command-file.ts'
 import type { CommandForm, Unfinished } from './command-file.ts'
 import { Converter } from './keys.ts'
 import type { RedisKey } from './keys.ts'
-import { isRdb, RDB_HEADER_BYTES, RdbParser } from './rdb.ts'
+import { isRdb, RDB_SIGNATURE_BYTES, RdbParser } from './rdb.ts'
 import type { OpenFile } from './rdb-reader.ts'
 import { CommandReplay } from './command-replay.ts'
 import { keysOf } from './steps.ts'
@@ -60,7 +60,7 @@ export async function loadCommands(
 }
 
 export function beginsWithRdb(file: OpenFile): boolean {
-  return isRdb(readBytesAt(file, 0, RDB_HEADER_BYTES))
+  return isRdb(readBytesAt(file, 0, RDB_SIGNATURE_BYTES))
 }
 
 /** Files in the order in which Redis loads them. The first may begin with a snapshot. */

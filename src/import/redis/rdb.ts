@@ -11,7 +11,9 @@ import { RdbReader } from './rdb-reader.ts'
 import type { OpenFile } from './rdb-reader.ts'
 
 const HEADER = /^(?:REDIS(\d{4})|VALKEY(\d{3}))/
-export const RDB_HEADER_BYTES = 9
+const RDB_HEADER_BYTES = 9
+/** Enough to tell a snapshot from text. */
+export const RDB_SIGNATURE_BYTES = 64
 
 /** Older versions end without a checksum. */
 const CHECKSUM_VERSION = 5
@@ -31,8 +33,10 @@ const OPCODE = {
   end: 255,
 } as const
 
+/** A line of text may begin like a snapshot, as `REDIS6379_HOST=a` does. */
 export function isRdb(head: Buffer): boolean {
-  return HEADER.test(head.toString('latin1', 0, RDB_HEADER_BYTES))
+  const text = head.toString('latin1', 0, RDB_SIGNATURE_BYTES)
+  return HEADER.test(text) && !/^[ -~]+(?:[\r\n]|$)|^[\w.-]*=/.test(text.slice(RDB_HEADER_BYTES))
 }
 
 /** One pass over a snapshot. The fields are complete when `keys` has ended. */

@@ -1,11 +1,11 @@
 /** Where a Redis server is, and how to log in. Messages never repeat a URL that may have a password. */
-import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 
 import { describeFileError } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { trustAnchorOptions } from '../../util/outbound.ts'
+import { readTextFile } from '../../util/decode-text.ts'
 
 /** The flags of the command. */
 export interface ServerFlags {
@@ -93,7 +93,7 @@ function parseServerUrl(text: string): ServerAddress {
 }
 
 function parsePasswordFile(content: string): string {
-  const password = content.replace(/^\uFEFF/, '').replace(/\r?\n$/, '')
+  const password = content.replace(/\r?\n$/, '')
   if (password === '') throw badArgumentError('--password-file: the file is empty')
   return password
 }
@@ -101,7 +101,7 @@ function parsePasswordFile(content: string): string {
 /** Reads the file of a flag. An error omits the path, because people give the password in its place. */
 function readFlagFile(file: string, flag: string): string {
   try {
-    return readFileSync(file, 'utf8')
+    return readTextFile(file)
   } catch (error) {
     throw badArgumentError(`${flag}: ${describeFileError(error)}`)
   }

@@ -15,6 +15,7 @@ import { resolveName } from '../connect/lookup.ts'
 import type { Resolve } from '../connect/lookup.ts'
 import type { BackoffTuning } from '../policy/targets.ts'
 import type { PeerId } from '../transport.ts'
+import { backoffMs } from '../../core/base/backoff.ts'
 
 /** At most this many addresses of one DNS name are used. */
 const ADDRESSES_MAX = 1024
@@ -177,10 +178,10 @@ export class Bootstrap {
 
   #lookUpLater(source: Source): void {
     const { dialBackoffMinMs, dialBackoffMaxMs } = this.#host.tuning
-    const pauseMs = dialBackoffMinMs * 2 ** source.lookups++
     const mostMs = Math.min(dialBackoffMaxMs, this.#host.isUrgent() ? URGENT_MS : Infinity)
+    const pauseMs = backoffMs(dialBackoffMinMs, source.lookups++, mostMs)
     clearTimeout(source.timer)
-    source.timer = setTimeout(() => void this.#lookUp(source), Math.min(pauseMs, mostMs))
+    source.timer = setTimeout(() => void this.#lookUp(source), pauseMs)
   }
 }
 

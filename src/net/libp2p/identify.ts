@@ -7,6 +7,7 @@
  */
 import type { Identify } from '@libp2p/identify'
 import type { Connection, IdentifyResult, Libp2p } from '@libp2p/interface'
+import pRetry from 'p-retry'
 import {
   addressWithoutPeerId,
   hostOf,
@@ -20,8 +21,7 @@ type IdentifyingNode = Libp2p<{ identify: Identify }>
 
 const ANSWER_MS = 10_000
 /** Backoff before the peer is asked again; doubles each time. */
-const RETRY_MS_MIN = 500
-const RETRY_MS_MAX = 30_000
+const BACKOFF = { minTimeout: 500, maxTimeout: 30_000 }
 
 export function identifyPeers(node: IdentifyingNode): void {
   node.addEventListener('connection:open', ({ detail }) => {
@@ -42,33 +42,15 @@ export function dialableAddressesOf({ listenAddrs, connection }: IdentifyResult)
 }
 
 async function identifyWithRetries(node: IdentifyingNode, connection: Connection): Promise<void> {
-  let retryMs = RETRY_MS_MIN
-  while (connection.status === 'open') {
+  const closed = new AbortController()
+  const onClose = (): void => closed.abort()
+  connection.addEventListener('close', onClose)
+  const ask = async (): Promise<void> => {
+    if (connection.status !== 'open') return
     const { signal, clear } = timeoutSignal(ANSWER_MS)
-    try {
-      await node.services.identify.identify(connection, { signal })
-      return
-    } catch {
-      // The peer is asked again below.
-    } finally {
-      clear()
-    }
-    await sleepUnlessClosed(connection, retryMs)
-    retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)
+    await node.services.identify.identify(connection, { signal }).finally(clear)
   }
-}
-
-/** Waits until a connection closes, or until this time is over. */
-async function sleepUnlessClosed(connection: Connection, ms: number): Promise<void> {
-  // It may have closed while the question was asked, and says so only once.
-  if (connection.status !== 'open') return
-  await new Promise<void>((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer)
-      connection.removeEventListener('close', end)
-      resolve()
-    }
-    const timer = setTimeout(end, ms)
-    connection.addEventListener('close', end)
-  })
+  await pRetry(ask, { ...BACKOFF, retries: Infinity, signal: closed.signal }).finally(() =>
+    connection.removeEventListener('close', onClose),
+  )
 }

@@ -7,6 +7,7 @@
  */
 import { pathOf } from './targets.ts'
 import type { BackoffTuning, MissingPeer } from './targets.ts'
+import { backoffMs } from '../../core/base/backoff.ts'
 
 /** The pauses are multiples of `dialBackoffMinMs`. By default connects are 2.25 s apart, then 4.5 s, and then 9 s. */
 const FIRST_PAUSE = 4.5
@@ -105,7 +106,7 @@ export class AnswerBackoff {
   #dueAt({ connects, synTimes }: Backoff, syns: number): number {
     const { dialBackoffMinMs, dialBackoffMaxMs } = this.#tuning
     const lastAt = synTimes[0]!
-    const pauseMs = Math.min(FIRST_PAUSE * 2 ** (connects - 1), LONGEST_PAUSE) * dialBackoffMinMs
+    const pauseMs = backoffMs(FIRST_PAUSE, connects - 1, LONGEST_PAUSE) * dialBackoffMinMs
     const roomAt = (synTimes[WINDOW_SYNS_MAX - syns] ?? -Infinity) + WINDOW * dialBackoffMinMs
     return Math.min(Math.max(lastAt + pauseMs, roomAt), lastAt + dialBackoffMaxMs)
   }

@@ -11,7 +11,7 @@
  * A new admin key gets a new roster, the *successor*. The key's *lineage* is the chain of signed key changes before it.
  * Rules: docs/internals/admin-key.md
  */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { readFile, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
@@ -39,6 +39,7 @@ import { formatAdminKey, hasKeyOf, parseAdminLineage, parsePrivateKey } from './
 import { Losses, LostChange, TicketId } from '../records/records.ts'
 import { Roster } from '../records/roster.ts'
 import { hashOf, keyFromText, keyToText, Signed } from '../records/signed.ts'
+import { decodeText, readTextFile } from '../../util/decode-text.ts'
 
 const KEY_FILE_MODE = 0o600
 
@@ -202,7 +203,7 @@ export class RosterFiles {
    * the line with the key was kept. Throws NO_ADMIN_KEY.
    */
   async readLineage(key: PrivateKey): Promise<Lineage | undefined> {
-    const lineage = await parseAdminLineage(await readFile(this.adminKey, 'utf8'), key)
+    const lineage = await parseAdminLineage(readTextFile(this.adminKey), key)
     if (lineage !== 'damaged') return lineage === 'missing' ? undefined : lineage
     const message = `the lineage in ${this.adminKey} is damaged: use an unchanged copy, or keep only the line with the key`
     throw new HearsayError('NO_ADMIN_KEY', message)
@@ -249,10 +250,10 @@ export class RosterFiles {
   async #readKey(admin: PublicKey | undefined, say: (what: string) => string): Promise<PrivateKey> {
     const file = this.adminKey
     const refuse = (what: string): HearsayError => new HearsayError('NO_ADMIN_KEY', say(what))
-    const [found, text] = await Promise.all([stat(file), readFile(file, 'utf8')]).catch(
+    const [found, text] = await Promise.all([stat(file), readFile(file).then(decodeText)]).catch(
       (error: unknown) => {
         if (errorCodeOf(error) !== 'ENOENT')
-          throw refuse(`${file} cannot be read (${errorCodeOf(error)})`)
+          throw refuse(`${file} cannot be read (${errorCodeOf(error) ?? (error as Error).message})`)
         throw refuse(
           `this machine does not have it: use the machine that began the fleet, or copy its admin.key to ${file}`,
         )
@@ -274,7 +275,7 @@ export class RosterFiles {
 
 function holdsKeyOf(file: string, { admin }: Roster): boolean {
   try {
-    return hasKeyOf(readFileSync(file, 'utf8'), admin)
+    return hasKeyOf(readTextFile(file), admin)
   } catch {
     return false
   }

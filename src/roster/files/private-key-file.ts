@@ -34,15 +34,11 @@ const Content = z.object({
   certificate: Certificate.optional(),
 })
 
-/** A file in UTF-16 that was read as UTF-8 has a NUL beside each digit. */
-const withoutNuls = (text: string): string => text.replaceAll('\0', '')
-
 /**
  * The private key in lower-case hexadecimal. A key on one line is preferred to one that is wrapped over several,
  * because two unrelated hexadecimal numbers in the file can together have the length of a key.
  */
-function privateKeyDigits(file: string): string {
-  const text = withoutNuls(file)
+function privateKeyDigits(text: string): string {
   const [digits = ''] = PRIVATE_KEY.exec(text) ?? WRAPPED_PRIVATE_KEY.exec(text) ?? []
   return digits.replaceAll(/\s/g, '').toLowerCase()
 }
@@ -96,10 +92,9 @@ export const hasKeyOf = (text: string, admin: PublicKey): boolean =>
 
 /** The lineage in the file of an admin key. `missing`: the file does not say whether the key has one. */
 export async function parseAdminLineage(
-  file: string,
+  text: string,
   { publicKey }: PrivateKey,
 ): Promise<Lineage | 'missing' | 'damaged'> {
-  const text = withoutNuls(file)
   const admin = keyToText(publicKey)
   try {
     const comment = LINEAGE_COMMENT.exec(text)?.[1]
@@ -138,7 +133,7 @@ export async function parseCertified(
 
 /** Throws PROTOCOL_VIOLATION. */
 function parseContent(text: string): z.infer<typeof Content> | undefined {
-  const digits = LINEAGE.exec(withoutNuls(text))?.[1]?.replaceAll(/\s/g, '')
+  const digits = LINEAGE.exec(text)?.[1]?.replaceAll(/\s/g, '')
   return digits === undefined
     ? undefined
     : parseJson(Content, Buffer.from(digits, 'hex'), 'lineage')

@@ -1,10 +1,10 @@
 /** The setting `joinWait`: a join is repeated with exponential backoff until it succeeds. */
-import { setTimeout as sleep } from 'node:timers/promises'
+import pRetry from 'p-retry'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { TransientJoinError } from './join-protocol.ts'
 
-const BACKOFF_MIN_MS = 500
+const BACKOFF_MIN_MS = 250
 
 interface Waiting {
   backoffMaxMs: number
@@ -13,25 +13,25 @@ interface Waiting {
 }
 
 /** Throws the first error that is not transient, or STOPPING when the signal aborts. */
-export async function retryJoin<T>(
+export function retryJoin<T>(
   attempt: () => Promise<T>,
   { backoffMaxMs, signal, log }: Waiting,
 ): Promise<T> {
-  const isStopping = (): boolean => signal?.aborted === true
   let logged: string | undefined
-  for (let failures = 0; !isStopping(); failures++) {
-    try {
-      return await attempt()
-    } catch (error) {
-      if (!(error instanceof TransientJoinError)) throw error
-      // A device may wait for weeks, and its log is on flash memory: only a new reason is logged.
-      if (error.message !== logged && !isStopping())
-        log.warn({ code: error.code }, `waiting to join: ${error.message}`)
-      logged = error.message
-    }
-    // The jitter spreads a batch of devices that were switched on together.
-    const ceilingMs = Math.min(BACKOFF_MIN_MS * 2 ** failures, backoffMaxMs)
-    await sleep((ceilingMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => undefined)
+  const shouldRetry = ({ error }: { error: Error }): boolean => {
+    if (!(error instanceof TransientJoinError)) return false
+    // A device may wait for weeks, and its log is on flash memory: only a new reason is logged.
+    if (error.message !== logged && signal?.aborted !== true)
+      log.warn({ code: error.code }, `waiting to join: ${error.message}`)
+    logged = error.message
+    return true
   }
-  throw new HearsayError('STOPPING', 'the daemon was stopped while it waited to join')
+  // The jitter spreads a batch of devices that were switched on together.
+  const backoff = { minTimeout: BACKOFF_MIN_MS, maxTimeout: backoffMaxMs, randomize: true }
+  return pRetry(attempt, { ...backoff, retries: Infinity, shouldRetry, signal }).catch(
+    (error: unknown) => {
+      if (error !== signal?.reason) throw error
+      throw new HearsayError('STOPPING', 'the daemon was stopped while it waited to join')
+    },
+  )
 }

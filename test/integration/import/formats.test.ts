@@ -100,6 +100,8 @@ describeOneMap('hearsay import', (served) => {
       '--key key,n',
       ['a/1|key|a', 'a/1|n|1', 'a/2|key|a', 'a/2|n|2'],
     ],
+    ['a .env file that begins like bzip2', 'BZh=1\n', '', ['BZh|1']],
+    ['a .env file that begins like a snapshot', 'REDIS6379_HOST=a\n', '', ['REDIS6379_HOST|a']],
     [
       'Java properties with escapes and continuation lines',
       '! note \\\nmy\\ name : caf\\u00e9 \\ud83d\\ude00\nurl=http\\://a #b\nlist a,\\\r\n   #b\\\\\nempty\nq=="x"\n',

@@ -1,14 +1,10 @@
 /** The output streams of a command: buffered lines, closed pipes, colours and tables. */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
-import {
-  exitOnBrokenPipe,
-  LineWriter,
-  styleFor,
-  formatTable,
-} from '../../../src/terminal/output.ts'
+import { exitOnBrokenPipe, LineWriter, styleFor } from '../../../src/terminal/output.ts'
 import { replacements } from '../../harness/replacements.ts'
 import type { ReplaceTyped } from '../../harness/replacements.ts'
+import { formatTable } from '../../../src/terminal/table.ts'
 
 /** Mocha reports a test before `afterEach`, so it needs its streams back earlier. */
 function withReplacements(
@@ -83,6 +79,16 @@ describe('output', () => {
       '> a      long  x',
       '> wider  b',
       '> c      d     last',
+    ])
+  })
+
+  it('aligns wide characters, emoji and combining marks', () => {
+    const names = ['東京', '🌳', 'e\u0301', 'abcde']
+    assert.deepEqual(formatTable(names.map((name) => [name, '|'])), [
+      '東京   |',
+      '🌳     |',
+      'e\u0301      |',
+      'abcde  |',
     ])
   })
 })

@@ -455,7 +455,7 @@ describe('config:', () => {
       assert.match(refusalOf(dir), /illegal operation on a directory/)
       const file = path.join(dir, 'bytes')
       writeFileSync(file, Buffer.from([0xff, 0xfe, 0x00]))
-      assert.match(refusalOf(file), /not UTF-8 text; save it as UTF-8$/)
+      assert.match(refusalOf(file), /not UTF-16LE text; save it as UTF-8$/)
       writeFileSync(file, Buffer.alloc(1024 * 1024 + 1, '#'))
       assert.match(refusalOf(file), /larger than 1048576 bytes/)
     })

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { parseJson } from '../../../src/control/format/json.ts'
 
 const EARLY = 'it ends too early'
+const NO_ESCAPE = 'a backslash that begins no escape, in the string at column 2'
 const REASONS: [text: string, reason: string][] = [
   ['', EARLY],
   ['{"a": ', EARLY],
@@ -10,7 +11,7 @@ const REASONS: [text: string, reason: string][] = [
   ['["a\\', EARLY],
   ['["a\\u00e', EARLY],
   ['["a\\n', EARLY],
-  ['["C:\\x"]', 'an unexpected character at column 5'],
+  ['["C:\\x"]', NO_ESCAPE],
   ['hunter2', 'an unexpected character at column 1'],
   ['{"a":1,}', 'an unexpected } at column 8'],
   ['{"a":}', 'an unexpected } at column 6'],
@@ -25,12 +26,14 @@ const REASONS: [text: string, reason: string][] = [
   ['[{},[],{"a":[-1.5e3,null],"b":"c"},true]]', 'an unexpected ] at column 41'],
   ['["\\"\\\\\\u00e9":', 'an unexpected : at column 14'],
   ['"\\n":', 'an unexpected : at column 5'],
-  ['["C:\\Users"]', 'an unexpected character at column 5'],
-  ['["\\u00zz"]', 'an unexpected character at column 3'],
+  ['["C:\\Users"]', NO_ESCAPE],
+  ['["\\u00zz"]', 'a \\u without four hexadecimal digits, in the string at column 2'],
   ["{'a':1}", 'a single quotation mark, where JSON has " at column 2'],
   ['{“a”:1}', 'a typographic quotation mark (U+201C), where JSON has " at column 2'],
   ['[1,\u00a02]', 'an unusual space (U+00A0), where JSON has an ordinary one at column 4'],
-  ['"a\tb"', 'a control character (U+0009), which JSON writes with a backslash at column 3'],
+  ['"a\tb"', 'a control character, which JSON writes with a backslash, in the string at column 1'],
+  ['["a\nb"]', 'a line break, which JSON writes as \\n, in the string at column 2'],
+  ['[1] // a', 'an unexpected character at column 5'],
   ['{\n"a":1\n  :', 'an unexpected : at line 3, column 3'],
 ]
 
@@ -47,6 +50,10 @@ describe('control API: the JSON syntax error locator', () => {
     const start = { line: 10, column: 20 }
     assert.throws(() => parseJson('[,', start), refusal('an unexpected , at column 21'))
     assert.throws(() => parseJson('[\n ,', start), refusal('an unexpected , at line 11, column 2'))
+  })
+
+  it('survives a nesting that is deeper than the stack', () => {
+    assert.throws(() => parseJson('['.repeat(500_000)), refusal('it is incomplete or damaged'))
   })
 
   it('reports no position for an input over 1 MiB', () => {

@@ -57,7 +57,6 @@ describe('import: the file reader', () => {
       Buffer.concat(LINES.split(/(?<=\n)/).map((one) => gzipSync(one))),
     ],
     ['little-endian UTF-16', 'JSON of hearsay', utf16(LINES)],
-    ['UTF-16 without a byte-order mark', 'JSON of hearsay', utf16(LINES, '')],
     ['big-endian UTF-16', 'JSON of hearsay', utf16(LINES).swap16()],
     ['a JSON array of entries', 'JSON of hearsay', LIST],
     ['a JSON array of entries on one line', 'JSON of hearsay', LIST.replaceAll('\n', '')],
@@ -291,7 +290,7 @@ describe('import: the file reader', () => {
       'an unescaped tab in a JSON string',
       `${LINES}{"key":"a","value":"${SECRET}\t"}`,
       3,
-      /control character \(U\+0009\)/,
+      /control character.*in the string/,
     ],
     [
       'a missing comma in a multi-line JSON array',
@@ -392,6 +391,7 @@ describe('import: the file reader', () => {
       undefined,
       /its first line begins with \/\//,
     ],
+    ['UTF-16 without a byte-order mark', utf16(LINES, ''), undefined, /--encoding utf-16le/],
     ['a binary file', `abcd\0,${SECRET}`, undefined, /it is binary/],
     [
       'free text in Latin-1',

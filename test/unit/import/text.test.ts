@@ -8,35 +8,44 @@ import { decodeToUtf8 } from '../../../src/import/text.ts'
 import type { Chunks } from '../../../src/import/text.ts'
 import { pieces } from './reading.ts'
 
-const textOf = async (chunks: Chunks): Promise<string> =>
-  String(await buffer(Readable.from(decodeToUtf8(chunks))))
+const textOf = async (chunks: Chunks, encoding?: string): Promise<string> =>
+  String(await buffer(Readable.from(decodeToUtf8(chunks, encoding))))
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')
 
 describe('import: an input file', () => {
   const TEXT = 'a=grün 🌳\n'
   const encodings = {
     'UTF-8 with a BOM': Buffer.from(`\ufeff${TEXT}`),
-    'UTF-16LE': utf16(TEXT),
     'UTF-16LE with a BOM': utf16(`\ufeff${TEXT}`),
-    'UTF-16BE': utf16(TEXT).swap16(),
     'UTF-16BE with a BOM': utf16(`\ufeff${TEXT}`).swap16(),
-    'UTF-16 in gzip': gzipSync(utf16(TEXT)),
+    'UTF-16 in gzip': gzipSync(utf16(`\ufeff${TEXT}`)),
   }
   for (const [name, bytes] of Object.entries(encodings)) {
     it(`is decoded from ${name}, even in one-byte chunks`, async () =>
       assert.equal(await textOf(pieces(bytes, 1)), TEXT))
   }
 
-  it('is not mistaken for UTF-16 because of unrelated zero bytes', async () => {
-    for (const text of ['\0\0\0\0', '\0abc', 'a\0bc', 'ab\0c', 'abc\0']) {
+  it('is not taken for UTF-16 because of its zero bytes', async () => {
+    for (const text of ['\0\0\0\0', '\0abc', 'a\0bc', 'ab\0c', 'abc\0', 'a\0b\0']) {
       assert.equal(await textOf(pieces(Buffer.from(text), 1)), text)
     }
   })
 
+  it('is decoded as the user says, unless it has a byte-order mark', async () => {
+    assert.equal(await textOf(pieces(utf16(TEXT), 1), 'utf-16le'), TEXT)
+    for (const bytes of Object.values(encodings))
+      assert.equal(await textOf(pieces(bytes, 1), 'windows-1252'), TEXT)
+  })
+
+  it('is rejected as bzip2 by its whole signature', async () => {
+    const packed = Buffer.from('425a6839314159265359a1b2', 'hex')
+    await assert.rejects(textOf(pieces(packed, 1)), /compressed with bzip2/)
+  })
+
   it('is rejected if UTF-16 ends inside a character', async () => {
     await assert.rejects(
-      textOf(pieces(utf16(TEXT).subarray(0, -1), 1)),
-      /the UTF-16 text is incomplete/,
+      textOf(pieces(utf16(`\ufeff${TEXT}`).subarray(0, -1), 1)),
+      /the UTF-16LE text is incomplete/,
     )
   })
 

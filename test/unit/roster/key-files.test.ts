@@ -13,6 +13,7 @@ import {
 import { prepareRecovery } from '../../../src/roster/admin/recovery.ts'
 import { keyToText } from '../../../src/roster/records/signed.ts'
 import { Machine } from './machines.ts'
+import { decodeText } from '../../../src/util/decode-text.ts'
 
 const withoutComments = (text: string): string => text.replaceAll(/^#.*\n/gm, '')
 const withoutLineage = (text: string): string => text.replace(/^lineage:.*\n/m, '')
@@ -23,7 +24,7 @@ const WAYS: Record<string, (text: string) => string> = {
   indented: (text) => text.replaceAll(/^/gm, '\t '),
   'in capitals': (text) => text.toUpperCase(),
   'with CRLF and a byte order mark': (text) => `\uFEFF${text.replaceAll('\n', '\r\n')}`,
-  'in UTF-16': (text) => Buffer.from(`\uFEFF${text}`, 'utf16le').toString(),
+  'in UTF-16': (text) => decodeText(Buffer.from(`\uFEFF${text}`, 'utf16le')),
   'on one line': (text) => text.replaceAll('\n', ' '),
   'with a wrapped lineage': (text) =>
     text.replace(/(?<=lineage: )\w+/, (digits) => digits.replaceAll(/.{60}/g, '$&\n')),
