@@ -1,7 +1,6 @@
 /** The target that the command line of `hearsay forward` names. No message quotes its URL, which may have credentials. */
 import { HearsayError } from '../errors.ts'
 import { parseDurationFlag } from '../terminal/durations.ts'
-import { printToStderr } from '../terminal/output.ts'
 import { createSubprocessTarget } from './command-target.ts'
 import { readSettings } from './postgres/settings.ts'
 import { parsePostgresUrl, POSTGRES_SCHEME } from './postgres/url.ts'
@@ -51,7 +50,7 @@ export async function chooseTarget(
       options.to !== undefined &&
       parsePostgresUrl(text).some(([name]) => name.endsWith('password'))
     )
-      warnOfVisiblePassword('~/.pgpass, PGPASSWORD')
+      throw visiblePasswordError('~/.pgpass, PGPASSWORD')
     const { PostgresTarget } = await import('./postgres/postgres-target.ts')
     return new PostgresTarget(settings, { table: options.table ?? 'hearsay', timeoutMs })
   }
@@ -63,16 +62,15 @@ export async function chooseTarget(
   }
   rejectInapplicableFlags('HTTP', options)
   if (options.to !== undefined && (url.password !== '' || url.searchParams.has('password')))
-    warnOfVisiblePassword('--to-header-file')
+    throw visiblePasswordError('--to-header-file')
   const { HttpTarget } = await import('./http-target.ts')
   const { toHeaderFile: headerFile, toCaFile: caFile, plainHttp = false } = options
   return new HttpTarget(url, { headerFile, caFile, plainHttp, timeoutMs })
 }
 
-function warnOfVisiblePassword(betterPlace: string): void {
-  printToStderr(
-    `warning: other users can see the password in --to. Use ${betterPlace} or HEARSAY_FORWARD_TO`,
-  )
+function visiblePasswordError(betterPlace: string): HearsayError {
+  const message = `other users could see the password in --to. Use ${betterPlace} or HEARSAY_FORWARD_TO`
+  return new HearsayError('BAD_ARGUMENT', message)
 }
 
 function rejectInapplicableFlags(kind: Kind, options: TargetOptions): void {

@@ -38,10 +38,10 @@ export const consul: JsonForm = {
       throw badFileError(`"${flags}" is missing; if all values are base64, add --format consul`)
     if (typeof bits !== 'number') throw badFileError(`"${flags}" of Consul must be a number`)
     if ((object['Session'] ?? '') !== '' || LOCK_FLAGS.includes(bits)) {
-      skipReport.add('key', ' of a Consul lock or session, which would never be released here')
+      skipReport.addLive('key', ' of a Consul lock or session, which would never be released here')
       return { key: textField(object, key), siblings: [] }
     }
-    if (bits !== 0) skipReport.add('Consul flag')
+    if (bits !== 0) skipReport.addLive('Consul flag')
     const bytes = object[value] === null ? new Uint8Array(0) : base64Field(object, value)
     return { key: textField(object, key), siblings: [{ value: bytes }] }
   },

@@ -71,6 +71,6 @@ export function parseEtcdResponse(object: JsonObject, skipReport: SkipReport): u
   if (!Array.isArray(kvs)) throw badFileError('"kvs" of etcd must be a list')
   const missing = Number(count ?? 0) - kvs.length
   if (missing > 0)
-    skipReport.add('key', ' that etcd counted, but that the file does not have', missing)
+    skipReport.addLive('key', ' that etcd counted, but that the file does not have', missing)
   return kvs
 }

@@ -3,6 +3,7 @@ import { parseUtf8Bytes } from '../control/format/json.ts'
 import type { ImportedKey } from '../control/format/import-json.ts'
 import type { JsonObject } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
+import { formatCount } from '../text/quantities.ts'
 
 export interface FileKey {
   /** Counted from 1, as editors do. In a source without lines, the position of the key. */
@@ -18,6 +19,8 @@ export interface FileKeys {
   warning?: string
   /** Only for a source without lines: about how many positions it has. */
   positions?: number
+  /** Whether `keys` can be iterated more than once. */
+  isRepeatable?: boolean
   /** Releases the files or the connection. */
   close?: () => void
 }
@@ -97,9 +100,11 @@ export function addLineNumberToErrors<T>(line: number, read: () => T): T {
   }
 }
 
-/** What is skipped although it is no mistake, counted by kind, so that nothing is skipped silently. */
+/** What is skipped, counted by kind, so that nothing is skipped silently. */
 export class SkipReport {
   readonly #counts = new Map<string, { noun: string; why: string; count: number }>()
+  /** The kinds that are live data in the source. They fail an import, unless it allows that. */
+  readonly liveKinds = new Set<string>()
 
   /** `noun` names what was skipped, in the singular; `why` may follow it. */
   add(noun: string, why = '', count = 1): void {
@@ -108,8 +113,22 @@ export class SkipReport {
     else counted.count += count
   }
 
+  /** As `add`, for data that a reader of the source would see. */
+  addLive(noun: string, why = '', count = 1): void {
+    this.add(noun, why, count)
+    this.liveKinds.add(noun + why)
+  }
+
   get counts(): Iterable<{ noun: string; why: string; count: number }> {
     return this.#counts.values()
+  }
+
+  /** As in "2 streams; 1 script". */
+  format(kinds: Iterable<string> = this.#counts.keys()): string {
+    return Array.from(kinds, (kind) => {
+      const { noun, why, count } = this.#counts.get(kind)!
+      return formatCount(count, noun) + why
+    }).join('; ')
   }
 }
 

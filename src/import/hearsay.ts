@@ -8,17 +8,19 @@ export const hearsay: JsonForm = {
   read(object, skipReport) {
     const { missing, ...imported } = parseImportedKey(object)
     const { key, siblings, kind, parts } = imported
-    if (missing > 0) skipReport.add('concurrent value', ', which "list" does not write', missing)
+    if (missing > 0)
+      skipReport.addLive('concurrent value', ', which "list" does not write', missing)
     if (kind !== undefined) {
       const beside = siblings.length - 1
-      if (beside > 0) skipReport.add('value', ' beside a counter or a collection', beside)
+      if (beside > 0) skipReport.addLive('value', ' beside a counter or a collection', beside)
       if (parts?.length !== 0) return { ...imported, siblings: siblings.slice(0, 1) }
-      skipReport.add('collection', ', because only "export" writes what is in it')
+      skipReport.addLive('collection', ', because only "export" writes what is in it')
       return { key, siblings: [] }
     }
     const known = siblings.filter((sibling) => sibling.unknownKind !== true)
     const unknown = siblings.length - known.length
-    if (unknown > 0) skipReport.add('value', ' of a type that this version does not know', unknown)
+    if (unknown > 0)
+      skipReport.addLive('value', ' of a type that this version does not know', unknown)
     return { key, siblings: known }
   },
 }

@@ -10,7 +10,7 @@ import { HearsayError } from '../errors.ts'
 import { latin1Of } from '../util/latin1.ts'
 import { errorCodeOf } from '../store/durable-files.ts'
 import { DYNAMODB_DATA_FILES } from './dynamodb.ts'
-import { BadLine, SkipReport } from './file-key.ts'
+import { badFileError, BadLine, SkipReport } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
 import { readKeys, readPropertiesFile } from './read-file.ts'
 import { isMultiPartAofFile, findAofManifest } from './redis/files.ts'
@@ -24,6 +24,8 @@ export interface SourceOptions extends ReadOptions, ServerFlags {
   fromLine: number
   /** The TTL of the keys that have none in the source, from the moment when each is read. */
   ttlMs?: number
+  /** Whether live data that cannot be imported is left out. Otherwise it is an error. */
+  allowIncomplete?: boolean
 }
 
 /** The keys of one source. It can be read only once. */
@@ -56,6 +58,8 @@ export class ImportSource {
     try {
       this.#read = await read()
       this.#checkSizes()
+      if (this.#options.allowIncomplete !== true)
+        await this.#checkCompleteness(onValidationProgress)
     } catch (error) {
       throw this.addLocationToError(error, 'nothing was imported')
     }
@@ -79,6 +83,22 @@ export class ImportSource {
     }
   }
 
+  /** Data of Redis is read once more for this. JSON lines are checked while they are written. */
+  async #checkCompleteness(onProgress: (keys: number) => void): Promise<void> {
+    let checked = 0
+    for await (const _ of this.#read.isRepeatable === true ? this.#read.keys : [])
+      if (++checked % 1000 === 0) onProgress(checked)
+    this.throwIfIncomplete()
+  }
+
+  /** Throws if live data has been left out so far. `line`: where that has just happened. */
+  throwIfIncomplete(line?: number): void {
+    const { liveKinds } = this.skipReport
+    if (liveKinds.size === 0) return
+    const reason = `cannot import ${this.skipReport.format(liveKinds)} (--allow-incomplete leaves that out)`
+    throw line === undefined ? badFileError(reason) : new BadLine(line, reason)
+  }
+
   close(): void {
     this.#read.close?.()
   }
@@ -99,10 +119,11 @@ export class ImportSource {
 
   /** Skips expired values. Written, they would only delete the value that exists now. */
   async *keys(): AsyncGenerator<FileKey> {
-    const { fromLine, prefix, ttlMs } = this.#options
+    const { fromLine, prefix, ttlMs, allowIncomplete = false } = this.#options
     let readAt: number | undefined
     for await (const { line, key } of this.#read.keys) {
       this.lines = line
+      if (!allowIncomplete) this.throwIfIncomplete(this.isLineOriented ? line : undefined)
       if (line < fromLine) continue
       // All lines of a large collection share one moment, so that it is kept or left out as a whole.
       if (key.continued !== true || readAt === undefined) readAt = Date.now()
@@ -115,6 +136,7 @@ export class ImportSource {
       const living = { ...key, siblings }
       yield { line, key: prefix === undefined ? living : withPrefix(living, prefix) }
     }
+    if (!allowIncomplete) this.throwIfIncomplete()
   }
 
   /** Adds the place to an error, and `rest` after it. */

@@ -15,7 +15,10 @@ export const STORE_DIRECTORY = 'store'
 export const NEW_STORE_DIRECTORY = 'store.new'
 const FIRST_START_FILE = 'first-start'
 
-/** The new name of a store that was replaced, by the reason. */
+/**
+ * The new name of a store that was replaced, by the reason. If the name is taken, it gets a number, because the earlier store may
+ * have the only copy of a write. Only a damaged store replaces the earlier one: on a failing disk, repairs repeat without end.
+ */
 export type KeptAs = 'store.damaged' | 'store.local' | 'store.replaced'
 
 export interface StoreDirectory {
@@ -148,7 +151,7 @@ export class OpenStoreDirectory implements StoreDirectory {
     keptAs: KeptAs,
   ): Promise<Store> {
     if (this.#closed) throw new TypeError('the data directory is closed')
-    const [place, fresh, aside] = [STORE_DIRECTORY, NEW_STORE_DIRECTORY, keptAs].map((name) =>
+    const [place, fresh, kept] = [STORE_DIRECTORY, NEW_STORE_DIRECTORY, keptAs].map((name) =>
       path.join(this.path, name),
     ) as [string, string, string]
     await rm(fresh, { recursive: true, force: true })
@@ -160,7 +163,9 @@ export class OpenStoreDirectory implements StoreDirectory {
       throw error
     }
     await this.#store.close()
-    await rm(aside, { recursive: true, force: true })
+    if (keptAs === 'store.damaged') await rm(kept, { recursive: true, force: true })
+    let aside = kept
+    for (let number = 2; existsSync(aside); number++) aside = `${kept}.${number}`
     await rename(place, aside)
     await rename(fresh, place)
     await syncDirectory(this.path)

@@ -52,7 +52,7 @@ export async function differences(daemons: readonly TestDaemon[]): Promise<strin
 /** Every key of a daemon: its siblings' values by their dots. Keys and values that are no text are shown as base64. */
 export async function contents(client: ControlClient): Promise<Map<string, Map<string, string>>> {
   const map = new Map<string, Map<string, string>>()
-  for await (const line of await client.export()) {
+  for await (const line of await client.export({ allowIncomplete: true })) {
     const entry = JSON.parse(line) as {
       key?: string
       keyBase64?: string

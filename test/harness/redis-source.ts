@@ -249,7 +249,14 @@ export async function compareImports(
   const report: string[] = []
   for (const [way, source] of Object.entries(sources)) {
     const prefix = `${path.basename(redis.dir)}/${way}/`
-    const { code, err } = await hearsay(daemon, 'import', source, '--prefix', prefix)
+    const { code, err } = await hearsay(
+      daemon,
+      'import',
+      source,
+      '--prefix',
+      prefix,
+      '--allow-incomplete',
+    )
     assert.equal(code, 0, err)
     const found = await contentsOf(target, prefix)
     for (const key of new Set([...expected.keys(), ...found.keys()])) {

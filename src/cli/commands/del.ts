@@ -53,7 +53,7 @@ export function delCommand(): Command {
     .option('--prefix <prefix>', 'instead: all keys that "list PREFIX" shows')
   withKeyRangeOptions(command)
     .option('--dry-run', 'with a range: print the keys, but delete nothing')
-    .option('--force', 'with one bound and no prefix: do not ask or warn')
+    .option('--force', 'with one bound and no prefix: do not ask; a script needs it')
     .addOption(
       new Option(
         '--version-token <token>',
@@ -123,21 +123,19 @@ async function runDeleteRange(keys: string[], options: Options): Promise<void> {
   await withClient(options, task, describeAwaitedCondition(options))
 }
 
-/** One bound without a prefix reaches to an end of the map: asks a person, and warns a script. */
+/** One bound without a prefix reaches to an end of the map: asks a person, and refuses a script. */
 async function confirmOpenRangeDelete(client: ControlClient, range: KeyRange, options: Options) {
   const { prefix, from, before } = range
   const isOpen = prefix === undefined && (from === undefined || before === undefined)
   if (!isOpen || options.dryRun === true || options.force === true) return true
   const asks = process.stdin.isTTY && process.stderr.isTTY && options.json !== true
-  const { count: found } = await client.count(asks ? range : { ...range, limit: 1 })
-  if (found === 0) return true
   const bound = formatKey((from ?? before)!, encodingOf(options))
   const ends =
     from === undefined ? `the start of the map to ${bound}` : `${bound} to the end of the map`
   const reach = `without --prefix, this range reaches from ${ends}`
-  if (asks) return confirm(`${reach}. Delete ${formatCount(found, 'key')}?`)
-  printToStderr(`warning: ${reach}. Deleting it; --force silences this warning`)
-  return true
+  if (!asks) throw new HearsayError('BAD_ARGUMENT', `${reach}. To delete it, add --force`)
+  const { count: found } = await client.count(range)
+  return found === 0 || confirm(`${reach}. Delete ${formatCount(found, 'key')}?`)
 }
 
 async function previewRangeDelete(client: ControlClient, range: KeyRange, options: Options) {

@@ -1,9 +1,9 @@
 import { StringDecoder } from 'node:string_decoder'
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client/client.ts'
+import type { ControlClient, ExportOptions } from '../../control/client/client.ts'
 import { isKeyRangeRestricted } from '../../control/format/headers.ts'
-import type { Completeness, KeyRange } from '../../api/daemon.ts'
+import type { Completeness } from '../../api/daemon.ts'
 import { matchesMapPattern } from '../../api/maps.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
@@ -16,7 +16,7 @@ import type { Write } from '../output/output-file.ts'
 import { Progress } from '../output/progress.ts'
 import { formatCount } from '../../text/quantities.ts'
 
-type Options = GlobalOptions & KeyRangeOptions
+type Options = GlobalOptions & KeyRangeOptions & { allowIncomplete?: boolean }
 
 const LINE_FEED = 0x0a
 
@@ -25,9 +25,10 @@ export function exportCommand(): Command {
     .description('write every key with all its values, one JSON object per line')
     .argument('[file]', '"-", the default, is standard output', '-')
     .option('--prefix <prefix>', 'only the keys that "list PREFIX" shows')
+    .option('--allow-incomplete', 'leave out the hidden types of keys that have several')
     .action(async (file: string, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
-      const range = parseKeyRange(options, 'text')
+      const range = { ...parseKeyRange(options, 'text'), allowIncomplete: options.allowIncomplete }
       const chosen = { ...options, takesPattern: true }
       const { map } = daemonAddress(chosen)
       await withClient(chosen, (client) =>
@@ -46,8 +47,9 @@ new file gets its name when it is complete, and only you can read it. Links are
 followed, and pipes and devices are written to. The export is no snapshot: a key
 that changes meanwhile is written with its value at that time.
 
-If concurrent writes gave a key several types, only the type that "get" shows is
-written. "get --all" shows the others, and "hearsay backup" keeps them.
+If concurrent writes gave a key several types, the export fails and names the
+key. --allow-incomplete writes only the type that "get" shows. "get --all" shows
+the others, and "hearsay backup" keeps them.
 
 With a pattern in --map, all maps that match are written, and each line names
 its map in the field "map". "import" takes the lines of one map, without it.`,
@@ -75,7 +77,7 @@ async function writeMaps(
   client: ControlClient,
   pattern: string,
   write: Write,
-  range: KeyRange,
+  range: ExportOptions,
 ): Promise<number> {
   // Loaded only here, because their schemas would slow down the start of every command.
   const { addMapNameToLines } = await import('../../control/server/many-maps.ts')
@@ -105,7 +107,11 @@ async function* decodeUtf8Stream(chunks: AsyncIterable<Uint8Array>): AsyncGenera
   for await (const chunk of chunks) yield decoder.write(chunk)
 }
 
-async function writeKeys(client: ControlClient, write: Write, range: KeyRange): Promise<number> {
+async function writeKeys(
+  client: ControlClient,
+  write: Write,
+  range: ExportOptions,
+): Promise<number> {
   const bytes = await client.exportBytes(range)
   warnIfNotFullySynced(bytes.completeness)
   const bar = process.stderr.isTTY && !process.stdout.isTTY

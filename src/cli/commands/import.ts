@@ -29,6 +29,7 @@ interface Options
     WholeMapOptions,
     Omit<ReadOptions, 'prefix' | 'document' | 'onChecked' | 'onWarning'> {
   dryRun?: boolean
+  allowIncomplete?: boolean
   values?: boolean
   document?: string
   fromLine?: string
@@ -44,6 +45,7 @@ export function importCommand(): Command {
     .argument('<file>', 'a file, a directory or a URL, as below; "-" reads standard input')
     .option('--dry-run', 'print the keys of the file, but write nothing')
     .option('--values', 'with --dry-run: print the values, too')
+    .option('--allow-incomplete', 'leave out live data that cannot be imported')
     .option('--prefix <prefix>', 'add this prefix to each key')
     .option('--ttl <duration>', 'the TTL of keys that have none in the file: 90s, 24h, 7d')
     .option('--from-line <n>', 'write from this line on, to resume an import')
@@ -96,7 +98,8 @@ recognised, and counts what was left out. --dry-run needs no daemon.
 
 Imported keys replace existing ones, each as a whole and with its TTL. Other
 keys stay, and expired values are skipped. An error ends the import with exit
-code 1, and says what was written.
+code 1, and says what was written. Live data that hearsay cannot hold, such as
+a Redis stream, is an error, unless you give --allow-incomplete.
 A counter or a collection waits for a daemon that is syncing, because it would
 merge with the one that arrives later; after --timeout the exit code is 5.`,
     )
@@ -122,6 +125,8 @@ async function runImport(file: string, options: Options): Promise<void> {
   const { ImportSource } = await import('../../import/source.ts')
   const source = new ImportSource(file, {
     ...flags,
+    // A dry run prints all keys before it fails.
+    allowIncomplete: options.allowIncomplete === true || options.dryRun === true,
     onWarning: warn,
     fromLine: fromLine === undefined ? 1 : parseCount(fromLine, '--from-line'),
     ...(document === undefined ? {} : { document: parseCount(document, '--document') }),
@@ -141,11 +146,8 @@ async function runImport(file: string, options: Options): Promise<void> {
   }
   const { lines, formatName: form, expired, skipReport: leftOut } = source
   if (expired > 0) leftOut.add('expired value', '', expired)
-  const all = Array.from(
-    leftOut.counts,
-    ({ noun: one, why, count: n }) => formatCount(n, one) + why,
-  )
-  if (all.length > 0) printToStderr(`left out: ${all.join('; ')}`)
+  const all = leftOut.format()
+  if (all.length > 0) printToStderr(`left out: ${all}`)
   if (lines === 0 && all.length === 0) printToStderr(`warning: ${source.name} has no keys`)
   if (options.json === true) return printJson({ keys, lines, form, expired })
   const done = options.dryRun === true ? 'would import' : 'imported'
@@ -255,7 +257,7 @@ async function* delayNonStringKeys(
 /** Counts the keys, and prints them unless the user asked for JSON. */
 async function previewKeys(
   source: ImportSource,
-  { json = false, values = false }: Options,
+  { json = false, values = false, allowIncomplete = false }: Options,
 ): Promise<number> {
   await openSource(source)
   const lines = new LineWriter()
@@ -273,6 +275,7 @@ async function previewKeys(
   } finally {
     await lines.flush()
   }
+  if (!allowIncomplete) source.throwIfIncomplete()
   return found
 }
 

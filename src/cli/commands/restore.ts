@@ -89,11 +89,12 @@ export function restoreCommand(): Command {
       `
 REJOIN, the default: after a disk was lost. The backup becomes the store of the
 data directory (--data or HEARSAY_DATA). An existing store is kept as
-store.replaced. Stop the daemon first, and start it afterwards. It gets from its
-peers what was written since the backup, and deletes what the fleet has deleted
-since. --dry-run lists those keys. If the fleet has deleted very many keys, a
-second peer must confirm it ("hearsay removals"). If all disks were lost,
-restore every backup, each into its own data directory: the daemons merge them.
+store.replaced, the next one as store.replaced.2, until you delete them.
+Stop the daemon first, and start it afterwards. It gets from its peers what was
+written since the backup, and deletes what the fleet has deleted since.
+--dry-run lists those keys. If the fleet has deleted very many keys, a second
+peer must confirm it ("hearsay removals"). If all disks were lost, restore every
+backup, each into its own data directory: the daemons merge them.
 If the network key is lost, too, start a new fleet and use --revive.
 
 TAKE OVER: after the only hub was lost. The data directory also gets the roster,

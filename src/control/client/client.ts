@@ -63,6 +63,11 @@ export type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconne
 export type { Found } from './requests.ts'
 export type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 
+export interface ExportOptions extends KeyRange {
+  /** Without it, the export ends with WRONG_KIND if a key has hidden values of another type. */
+  allowIncomplete?: boolean | undefined
+}
+
 /** docs/guides/queries.md explains the options. */
 export interface ListOptions extends KeyRange {
   /** The greatest key first. */
@@ -396,7 +401,7 @@ export class ControlClient extends DaemonClient {
   }
 
   /** Every key with all its siblings, as lines of JSON without line feeds, ready to be written to a file. */
-  async export(range: KeyRange = {}): Promise<Stream<string>> {
+  async export(range: ExportOptions = {}): Promise<Stream<string>> {
     const answer = await this.#export(range)
     return {
       completeness: readSyncStateHeader(answer),
@@ -405,7 +410,7 @@ export class ControlClient extends DaemonClient {
   }
 
   /** The export as the bytes of its file. Unlike `export`, it also has keys whose line is longer than a string can be. */
-  async exportBytes(range: KeyRange = {}): Promise<Stream<Uint8Array>> {
+  async exportBytes(range: ExportOptions = {}): Promise<Stream<Uint8Array>> {
     const { throwOnTrailingError } = await import('./exported-bytes.ts')
     const answer = await this.#export(range)
     return {
@@ -414,13 +419,14 @@ export class ControlClient extends DaemonClient {
     }
   }
 
-  async #export(range: KeyRange): Promise<Answer> {
+  async #export(range: ExportOptions): Promise<Answer> {
     // The options of a listing are a range, too. Without this check, a filter would be ignored.
     if ((range as ListOptions).whereJson !== undefined) {
       throw new HearsayError('BAD_REQUEST', 'an export takes no whereJson; list has filters')
     }
-    const { prefix, from, before } = range
-    const path = `/v1/export${formatQueryString({ prefix, from, before })}`
+    const { prefix, from, before, allowIncomplete } = range
+    const query = formatQueryString({ prefix, from, before, 'allow-incomplete': allowIncomplete })
+    const path = `/v1/export${query}`
     return this.#requests.open({ method: 'GET', path, stream: true })
   }
 

@@ -30,6 +30,12 @@ export function restorableSiblings<T extends Pick<SiblingView, 'kind'>>(
   return siblings.filter(({ kind }, at) => at === 0 || kind === 'register' || kind === 'unknown')
 }
 
+/** Whether the lines of a key lack some of its values, because concurrent writes gave it several types. */
+export function hasUnexportedValues({ siblings }: EntryView): boolean {
+  if (siblings.length === 1) return false
+  return isCollection(siblings[0]?.kind) || restorableSiblings(siblings).length < siblings.length
+}
+
 /** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
 export function* formatExportLines(
   map: { kinds: Pick<Kinds, 'parts'> },

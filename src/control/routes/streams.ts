@@ -6,8 +6,15 @@ import type { EntryView, KeyRange, MapReader, WatchEvent } from '../../api/daemo
 import { count, flag, text, texts } from '../../api/fields.ts'
 import { DATABASE_COUNT, DATABASES_PREFIX, databasePrefix } from '../../core/data-types/index.ts'
 import { fromBinaryString } from '../../core/dots/bytes.ts'
+import { HearsayError } from '../../errors.ts'
+import { quoteBytes } from '../../text/escapes.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { formatListedKeyJson, formatListedKeyJsonChunks } from '../format/entry-json.ts'
-import { formatExportLines, isLargeCollection } from '../format/export-lines.ts'
+import {
+  formatExportLines,
+  hasUnexportedValues,
+  isLargeCollection,
+} from '../format/export-lines.ts'
 import {
   END_MARKER,
   END_MARKER_HEADER,
@@ -270,7 +277,12 @@ export function streamRoutes(app: App, context: ControlContext): void {
       }),
       schema: {
         summary: 'Every key with all its siblings and their expiry; not a snapshot',
-        querystring: z.looseObject(RANGE),
+        querystring: z.looseObject({
+          ...RANGE,
+          'allow-incomplete': flag
+            .describe('do not end with WRONG_KIND if a key has hidden values of another type')
+            .exactOptional(),
+        }),
         response: ndjsonOrErrorResponse(
           'one line for each key',
           ndjsonLineOrErrorSchema('ExportedKey'),
@@ -286,7 +298,16 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const range = parseKeyRange(request.originalUrl)
       const holder = context.createValueHolder(reply)
       const kinds = holder.holdingElements(map.kinds)
-      const line = (entry: EntryView): Iterable<string> => formatExportLines({ kinds }, entry)
+      const incomplete = new Set<string>()
+      const line = (entry: EntryView): Iterable<string> => {
+        if (hasUnexportedValues(entry)) incomplete.add(quoteBytes(Buffer.from(entry.key)))
+        return formatExportLines({ kinds }, entry)
+      }
+      const onEnd = (): void => {
+        if (incomplete.size === 0 || request.query['allow-incomplete'] === true) return
+        const message = `concurrent writes gave several types to ${formatTruncatedList([...incomplete])}, and an export has only the one that is shown. "hearsay get KEY --all" shows the others: write the key again, or leave them out with --allow-incomplete`
+        throw new HearsayError('WRONG_KIND', message)
+      }
       const options = {
         signal: context.createStreamSignal(reply),
         holder,
@@ -295,11 +316,15 @@ export function streamRoutes(app: App, context: ControlContext): void {
       }
       void reply.header(PARTIAL_HEADER, String(isKeyRangeRestricted(range)))
       if (isKeyRangeRestricted(range))
-        return sendNdjson(reply, streamListings(map, { ...options, ...range }))
+        return sendNdjson(reply, streamListings(map, { ...options, ...range, onEnd }))
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
       sendNdjson(
         reply,
-        streamListings(map, options, { ...options, prefix: fromBinaryString(DATABASES_PREFIX) }),
+        streamListings(map, options, {
+          ...options,
+          prefix: fromBinaryString(DATABASES_PREFIX),
+          onEnd,
+        }),
       )
     },
   )

@@ -88,7 +88,10 @@ export class Converter {
   *convert(redisKey: RedisKey, line: number): Generator<FileKey> {
     const { database, name, expiresAt } = redisKey
     const value = this.#reasonToSkip(redisKey) ?? redisKey.value
-    if (value.type === 'skipped') return this.#skipReport.add(value.noun, value.why)
+    // What cannot be imported of an expired key is no loss.
+    const isLive = expiresAt === undefined || expiresAt > Date.now()
+    const skip = (noun: string, why: string) => void (isLive && this.#skipReport.addLive(noun, why))
+    if (value.type === 'skipped') return skip(value.noun, value.why)
     const key = bytesOfLatin1(databasePrefix(database) + name)
     const expiry = expiresAt === undefined ? {} : { expiresAt: Math.min(expiresAt, EXPIRES_AT_MAX) }
     if (value.type === 'string') {
@@ -97,7 +100,12 @@ export class Converter {
     const sibling = { value: NOTHING, ...expiry }
     let continued = false
     const type = COLLECTIONS[value.type]
-    for (const part of this.#splitIntoBatches(this.#fullName(redisKey), type, value.entries)) {
+    for (const part of this.#splitIntoBatches(
+      this.#fullName(redisKey),
+      type,
+      value.entries,
+      skip,
+    )) {
       const parts = part.map((entry) => makeCollectionElement(type, entry.name, entry.value))
       yield {
         line,
@@ -136,6 +144,7 @@ export class Converter {
     key: string,
     type: CollectionType,
     entries: Iterable<Entry>,
+    skip: (noun: string, why: string) => void,
   ): Generator<Entry[]> {
     const nameBytesMax = KEY_BYTES_MAX - elementKeyOverheadBytes(key, type)
     let part: Entry[] = []
@@ -143,8 +152,8 @@ export class Converter {
     for (const entry of entries) {
       const { name, value } = entry
       const one = type.part
-      if (name.length > nameBytesMax) this.#skipReport.add(one, LONG_ENTRY)
-      else if ((value?.length ?? 0) > VALUE_BYTES_MAX) this.#skipReport.add(one, LARGE_VALUE)
+      if (name.length > nameBytesMax) skip(one, LONG_ENTRY)
+      else if ((value?.length ?? 0) > VALUE_BYTES_MAX) skip(one, LARGE_VALUE)
       else {
         part.push(entry)
         bytes += name.length + (value?.length ?? 0)

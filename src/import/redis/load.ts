@@ -56,7 +56,7 @@ export async function loadCommands(
   function* generateKeysToImport(): Generator<FileKey> {
     for (const { key, line } of replay.keys()) yield* converter.convert(key, line)
   }
-  return { form, keys: generateKeysToImport() }
+  return { form, keys: { [Symbol.iterator]: generateKeysToImport }, isRepeatable: true }
 }
 
 export function beginsWithRdb(file: OpenFile): boolean {
@@ -102,7 +102,8 @@ export async function loadFiles(
   }
   const isSnapshot = files.length === 1 && commandsFrom === snapshot?.size
   const form = isSnapshot ? 'a Redis snapshot (RDB)' : 'a Redis append-only file'
-  return { form, keys: generateKeysToImport(), positions: size + replay.maxKeyCount }
+  const keys = { [Symbol.asyncIterator]: generateKeysToImport }
+  return { form, keys, isRepeatable: true, positions: size + replay.maxKeyCount }
 }
 
 /** Reads a snapshot that has passed `verifySnapshot`, so the checksum is skipped. */
@@ -119,7 +120,7 @@ async function verifySnapshot(file: OpenFile, skipReport: SkipReport, { onChecke
     onChecked?.(size)
     await setImmediate()
   }
-  if (parser.functions > 0) skipReport.add('script', '', parser.functions)
+  if (parser.functions > 0) skipReport.addLive('script', '', parser.functions)
   const end = parser.position
   const rest = readBytesAt(file, end, 41).toString('latin1')
   // `redis-cli --rdb -` cannot remove the mark that ends a transfer.
@@ -148,7 +149,7 @@ function createReplayStepHandler(
   skipReport: SkipReport,
 ): (step: ReplayStep, line: number) => void {
   return (step, line) => {
-    if (step.is === 'skip' && step.isScript === true) skipReport.add('script')
+    if (step.is === 'skip' && step.isScript === true) skipReport.addLive('script')
     replay.run(step, line)
   }
 }

@@ -51,7 +51,8 @@ export async function readServer(
     const positions = [...sizes.values()].reduce((sum, size) => sum + size, 0)
     return {
       form: 'a running Redis server',
-      keys: generateKeysToImport(),
+      keys: { [Symbol.asyncIterator]: generateKeysToImport },
+      isRepeatable: true,
       positions,
       close: () => server.close(),
     }
@@ -68,6 +69,7 @@ class Server {
   /** PEXPIRETIME came with Redis 7.0; TTLs of fields with Redis 7.4 and Valkey 9. */
   #hasExpireTime = false
   #hasFieldTtl = false
+  #database = 0
 
   constructor(address: ServerAddress) {
     this.#client = new Redis({
@@ -113,8 +115,9 @@ class Server {
   }
 
   async *keys(database: number): AsyncGenerator<RedisKey> {
-    // Proxies have only database 0, and refuse SELECT. INFO lists it first.
-    if (database !== 0) await this.#sendCommand('SELECT', database)
+    // Proxies have only database 0, and refuse SELECT.
+    if (database !== this.#database) await this.#sendCommand('SELECT', database)
+    this.#database = database
     for await (const names of this.#scan(SCAN_KEYS, 'SCAN')) {
       for (const key of await Promise.all(names.map((name) => this.#readKey(database, name)))) {
         if (key !== undefined) yield key

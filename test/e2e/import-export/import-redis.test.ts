@@ -43,7 +43,11 @@ describe('an import from Redis', () => {
     const file = path.join(dir, 'secret')
     writeFileSync(file, 'hunter2\r\n')
     const url = `redis://127.0.0.1:${port}`
-    assert.match(dryRun([url, '--password-file', file]), /^0 a\n.*left out: 1 stream\n/)
+    assert.match(dryRun([url, '--password-file', file]), /^1 a\n.*cannot import 1 stream /)
+    assert.match(
+      dryRun([url, '--password-file', file, '--allow-incomplete']),
+      /^0 a\n.*left out: 1 stream\n/,
+    )
     assert.match(
       dryRun([`redis://ann@127.0.0.1:${port}/0`], { REDISCLI_AUTH: 'read' }),
       /^0 a\n.*left out: 1 key in other databases/,

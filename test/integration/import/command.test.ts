@@ -44,6 +44,36 @@ describeEachMap('hearsay import', (served) => {
     })
   }
 
+  for (const [what, content] of Object.entries({
+    '1 HyperLogLog': 'SET a 1\nPFADD visitors anna\n',
+    '1 field with a name of more than': `SET a 1\nHSET h ${'f'.repeat(1100)} v\n`,
+    '2 keys that etcd counted': '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}],"count":3}',
+  })) {
+    it(`writes nothing if it cannot import ${what}…, unless that is allowed`, async () => {
+      writeFileSync(disk.at('file'), content)
+      const { code, err } = await hearsay('import ~/file')
+      assert.match(err, RegExp(`cannot import ${what}.*--allow-incomplete.*nothing was imported`))
+      assert.deepEqual([code, map()], [1, {}])
+      const preview = await hearsay('import ~/file --dry-run')
+      assert.deepEqual([preview.code, preview.out], [1, 'a\n'])
+      const allowed = await hearsay('import ~/file --allow-incomplete')
+      assert.match(allowed.err, RegExp(`left out: ${what}`))
+      assert.deepEqual([allowed.code, map()], [0, { a: '1' }])
+    })
+  }
+
+  it('stops before a JSON line that lacks values of its key', async () => {
+    file(A, { ...B, siblingCount: 2 }, { key: 'c', value: '3' })
+    const { code, err } = await hearsay('import ~/file')
+    assert.match(err, /file:2: cannot import 1 concurrent value.*--from-line 2/)
+    assert.deepEqual([code, map()], [1, { a: '1' }])
+  })
+
+  it('needs no flag to leave out what has expired', async () => {
+    writeFileSync(disk.at('file'), `SET a 1\nSET ${'k'.repeat(1100)} v PXAT 1000\n`)
+    assert.deepEqual([(await hearsay('import ~/file')).code, map()], [0, { a: '1' }])
+  })
+
   it('skips Consul locks, and reports that', async () => {
     const key = (Key: string, more: string) => `{"Key":"${Key}","Value":"MQ==",${more}}`
     const keys = [
@@ -53,7 +83,7 @@ describeEachMap('hearsay import', (served) => {
     ]
     writeFileSync(disk.at('file'), `[${keys.join(',')}]`)
     assert.match(
-      (await hearsay('import ~/file')).err,
+      (await hearsay('import ~/file --allow-incomplete')).err,
       /left out: 2 keys of a Consul lock or session/,
     )
     assert.deepEqual(map(), { a: '1' })
@@ -242,7 +272,7 @@ describeEachMap('hearsay import of keys with a TTL', (served) => {
     try {
       assert.equal((await hearsay('import ~/file --dry-run')).out, 'b\n')
       assert.deepEqual(
-        await hearsay('import ~/file'),
+        await hearsay('import ~/file --allow-incomplete'),
         ended(
           0,
           'left out: 2 concurrent values, which "list" does not write; 1 expired value',

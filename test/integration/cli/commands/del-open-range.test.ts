@@ -9,7 +9,7 @@ describeEachMap('hearsay del of a key range', (served) => {
   beforeEach(() => Promise.all(['a', 'b', 'c'].map((key) => daemon().put(utf8(key), utf8('1')))))
 
   const asks = /^hearsay: .* to the end of the map\. Delete 2 keys\? \[y\/N\] /
-  const warns = /^hearsay: warning: without --prefix/
+  const refuses = /without --prefix, .* add --force/
   const silent = /^hearsay: (deleted|would delete|nothing to delete)/
   /** Without an answer, standard input is no terminal. */
   const cases: [
@@ -49,22 +49,24 @@ describeEachMap('hearsay del of a key range', (served) => {
       'bc',
     ],
     [
-      'warns instead of prompting if only --from is given and stdin is not a terminal',
+      'refuses instead of prompting if only --from is given and stdin is not a terminal',
       '--from b',
       null,
-      warns,
-      0,
-      'a',
+      refuses,
+      2,
+      'abc',
     ],
     [
-      'warns instead of prompting if only --before is given and stdin is not a terminal',
+      'refuses instead of prompting if only --before is given and stdin is not a terminal',
       '--before b',
       null,
-      warns,
-      0,
-      'bc',
+      refuses,
+      2,
+      'abc',
     ],
-    ['warns instead of prompting with --json', '--from b --json', '', warns, 0, 'a'],
+    ['refuses instead of prompting with --json', '--from b --json', '', refuses, 2, 'abc'],
+    ['refuses a script even if no key matches today', '--from d', null, refuses, 2, 'abc'],
+    ['deletes for a script with --force', '--before b --force', null, silent, 0, 'bc'],
     ['does not prompt with --force', '--from b --force', '', silent, 0, 'a'],
     ['neither prompts nor deletes with --dry-run', '--from b --dry-run', '', silent, 0, 'abc'],
     ['does not prompt if both bounds are given', '--from b --before c', '', silent, 0, 'ac'],

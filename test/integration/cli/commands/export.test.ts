@@ -1,14 +1,17 @@
 /** What `hearsay export` writes, and what it tells the user. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { KeyCounter } from '../../../../src/cli/commands/export.ts'
+import { formatNetworkKey, newNetworkKey } from '../../../../src/index.ts'
 import { utf8 } from '../../../harness/control.ts'
 import { clear, describeEachMap } from '../../../harness/each-map.ts'
+import { EmbeddedCluster } from '../../../harness/embedded.ts'
 import { ended } from '../../../harness/file-commands.ts'
 import { expectSignalsReleased } from '../../../harness/hang-up.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
 import { printed, typingAt } from '../../../harness/typing.ts'
 import type { Shown } from '../../../harness/typing.ts'
+import { until } from '../../../harness/waits.ts'
 import { useWatchedDisk } from '../../../harness/watched-disk.ts'
 
 describeEachMap('hearsay export', (served) => {
@@ -81,5 +84,38 @@ describe('the key counter of hearsay export', () => {
       for (let at = 0; at < bytes.length; at += size) counter.add(bytes.subarray(at, at + size))
       assert.equal(counter.keys, 2)
     }
+  })
+})
+
+describe('hearsay export of a key with two types', () => {
+  const daemons = new EmbeddedCluster()
+  after(() => daemons.end())
+
+  it('fails and keeps the old file, unless it may leave the hidden type out', async () => {
+    const networkKey = daemons.path('key')
+    writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    const [a, b] = [
+      await daemons.start('a', { networkKey }),
+      await daemons.start('b', { networkKey }),
+    ]
+    for (const key of ['k', 'other']) await a.put(utf8(key), utf8('shown'))
+    await b.write([{ op: 'sadd', key: utf8('k'), member: utf8('hidden') }])
+    await b.connect((await a.status()).addresses[0]!)
+    await until(
+      'both types have met',
+      () => a.get(utf8('k'))?.siblings.length === 2 && a.completeness().state !== 'syncing',
+    )
+    const hearsay = typingAt(daemons.path('a', 'hearsay.sock'))
+    const file = daemons.path('file')
+    writeFileSync(file, 'yesterday')
+    for (const line of [`export ${file}`, 'export --prefix k']) {
+      const { code, err } = await hearsay(line)
+      assert.match(err, /several types to k, .*--allow-incomplete/)
+      assert.equal(code, 1)
+    }
+    assert.equal(readFileSync(file, 'utf8'), 'yesterday')
+    assert.match((await hearsay('export --prefix o')).out, /^\{"key":"other"/)
+    const { code, out } = await hearsay('export --allow-incomplete')
+    assert.deepEqual([code, out.match(/shown|hidden/g)], [0, ['shown', 'shown']])
   })
 })

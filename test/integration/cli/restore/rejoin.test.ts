@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { generateKeyPair, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import { writeBackup } from '../../../../src/store/backup-writer.ts'
 import { openDataDirectory } from '../../../../src/store/data-dir.ts'
+import { openLevelStore } from '../../../../src/store/level-store.ts'
 import { contentOf, put } from '../../contract/store-model.ts'
 import { manifestOf, sent } from '../../../unit/store/snapshots.ts'
 import { describeOneMap } from '../../../harness/each-map.ts'
@@ -43,6 +44,23 @@ describeOneMap('hearsay restore into a data directory', (served) => {
     const data = await openDataDirectory(disk.at('data'))
     assert.deepEqual(Object.fromEntries(await contentOf(data.store)), { a: '1', b: '2' })
     await data.close()
+  })
+
+  it('keeps every store that it has set aside', async () => {
+    await backUp()
+    for (const value of ['first', 'second']) {
+      const data = await openDataDirectory(disk.at('data'))
+      await data.store.commit(put(['only here', value]), { sync: true })
+      await data.close()
+      assert.equal((await hearsay(RESTORE)).code, 0)
+    }
+    const kept = []
+    for (const name of ['store.replaced', 'store.replaced.2']) {
+      const store = await openLevelStore(disk.at(`data/${name}`))
+      kept.push(Object.fromEntries(await contentOf(store))['only here'])
+      await store.close()
+    }
+    assert.deepEqual(kept, ['first', 'second'])
   })
 
   it('does not ask for a network key file if the backed-up daemon had none', async () => {

@@ -148,7 +148,7 @@ async function exportAtOneDigest(clients: readonly Client[]): Promise<ExportHash
 
 async function hashExport(client: Client): Promise<ExportHashes> {
   const hashes: ExportHashes = []
-  for await (const line of await client.http.export()) {
+  for await (const line of await client.http.export({ allowIncomplete: true })) {
     const { key } = JSON.parse(line) as { key: string }
     // A daemon shows a hash in place of a writer that it does not know.
     const hash = createHash('sha256').update(line.replaceAll(/"writer":"\w+"/g, ''))

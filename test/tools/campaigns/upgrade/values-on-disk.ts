@@ -24,10 +24,11 @@ export async function downgradeWithValuesOnDisk(
   plan: Plan,
 ): Promise<number> {
   const program = built(plan)
-  const writer = await fleet.start({ name: 'writer', program })
+  const networkKey = fleet.networkKey().file
+  const writer = await fleet.start({ name: 'writer', program, settings: { networkKey } })
   const small = await fleet.start({
     name: 'small',
-    settings: { ...SMALL_MEMORY, bootstrap: [writer.bootstrap] },
+    settings: { ...SMALL_MEMORY, networkKey, bootstrap: [writer.bootstrap] },
   })
   for (let id = 0; id < LARGE_VALUES; id++) await putLargeValue(writer, id)
   await converged([writer, small], SYNC)
@@ -37,7 +38,7 @@ export async function downgradeWithValuesOnDisk(
   const reader = await fleet.start({
     name: 'reader',
     program,
-    settings: { bootstrap: [small.bootstrap] },
+    settings: { networkKey, bootstrap: [small.bootstrap] },
   })
   await converged([small, reader], SYNC)
   await assertLargeValues(reader)
