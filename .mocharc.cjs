@@ -33,5 +33,6 @@ module.exports = {
     './dist/src/util/with-resolvers.js',
     './dist/test/harness/failures.js',
     './dist/test/harness/seed.js',
+    './dist/test/harness/user-secret.js',
   ],
 }

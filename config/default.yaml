@@ -88,7 +88,7 @@ metrics:
 
 # Addresses on which other daemons can connect to this one. The default works only on this machine, and port 0 takes any free
 # port, so that several daemons can start at once. In a fleet, use an address of the network and a fixed port, such as
-# /ip4/0.0.0.0/tcp/4001. This needs networkKey: without a key everybody could join.               Flag: --listen MULTIADDR
+# /ip4/0.0.0.0/tcp/4001. This needs networkKey.                                                   Flag: --listen MULTIADDR
 listen:
   - /ip4/127.0.0.1/tcp/0
 
@@ -120,7 +120,7 @@ discovery:
   mdns: false
 
 # Path of the key file of the fleet, with mode 0600 and the same on all machines ("hearsay network-key" makes one). Every daemon
-# that has it can join. Without it the map is local to this machine, and listen must be on loopback.  Flag: --network-key FILE
+# that has it can join. Without it only daemons of this user can, and listen must be on loopback.     Flag: --network-key FILE
 networkKey:
 
 # true: begin a new fleet. The daemon makes a network key, an admin key and a roster, and keeps the data that it has. Give it to one
@@ -131,7 +131,7 @@ init: false
 # name. A daemon that has joined ignores it. With a roster, listen is by default on all IPv4 addresses.        Flag: --join TICKET
 join:
 
-# Path of a file that has the ticket. Other users can read a flag, but not this file.                       Flag: --join-file FILE
+# Path of a file that has the ticket. Other users may see a flag, but not this file.                        Flag: --join-file FILE
 joinFile:
 
 # true: a daemon that has not joined yet waits until a member redeems its ticket, with a backoff of up to connections.dialBackoffMax.

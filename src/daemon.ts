@@ -15,6 +15,7 @@ import {
   usesRoster,
   ignoreNonexistentNetworkKeyFile,
 } from './config/roster-settings.ts'
+import { secretWithoutNetworkKey } from './config/user-secret.ts'
 import { toBinaryString, toHex } from './core/dots/bytes.ts'
 import { hasDeparted } from './core/members/member-entry.ts'
 import type { EngineOptions } from './core/contract/settings.ts'
@@ -46,6 +47,7 @@ import { parseToMultiaddr } from './net/address/address-text.ts'
 import type { FleetTransport } from './net/fleet-transport.ts'
 import { createLeafNetwork } from './net/leaf-links/leaf-network.ts'
 import { createLibp2pTransport } from './net/libp2p-transport.ts'
+import { assertLocalListeners } from './net/admission/admission.ts'
 import { createStartNonce } from './net/admission/start-nonce.ts'
 import type { WebSocketTls } from './net/websocket/settings.ts'
 import { FleetRoster } from './roster/fleet-roster.ts'
@@ -155,6 +157,10 @@ async function startMemberDaemon(
 ): Promise<Daemon> {
   const { config, inviter } = opened
   const key = config.networkKey === undefined ? undefined : readKeyFile(config.networkKey)
+  if (key === undefined) assertLocalListeners(config.listen)
+  const admission = key?.secrets ?? [
+    secretWithoutNetworkKey(config.bootstrap.length > 0, options.log),
+  ]
   const cluster = deriveClusterIdentity(key)
   const expectsFleet = config.bootstrapExpect !== undefined
   const roster = new FleetRoster(opened, { ...options, data })
@@ -215,7 +221,7 @@ async function startMemberDaemon(
     tls,
     ...(config.discovery.mdns ? { discovery: mdnsServiceName(cluster.id) } : {}),
     topic: `/hearsay/1/${toHex(toBinaryString(cluster.map))}`,
-    admission: key?.secrets ?? [],
+    admission,
     allows: (peer) => allow.allows(peer) && !roster.keepsOut(peer),
     roster: roster.network,
     ...(key && {

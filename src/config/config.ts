@@ -224,11 +224,12 @@ function homeDirectory(): string {
 
 /** A daemon of the system uses /var/lib, a daemon of a user the state directory of the XDG convention. */
 export function defaultDataDir(at: HostEnvironment): string {
-  if (at.root) return '/var/lib/hearsay'
-  // The XDG convention says that a relative path is invalid here and must be ignored.
-  const state =
-    absolutePathOrUndefined(at.env['XDG_STATE_HOME']) ?? path.join(at.home, '.local', 'state')
-  return path.join(state, 'hearsay')
+  return at.root ? '/var/lib/hearsay' : path.join(stateDirectory(at), 'hearsay')
+}
+
+/** The XDG convention says that a relative path is invalid here and must be ignored. */
+export function stateDirectory({ env, home }: HostEnvironment): string {
+  return absolutePathOrUndefined(env['XDG_STATE_HOME']) ?? path.join(home, '.local', 'state')
 }
 
 /** The socket of a daemon for the whole machine. It is not in the data directory, because other users cannot enter that. */

@@ -191,7 +191,7 @@ function checkCombinations(config: DaemonConfig): void {
   if (config.networkKey === undefined && open !== undefined && !usesRoster(config)) {
     throw new HearsayError(
       'BAD_CONFIG',
-      `listen: ${open} can be reached from other machines, and without a network key everybody could join; ` +
+      `listen: ${open} can be reached from other machines, but without a network key a map is for this machine alone; ` +
         'make a key with "hearsay network-key > FILE" and give it to every daemon as --network-key FILE, ' +
         'or listen on /ip4/127.0.0.1/tcp/0',
     )

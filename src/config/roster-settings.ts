@@ -19,10 +19,16 @@ export function usesRoster({ data, init = false, join, joinFile }: DaemonConfig)
   return init || (join ?? joinFile) !== undefined || existsSync(path.join(data, ROSTER_FILE))
 }
 
-/** The file may have the whole line that `fleet invite` prints. Throws BAD_TICKET. */
+/** The command that `fleet invite` prints. A ticket that stays valid is no argument, which a parent such as sudo would go on showing. */
+export function formatJoinCommand(ticket: string, uses: number): string {
+  return `hearsayd --join ${uses === 1 ? ticket : `- <<EOF\n${ticket}\nEOF`}`
+}
+
+/** The file may have the whole command that `fleet invite` prints. "-" is standard input. Throws BAD_TICKET. */
 export function readTicketFile(file: string): string {
   try {
-    return readTextFile(file).replace(/^\s*hearsayd --join /, '')
+    const text = readTextFile(file === '-' ? 0 : file)
+    return text.replaceAll(/^\s*hearsayd --join (?:- <<EOF)?|\nEOF\s*$/g, '')
   } catch (cause) {
     const what = /hearsay\d+-[\w-]{40}/.test(file)
       ? 'this is the ticket itself, not the path of a file: use --join'

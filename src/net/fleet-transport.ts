@@ -29,7 +29,7 @@ export interface Libp2pTransportOptions {
   discovery?: string
   /** The gossip topic. */
   topic: string
-  /** The secrets of the fleet. The first is offered first when dialling, and all are accepted. Without any: loopback only. */
+  /** The secrets of the fleet. The first is offered first when dialling, and all are accepted. */
   admission: AdmissionSecret[]
   log: Log
   /** Which of the peers with a secret may connect. Asked at every connection and for every gossip payload. */

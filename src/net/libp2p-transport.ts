@@ -60,7 +60,7 @@ import type {
   TransportHandlers,
 } from './transport.ts'
 
-/** Throws BAD_ADDRESS, or LISTEN_FAILED for an open address without a network key. */
+/** Throws BAD_ADDRESS. */
 export function createLibp2pTransport(options: Libp2pTransportOptions): FleetTransport {
   return new Libp2pTransport(options)
 }

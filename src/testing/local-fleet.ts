@@ -1,10 +1,12 @@
 /** Daemons in one process. Their allow lists make the partitions, so that needs neither root nor a proxy. */
+import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import pino from 'pino'
 import type { Daemon } from '../api/daemon.ts'
 import { defaultConfig } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
+import { formatNetworkKey, newNetworkKey } from '../config/key-file.ts'
 import { createDaemon } from '../daemon.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
@@ -36,10 +38,18 @@ export class LocalFleet {
   }
 
   async start(names: readonly string[]): Promise<void> {
+    // With a key of its own, the fleet needs no home directory, and admits no other daemon.
+    const networkKey = path.join(this.#directory, 'fleet.key')
+    writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     for (const [at, name] of names.entries()) {
       const bootstrap = this.#members.map(({ address }) => address)
       // A number, because the path of a socket must be short.
-      const config = { ...settingsFor(path.join(this.#directory, `${at}`)), name, bootstrap }
+      const config = {
+        ...settingsFor(path.join(this.#directory, `${at}`)),
+        name,
+        bootstrap,
+        networkKey,
+      }
       const daemon = await createDaemon(config, { log: pino({ level: 'silent' }) })
       const [address] = (await daemon.status()).addresses
       this.#members.push({ name, daemon, address: address!, socket: config.socket.path, peers: [] })

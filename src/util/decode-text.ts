@@ -23,6 +23,6 @@ export function decodeText(bytes: Uint8Array): string {
 }
 
 /** Throws the error of the file system, or that of `decodeText`. */
-export function readTextFile(file: string): string {
+export function readTextFile(file: string | number): string {
   return decodeText(readFileSync(file))
 }

@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { COMPILE_CACHE } from './compile-cache.ts'
+import { USER_STATE } from './user-secret.ts'
 
 export type Program = 'hearsay' | 'hearsayd'
 
@@ -56,7 +57,12 @@ export class Home {
 
   /** Without settings of the machine that runs the tests. By default data and socket are in this directory. */
   protected get env(): NodeJS.ProcessEnv {
-    return { PATH: process.env['PATH'], HOME: this.dir, HEARSAY_DATA: this.path('d') }
+    return {
+      PATH: process.env['PATH'],
+      HOME: this.dir,
+      ...USER_STATE,
+      HEARSAY_DATA: this.path('d'),
+    }
   }
 
   spawn(

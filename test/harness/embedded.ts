@@ -6,6 +6,7 @@ import { pino } from 'pino'
 import type { DaemonOptions } from '../../src/daemon.ts'
 import { createDaemon, defaultConfig } from '../../src/index.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
+import './user-secret.ts'
 
 export class EmbeddedCluster {
   readonly #daemons: Daemon[] = []

@@ -10,6 +10,7 @@ import path from 'node:path'
 import { ControlClient } from '../../src/control/client/client.ts'
 import type { DigestView, PeerStatus } from '../../src/api/daemon.ts'
 import { COMPILE_CACHE } from './compile-cache.ts'
+import { USER_STATE } from './user-secret.ts'
 import { until, WAIT_MS, within } from './waits.ts'
 
 /** Where package.json, bin and node_modules are: this file is compiled to dist/test/harness. */
@@ -201,7 +202,7 @@ export class TestDaemon {
     const cache = this.#options.wrap === undefined && COMPILE_CACHE
     const child = spawn(command[0]!, command.slice(1), {
       cwd: this.dir,
-      env: { PATH: process.env['PATH'], HOME: this.dir, ...cache },
+      env: { PATH: process.env['PATH'], HOME: this.dir, ...USER_STATE, ...cache },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     running.add(child)

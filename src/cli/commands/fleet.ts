@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
+import { formatJoinCommand } from '../../config/roster-settings.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Initialised, Removed } from '../../api/roster.ts'
 import type { Launch } from '../../api/launch.ts'
@@ -205,9 +206,9 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
   }
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
   printIfTerminal(
-    `run this on the new machine, with --service at its end if that has the systemd unit; it works ${times}, within ${formatTimeSpan(request.ttlMs)}. Keep it secret`,
+    `run this on the new machine, with the flag --service if that has the systemd unit; it works ${times}, within ${formatTimeSpan(request.ttlMs)}. Keep it secret`,
   )
-  await printLine(`hearsayd --join ${made.ticket}`)
+  await printLine(formatJoinCommand(made.ticket, request.uses))
   const namesake = [...members, ...leaves].find((one) => one.name === name && one.joined)
   if (request.uses === 1 && namesake !== undefined) {
     printToStderr(

@@ -29,7 +29,8 @@ const networkKey: Check = {
     if (status.cluster.local) {
       return (
         `This daemon has no network key, and ${who} ${hold} one, so it cannot connect to ${them}. Copy the key file of the ` +
-        'fleet to this machine and start hearsayd with --network-key FILE.'
+        'fleet to this machine and start hearsayd with --network-key FILE. Daemons without a key file connect only if they have ' +
+        'the same user and home directory, and run 0.10.0 or later.'
       )
     }
     if (status.roster !== undefined) {

@@ -55,7 +55,10 @@ export function daemonCommand(): Command {
     )
     .option('--network-key <file>', 'key file of the fleet ("hearsay network-key" makes one)')
     .option('--init', 'begin a new fleet, which others join with tickets; safe to repeat')
-    .option('--join <ticket>', 'join a fleet with a ticket of "hearsay fleet invite"')
+    .option(
+      '--join <ticket>',
+      'join with a ticket of "hearsay fleet invite"; "-" reads standard input',
+    )
     .option('--join-file <file>', 'join a fleet with the ticket in this file')
     .addOption(
       new Option(

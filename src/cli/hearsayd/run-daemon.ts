@@ -214,6 +214,11 @@ async function joinAsService({ init, join, joinFile, adopt = false }: Flags): Pr
   process.stdout.write(`The service ${UNIT} runs, and starts at each boot. ${next}\n`)
 }
 
+/** Every user can read the arguments of a process. The title overwrites them. */
+function hideFromProcessList(secret: string): void {
+  process.title = ['hearsayd', ...process.argv.slice(2)].join(' ').replaceAll(secret, '*')
+}
+
 /** @returns the exit code */
 export async function runDaemon(onStarted?: () => void): Promise<number> {
   let warnings: string[] = []
@@ -223,6 +228,8 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     rejectFlagsAsValues(command, process.argv.slice(2))
     command.parse()
     const flags = command.opts<Flags>()
+    if (flags.join === '-') flags.join = readTicketFile('-')
+    else if (flags.join) hideFromProcessList(flags.join)
     if (flags.service === true) return await joinAsService(flags).then(() => EXIT.done)
     warnings = environmentWarnings(process.env)
     const { config, file, overridden } = resolveSettings(flags)

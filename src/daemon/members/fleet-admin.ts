@@ -158,7 +158,10 @@ export class FleetAdmin implements Membership, MapMembership {
   }
 
   networkKey(): NetworkKeyView {
-    const { transport, members } = this.#parts
+    const { transport, members, key } = this.#parts
+    // The secret of the user is no network key, and is not rotated.
+    if (key === undefined)
+      return { labels: [], peers: this.#linkedPeers().map((peer) => ({ peer, labels: [] })) }
     const others = this.members().flatMap(({ peer = '', state }) => {
       if (state !== 'known') return []
       const record = members.list.get(peer)?.record

@@ -37,7 +37,7 @@
  * A daemon with a roster offers each protocol id first with `/roster/1` at its end. If both sides have that, they exchange
  * their rosters after the handshake (`roster/protocol/network.ts`). It also answers leaves (`leaf-links/handshake.ts`).
  *
- * Without secrets, the label and the prologue are fixed and public. The node then listens only on loopback addresses.
+ * A daemon without a network key has the secret of its user (`config/user-secret.ts`), and listens only on loopback addresses.
  *
  * The handshake also carries a nonce, encrypted. Every process makes one at its start; it begins with the time. With it a
  * process recognises itself when it has dialled its own address, another process that runs on a copy of its own key, and a
@@ -61,8 +61,6 @@ const ADMISSION_SECRET_BYTES = 32
 const LABEL_BYTES = 8
 const PROTOCOL_PREFIX = '/noise/hearsay/'
 const ROSTER_SUFFIX = '/roster/1'
-const OPEN_LABEL = 'open'
-const OPEN_PROLOGUE = new TextEncoder().encode('hearsay/1 without a network key')
 
 /** Called after every successful handshake, before its connection is announced. */
 export type HandshakeListener = (handshake: {
@@ -111,10 +109,7 @@ export function admissionEncrypters(
   onHandshake: HandshakeListener,
   roster?: RosterHandshakeHooks,
 ): ((components: NoiseComponents) => ConnectionEncrypter)[] {
-  const admissions =
-    secrets.length === 0
-      ? [{ protocol: PROTOCOL_PREFIX + OPEN_LABEL, prologue: OPEN_PROLOGUE }]
-      : secrets.map(handshakeParametersOf)
+  const admissions = secrets.map(handshakeParametersOf)
   const encrypter = (admission: Handshake) => (components: NoiseComponents) =>
     new AdmissionEncrypter(components, admission, nonce, onHandshake)
   if (roster?.hasRoster !== true) return admissions.map(encrypter)
@@ -162,7 +157,7 @@ export class Admission {
     )
   }
 
-  /** The labels of the secrets, in their order; empty without a network key. */
+  /** The labels of the secrets, in their order. */
   acceptedSecretIds(): string[] {
     return this.#secrets.map(publicIdOfSecret)
   }
@@ -266,12 +261,8 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
 
 const LOOPBACK = /^\/(?:ip4\/127\.|ip6\/::1\/|ip6\/::ffff:127\.|unix\/)/
 
-/** Throws LISTEN_FAILED if other machines could connect to a node without a secret. */
-export function assertListenAllowed(
-  secrets: readonly AdmissionSecret[],
-  listen: readonly string[],
-): void {
-  if (secrets.length > 0) return
+/** For a daemon without a network key, whose cluster id and fingerprint key are public. Throws LISTEN_FAILED. */
+export function assertLocalListeners(listen: readonly string[]): void {
   const webSocket = listen.find(isWebSocket)
   if (webSocket !== undefined) {
     throw new HearsayError(
@@ -283,7 +274,7 @@ export function assertListenAllowed(
   if (open === undefined) return
   throw new HearsayError(
     'LISTEN_FAILED',
-    `refusing to listen on ${open} without a network key: everybody who can connect could read and change the map. ` +
+    `refusing to listen on ${open} without a network key: such a map is for this machine alone. ` +
       'Set a network key, or listen on a loopback address such as /ip4/127.0.0.1/tcp/0.',
   )
 }

@@ -1,6 +1,6 @@
 /** Who may be connected: peers that have a secret of the fleet, and that the roster and the allow list allow. */
 import type { Connection } from '@libp2p/interface'
-import { Admission, assertListenAllowed } from './admission.ts'
+import { Admission } from './admission.ts'
 import type { AdmissionSecret, HandshakeListener, RosterHandshakeHooks } from './admission.ts'
 import type { Log } from '../../log.ts'
 import type { RosterPort } from '../roster-port.ts'
@@ -8,7 +8,6 @@ import type { PeerId, TransportCounters } from '../transport.ts'
 
 interface GateOptions {
   admission: AdmissionSecret[]
-  listen: string[]
   allows?: (peer: PeerId) => boolean
   roster?: RosterPort
 }
@@ -33,9 +32,7 @@ export class FleetGate {
   readonly #host: GateHost
   readonly #admission: Admission
 
-  /** Throws LISTEN_FAILED for an open address without a secret. */
   constructor(options: GateOptions, host: GateHost) {
-    assertListenAllowed(options.admission, options.listen)
     this.#options = options
     this.#host = host
     const roster = options.roster && withHandshakeStallDetection(options.roster, host)
@@ -79,7 +76,6 @@ export class FleetGate {
 
   /** Accepts exactly these secrets from now on. Returns the peers whose connections were closed. */
   replaceSecrets(secrets: AdmissionSecret[]): PeerId[] {
-    assertListenAllowed(secrets, this.#options.listen)
     this.#admission.replaceSecrets(secrets)
     return this.#endConnections(
       ({ encryption }) => !this.#admission.acceptsProtocol(encryption),

@@ -34,7 +34,7 @@ const NO_FAMILY = 'this machine does not have that IP version.'
 const CAUSES: [RegExp, string, FailureKind?][] = [
   [
     /could not negotiate [^\n]*\/noise/,
-    'the peer uses another network key, or is not a hearsay daemon. All daemons of a fleet need the same key file.',
+    'the peer uses another network key, or is not a hearsay daemon. All daemons of a fleet need the same key file; without one, the same user and home directory.',
     'network-key',
   ],
   [/its roster says removed/, `${REMOVED_FROM_FLEET}.`, 'refused'],

@@ -27,7 +27,7 @@ async function ok(daemon: TestDaemon, line: string): Promise<string> {
 }
 
 async function ticketOf(admin: TestDaemon, invitation: string): Promise<string> {
-  return /hearsayd --join (\S+)/.exec(await ok(admin, `fleet invite ${invitation}`))![1]!
+  return /(hearsay\d-\S+)/.exec(await ok(admin, `fleet invite ${invitation}`))![1]!
 }
 
 async function becomes<T>(what: string, read: () => Promise<T>, expected: T): Promise<void> {

@@ -23,6 +23,7 @@ import type { TestDaemon } from '../../harness/daemons.ts'
 import { SCALE } from '../../harness/scale.ts'
 import { SEED } from '../../harness/seed.ts'
 import { Seeded } from '../../harness/seeded.ts'
+import { USER_SECRET } from '../../harness/user-secret.ts'
 
 /** Connections by the peer that sends well-formed frames with random contents. */
 const GARBAGE_LINKS = 25 * SCALE
@@ -35,7 +36,7 @@ const random = new Seeded(SEED)
 describe('a peer of the fleet that sends garbage', () => {
   const fleet = useFleet()
   const { map, hash } = deriveClusterIdentity(undefined)
-  const encrypters = () => admissionEncrypters([], random.bytes(16), () => undefined)
+  const encrypters = () => admissionEncrypters([USER_SECRET], random.bytes(16), () => undefined)
 
   async function rawPeer(): Promise<RawPeer> {
     const raw = await RawPeer.start(await generateKeyPair('Ed25519'), encrypters())

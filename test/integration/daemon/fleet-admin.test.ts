@@ -116,7 +116,7 @@ describe('a daemon with one connected peer', () => {
       allow: await AllowList.open(path.join(directory, 'allow.json'), undefined),
       members,
       bootstrap: [],
-      key: undefined,
+      key: { file: '', key: newNetworkKey() },
       log,
     })
     state = { hello: { name: 'b', release: '0.2.0' } as PeerState['hello'] }

@@ -20,7 +20,7 @@ import type { LogLine } from '../../integration/contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { HOUR_MS, MINUTE_MS } from '../../harness/stopped-time.ts'
 import { follow, turns, stateOf } from '../../harness/turns.ts'
-import { MemoryConnection } from './memory-connection.ts'
+import { MEMORY_SECRET, MemoryConnection } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 import { useMemoryLan } from './memory-lan.ts'
 import { peerId } from './peer-ids.ts'
@@ -64,7 +64,7 @@ describe('the peer-to-peer transport', () => {
       listen: [],
       bootstrap: [],
       topic: 'test',
-      admission: [],
+      admission: [MEMORY_SECRET],
       log,
       ...more,
     }
@@ -351,7 +351,7 @@ describe('the peer-to-peer transport', () => {
     it('closes the connections that use a revoked network key, even during the handshake', async () => {
       await start()
       await link(B)
-      assert.deepEqual(host.gate.replaceSecrets([]), [])
+      assert.deepEqual(host.gate.replaceSecrets([MEMORY_SECRET]), [])
       assert.deepEqual(host.gate.replaceSecrets([SECRET]), [B])
       connect(C)
       assert.deepEqual(
@@ -359,13 +359,6 @@ describe('the peer-to-peer transport', () => {
         ['its admission secret is no longer accepted', 'it is no longer admitted'],
       )
       assert.match(host.gate.acceptedSecretIds().join(), /^[0-9a-f]{16}$/)
-    })
-
-    it('requires a network key to listen on a non-loopback address, both at startup and when keys are replaced', async () => {
-      const listen = ['/ip4/10.0.0.1/tcp/4001']
-      await assert.rejects(start({ listen }), { code: 'LISTEN_FAILED' })
-      await start({ listen, admission: [SECRET] })
-      assert.throws(() => host.gate.replaceSecrets([]), { code: 'LISTEN_FAILED' })
     })
   })
 

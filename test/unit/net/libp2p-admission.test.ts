@@ -154,25 +154,4 @@ describe('the libp2p transport (admission control)', () => {
   it('accepts only secrets of 32 bytes', async () => {
     await assert.rejects(net.world.peer('a', { admission: [new Uint8Array(31)] }), TypeError)
   })
-
-  it('works only on loopback if it has no network key', async () => {
-    const a = await net.world.peer('a', { admission: [] })
-    const b = await net.world.peer('b', { admission: [] })
-    await a.transport.connect(b.address)
-    await linked(a, b)
-    const keyed = await net.world.peer('keyed')
-    await assert.rejects(a.transport.connect(keyed.address), refused(/another network key/))
-    for (const address of ['/ip4/0.0.0.0/tcp/0', '/ip6/::/tcp/0', '/ip4/192.0.2.1/tcp/7400']) {
-      await assert.rejects(
-        net.world.peer('open', { admission: [], listen: ['/ip4/127.0.0.1/tcp/0', address] }),
-        (error) => {
-          assert.ok(error instanceof Error && 'code' in error)
-          assert.equal(error.code, 'LISTEN_FAILED')
-          assert.ok(error.message.includes(address))
-          assert.match(error.message, /network key/)
-          return true
-        },
-      )
-    }
-  })
 })

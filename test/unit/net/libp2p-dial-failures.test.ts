@@ -32,7 +32,7 @@ describe('the libp2p transport', () => {
 
   it('reports the dial failure of a bootstrap address until a dial succeeds', async () => {
     const [wrong, late] = [
-      await net.world.peer('wrong', { admission: [] }),
+      await net.world.peer('wrong', { admission: [new Uint8Array(32).fill(99)] }),
       await net.world.peer('late'),
     ]
     await late.transport.close()

@@ -11,6 +11,7 @@ import { yamux } from '@libp2p/yamux'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { FrameAssembler, splitFrames } from '../../../src/net/link/frames.ts'
 import { PING_PROTOCOL } from '../../../src/net/failure-detection/keep-alive.ts'
+import { handshakeParametersOf } from '../../../src/net/admission/admission.ts'
 
 const nothing = (): void => undefined
 /** A logger of libp2p that says nothing. */
@@ -57,10 +58,13 @@ export interface Ends {
   arrived: Uint8Array[]
 }
 
+/** The admission secret with which each `MemoryConnection` was made. */
+export const MEMORY_SECRET = new Uint8Array(32).fill(99)
+
 export class MemoryConnection extends EventTarget {
   readonly remotePeer: string
   remoteAddr = '/ip4/10.0.0.2/tcp/4001'
-  encryption = '/noise/hearsay/open'
+  encryption = handshakeParametersOf(MEMORY_SECRET).protocol
   status = 'open'
   /** `open`, `closed`, or the reason why it was aborted. */
   fate = 'open'
