@@ -12,6 +12,7 @@ import { Home } from '../../harness/cli.ts'
 import { clockMovedBy, PROJECT_ROOT, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { VERSIONS } from './releases.ts'
+import { exported, privateCopy, values } from './stored.ts'
 
 const RELEASES = path.join(PROJECT_ROOT, 'test/compat/released')
 const HOUR_MS = 3_600_000
@@ -22,12 +23,7 @@ for (const version of VERSIONS)
 
 function describeRelease(version: string): void {
   const fleet = useFleet()
-  /** A key file that other users can read is refused, and a checkout cannot store another mode. */
-  const networkKey = (): string => {
-    const file = path.join(fleet().dir, 'fleet.key')
-    writeFileSync(file, readFileSync(kept('fleet.key')), { mode: 0o600 })
-    return file
-  }
+  const networkKey = (): string => privateCopy(kept('fleet.key'), fleet().dir)
   const kept = (name: string): string => path.join(RELEASES, version, name)
   const map = readFileSync(kept('map.jsonl'), 'utf8')
   const recordedAt = Number(/"ms":(\d+)/.exec(map)![1])
@@ -50,7 +46,7 @@ function describeRelease(version: string): void {
     const daemon = await daemonAfter(HOUR_MS)
     cpSync(kept('data'), daemon.data, { recursive: true })
     await daemon.start()
-    assert.equal(await exported(daemon), map)
+    assert.equal(await exported(daemon.client), map)
     assert.equal((await daemon.client.status()).store.loss, undefined)
     const writers = [...map.matchAll(/"writer":"(12D3\w+)"/g)].map(([, writer]) => writer)
     assert.deepEqual(new Set(writers), new Set([daemon.peerId]))
@@ -60,7 +56,7 @@ function describeRelease(version: string): void {
     const daemon = await daemonAfter(10 * YEAR_MS)
     cpSync(kept('data'), daemon.data, { recursive: true })
     await daemon.start()
-    assert.deepEqual(values(await exported(daemon)), values(map))
+    assert.deepEqual(values(await exported(daemon.client)), values(map))
   })
 
   it('its stored keys accept new TTLs after the upgrade to storage format 2', async () => {
@@ -73,7 +69,7 @@ function describeRelease(version: string): void {
     }
     await daemon.restart()
     assert.equal((await daemon.client.status()).format?.active, 2)
-    assert.deepEqual(values(await exported(daemon)), values(map, expiresAt))
+    assert.deepEqual(values(await exported(daemon.client)), values(map, expiresAt))
   })
 
   it('its backup is restored completely, and is not changed', async () => {
@@ -86,7 +82,7 @@ function describeRelease(version: string): void {
       await home.close()
     }
     await daemon.start()
-    assert.equal(withoutWriter(await exported(daemon)), withoutWriter(map))
+    assert.equal(withoutWriter(await exported(daemon.client)), withoutWriter(map))
     // It may be on a read-only medium, and must be usable again.
     assert.deepEqual(filesOf(kept('backup')), before)
   })
@@ -99,14 +95,8 @@ function describeRelease(version: string): void {
     } finally {
       await home.close()
     }
-    assert.deepEqual(values(await exported(daemon)), values(map))
+    assert.deepEqual(values(await exported(daemon.client)), values(map))
   })
-}
-
-async function exported({ client }: TestDaemon): Promise<string> {
-  let text = ''
-  for await (const line of await client.export()) text += `${line.trimEnd()}\n`
-  return text
 }
 
 const hashOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
@@ -119,19 +109,3 @@ function filesOf(directory: string): Map<string, string> {
 
 /** A daemon shows a hash for writers that it does not know. */
 const withoutWriter = (text: string): string => text.replaceAll(/"writer":"\w+"/g, '')
-
-/** What an import keeps: keys, values and expiry. Every value gets a new dot. */
-function values(text: string, newExpiry?: number): string[] {
-  return text
-    .trimEnd()
-    .split('\n')
-    .map((line) => {
-      const { siblings, ...key } = JSON.parse(line) as {
-        siblings: { value?: string; valueBase64?: string; expiresAt?: number }[]
-      }
-      const shown = siblings.map(({ value, valueBase64, expiresAt }) =>
-        JSON.stringify({ value, valueBase64, expiresAt: newExpiry ?? expiresAt }),
-      )
-      return JSON.stringify({ ...key, siblings: shown.sort() })
-    })
-}

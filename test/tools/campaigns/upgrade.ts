@@ -1,11 +1,10 @@
 /** `npm run campaign -- upgrade`: upgrades fleets of each release one daemon at a time, under load. */
-import { tmpdir } from 'node:os'
-import path from 'node:path'
 import { Option } from 'commander'
 import { isAtLeast, VERSIONS } from '../../compat/released/releases.ts'
 import type { ProcessCluster } from '../../harness/daemons.ts'
 import { program } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
+import { BUILDS_OPTION } from './upgrade/builds.ts'
 import type { Plan } from './upgrade/builds.ts'
 import { upgradeWithLeaves } from './upgrade/leaves.ts'
 import { upgradeMembers } from './upgrade/members.ts'
@@ -30,11 +29,7 @@ const { builds, from, quick } = program(
   'npm run campaign -- upgrade',
   'Upgrades a fleet of released daemons under load.',
 )
-  .option(
-    '--builds <dir>',
-    'where the releases are built, and kept',
-    path.join(tmpdir(), 'hearsay-releases'),
-  )
+  .addOption(BUILDS_OPTION)
   .addOption(new Option('--from <release>', 'only the fleets of this release').choices(FLEETS))
   .option('--quick', 'only one fleet of the latest release, with leaves, in short steps')
   .parse()

@@ -1,7 +1,9 @@
 /** The programs of the releases, built from the git history. */
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { Option } from 'commander'
 import { RELEASES } from '../../../compat/released/releases.ts'
 import { PROJECT_ROOT } from '../../../harness/daemons.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'
@@ -13,6 +15,11 @@ export interface Plan {
   /** Of each client, between two steps. */
   transactions: number
 }
+
+export const BUILDS_OPTION = new Option(
+  '--builds <dir>',
+  'where the releases are built, and kept',
+).default(path.join(tmpdir(), 'hearsay-releases'))
 
 /** The `hearsayd` of a release. */
 export function built({ builds, old }: Omit<Plan, 'transactions'>, version = old): string {
