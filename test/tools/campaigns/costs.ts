@@ -1,9 +1,9 @@
 /** Walks the table of Redis commands at two sizes, and names the commands whose cost grows more than it should. */
 import { parseArgs } from 'node:util'
 import { ProcessCluster } from '../../harness/daemons.ts'
+import { cliffOf } from './costs/cliffs.ts'
 import { Pair } from './costs/pair.ts'
 import type { Cost, Mode } from './costs/pair.ts'
-import type { Usage } from './costs/probe.ts'
 import { isBulk, ROWS } from './costs/rows.ts'
 import type { Row } from './costs/rows.ts'
 
@@ -33,22 +33,8 @@ if (values.help === true) {
 }
 
 const SIZES = [Number(values.small), Number(values.large)] as const
-/** For a logarithm, cache misses and noise. */
-const GROWTH_MAX = 4
-const STALL_MS_MAX = 50
-/** A command of seconds meets a garbage collection. It still works in steps if no stall exceeds this share of it. */
-const STALL_SHARE_MAX = 1 / 10
-/** Less is noise. */
-const CPU_MS_MIN = 0.1
 /** A garbage collection or a compaction of the store can fall into any measurement. */
 const TRIES = 3
-
-function cliffOf({ cost }: Row, small: Usage, large: Usage): string | undefined {
-  const mayGrow = cost === 'flat' || cost === 'session' ? 1 : SIZES[1] / SIZES[0]
-  if (large.cpuMs > GROWTH_MAX * mayGrow * Math.max(small.cpuMs, CPU_MS_MIN)) return 'CLIFF'
-  const stallMsMax = Math.max(STALL_MS_MAX, STALL_SHARE_MAX * large.cpuMs)
-  return cost !== 'linear' && large.stallMs > stallMsMax ? 'STALL' : undefined
-}
 
 function columns(name: string, where: string, cells: string[], remark = ''): string {
   const numbers = cells.map((cell) => cell.padStart(11)).join('')
@@ -63,7 +49,7 @@ async function walk(row: Row, mode: Mode, [few, many]: Pair[]): Promise<number> 
   const sides: ('own' | 'peer')[] =
     mode === 'alone' && row.cost !== 'session' ? ['own', 'peer'] : ['own']
   const cliffs = (small: Cost, large: Cost): (string | undefined)[] =>
-    sides.map((side) => cliffOf(row, small[side], large[side]))
+    sides.map((side) => cliffOf(row.cost, SIZES[1] / SIZES[0], small[side], large[side]))
   const small = await few!.measure(row, mode)
   let large = await many!.measure(row, mode)
   for (let n = 1; n < TRIES && !isBulk(row) && cliffs(small, large).some(Boolean); n++) {

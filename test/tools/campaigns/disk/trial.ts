@@ -12,6 +12,7 @@ import { typingAt } from '../../../harness/typing.ts'
 import { Account } from './account.ts'
 import type { Shape } from './account.ts'
 import { TypedKeys } from './data-types.ts'
+import { exceptOfFullValueFile, leastFreeDuring } from './free-space.ts'
 import { backUp, damageOneByte, replaceStoreByBackup } from './stores.ts'
 
 const KiB = 1024
@@ -259,12 +260,15 @@ class Trial {
     const { requestBytes } = own
     own.requestBytes = account.requestBytes = 16 * MiB
     const [filled] = await Promise.all([this.#fill(account), this.#fill(own)])
-    const refusals = await Promise.all([
-      this.#overwriteAll(),
-      account.overwrite([...account.shapes.keys(), ...account.shapes.keys()]),
-    ])
+    const [refusals, space] = await leastFreeDuring(
+      this.#options.volume,
+      Promise.all([
+        this.#overwriteAll(),
+        account.overwrite([...account.shapes.keys(), ...account.shapes.keys()]),
+      ]),
+    )
     own.requestBytes = requestBytes
-    assert.deepEqual(exceptOfFullValueFile(refusals.flat()), [], 'overwrites are refused')
+    assert.deepEqual(exceptOfFullValueFile(refusals.flat(), space), [], 'overwrites are refused')
     await account.check()
     assert.deepEqual(neighbour.logged('the store failed;'), [], 'the two have filled the disk')
     await neighbour.kill()
@@ -335,8 +339,9 @@ class Trial {
       const keys = this.#someKeys(account, 1 / 2)
       return account.overwrite([...keys, ...account.shapes.keys()])
     })
-    const refusals = (await Promise.all(rounds)).flat()
-    return this.#memoryLimit === this.#memoryLimitMax ? refusals : exceptOfFullValueFile(refusals)
+    const [refusals, space] = await leastFreeDuring(this.#options.volume, Promise.all(rounds))
+    if (this.#memoryLimit === this.#memoryLimitMax) return refusals.flat()
+    return exceptOfFullValueFile(refusals.flat(), space)
   }
 
   async #restartAndCheck() {
@@ -402,13 +407,6 @@ class Trial {
 
 function daemonOptions({ program }: TrialOptions) {
   return { ...(program && { program }), clientTimeoutMs: LONG_WAIT.waitMs }
-}
-
-/** A known limit: a start with less memory, or a neighbour, can leave the value file no room for overwrites. */
-function exceptOfFullValueFile(refusals: HearsayError[]): HearsayError[] {
-  return refusals.filter(
-    ({ message }) => !message.includes('The disk has no room for the values that have left memory'),
-  )
 }
 
 function describe(refusals: HearsayError[]): string {

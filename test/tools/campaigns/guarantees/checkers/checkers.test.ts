@@ -210,6 +210,16 @@ describe('the consistency check of a recorded cluster history', () => {
     })
   }
 
+  it('expects of a fresh read those writes of a removed member that had spread, and no others', () => {
+    write(2)
+    read('b', at(2))
+    add('removal', { daemon: 'a' }, 9)
+    write(3)
+    read('a', at(3))
+    read('b', at(2), { isFresh: true })
+    finds('confirmations', /lacks a:2/, () => read('c', at(1), { isFresh: true }))
+  })
+
   it('flags a daemon that was reported as converged but lacks a write from before that request', () => {
     write(1)
     add('converged', { daemon: 'a', map, scope: 'peers', covers: ['a', 'b', 'c'] }, 1)

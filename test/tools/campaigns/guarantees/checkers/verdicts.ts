@@ -1,7 +1,7 @@
 /** What a daemon says of itself is true. */
 import { isConfirmedBy } from '../history.ts'
 import type { Event, History, Replica, WriteId } from '../history.ts'
-import { findDisorder } from '../model.ts'
+import { findDisorder, positionIn } from '../model.ts'
 import {
   acknowledgedBefore,
   findLack,
@@ -47,7 +47,10 @@ export const confirmations: Checker = {
         history
           .of('removal', { daemon })
           .some(({ start, end }) => start <= read.end && end >= read.start)
-      const kept = writes.filter(({ writer }) => !isLost(history, writer) && !isRemoved(writer))
+      // Nobody asks a removed daemon, so only those of its writes count that had spread.
+      const kept = writes
+        .filter(({ writer }) => !isLost(history, writer))
+        .flatMap((one) => (isRemoved(one.writer) ? spreadBefore(history, read, one.writer) : one))
       report('max-staleness=', read, findLack(history, read, kept))
     }
   },
@@ -155,6 +158,16 @@ function firstReads(history: History, replica: Replica, since: number): Event<'r
     const before = reads[i - 1]
     return !before || outages.some(({ start, end }) => start <= read.end && end >= before.start)
   })
+}
+
+/** The latest write of a writer that another daemon had shown before a read, and still has. */
+function spreadBefore(history: History, read: Event<'read'>, writer: string): WriteId[] {
+  const shown = history
+    .of('read', { map: read.map, order: 'kept' })
+    .filter(({ daemon, end }) => daemon !== writer && end <= read.start && !isLost(history, daemon))
+    .filter(({ daemon, start }) => !wasKilled(history, daemon, start, read.end))
+  const writes = shown.map(({ view }) => ({ writer, n: positionIn(view, writer) }))
+  return latestOfEach(writes.filter(({ n }) => n > 0))
 }
 
 /** The writes that a daemon had acknowledged or confirmed before a moment. */
