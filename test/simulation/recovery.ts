@@ -55,7 +55,8 @@ export class Recovery {
     const { faults } = this.#sim
     faults.end()
     const poison = this.#fleet.poisonedKey !== undefined
-    if (faults.hasMemoryLimits && !this.#fleet.audit.excuses({ poison })) this.#checkFullMaps()
+    if (faults.hasMemoryLimits && !this.#fleet.audit.excusesFor('recovery', { poison }))
+      this.#checkFullMaps()
     faults.endMemoryLimits()
     this.#checkPoison()
     if (this.#world.workload === 'batches') this.#checkOrderUnderLoad()
@@ -117,7 +118,7 @@ export class Recovery {
     const isSmallReader = ({ role, live, member }: SimNode): boolean =>
       role === 'reader' && live.replica.memory.capacity < (member?.engine?.replica.bytes ?? 0)
     const isExcused = (): boolean =>
-      fleet.audit.excuses({
+      fleet.audit.excusesFor('recovery', {
         'memory-full': !hasRoom || syncing.every(isSmallReader),
         'no-complete-copy': this.#hasNoCompleteCopy,
         'format-1':
@@ -150,7 +151,7 @@ export class Recovery {
     const { causes, registers, peers } = this.#sim
     const { audit, mutations, random } = this.#fleet
     const isLost = (actor: ActorId): boolean =>
-      audit.excuses({
+      audit.excusesFor('recovery', {
         ...mutations.excusesOfActor(actor),
         'lost-disk': [...causes.lostDisks].some((one) => mutations.actorsOf(one).includes(actor)),
       })
@@ -172,7 +173,7 @@ export class Recovery {
         'no-complete-copy': this.#hasNoCompleteCopy,
         'lone-survivor': peers.length === 1,
       }
-      return late && !audit.excuses(excuses) ? late.id : undefined
+      return late && !audit.excusesFor('recovery', excuses) ? late.id : undefined
     })
   }
 
@@ -183,7 +184,9 @@ export class Recovery {
       this.#sim.eventually('agreement', this.#agreeMs, () => checks.agreement.difference())
     const [promptBy, mayHold] = [this.#fleet.time + this.#agreeMs - this.#holdMs, this.#holdMs > 0]
     agree()
-    this.#fleet.audit.excuses({ 'unproven-deletes': mayHold && this.#fleet.time > promptBy })
+    this.#fleet.audit.excusesFor('recovery', {
+      'unproven-deletes': mayHold && this.#fleet.time > promptBy,
+    })
     cost.check()
     // Late gossip can still bring what its writer has lost since.
     this.#fleet.pass(this.#world.faults.gossipDelay[1])
@@ -203,7 +206,7 @@ export class Recovery {
       if (peers.some((node) => this.#stateOf(node) !== 'syncing')) return undefined
       // It would refuse the declaration, and forget it when its store is opened again.
       if (peers[0]!.live.storeFailed !== undefined) return 'the store has failed'
-      this.#fleet.audit.excuses({ 'no-complete-copy': true })
+      this.#fleet.audit.excusesFor('recovery', { 'no-complete-copy': true })
       this.#fleet.ask(peers[0]!, (id) => ({ type: 'found', id, isRepeated: true }))
       return 'no copy is complete'
     })
@@ -229,7 +232,7 @@ export class Recovery {
       (one) => isEqual(one) || one.live.divergence !== undefined,
     )
     for (const reader of readers) {
-      if (fleet.audit.excuses({ 'reader-diverged': !isEqual(reader) }))
+      if (fleet.audit.excusesFor('recovery', { 'reader-diverged': !isEqual(reader) }))
         this.#sim.faults.resync(reader)
     }
     this.#sim.eventuallyAll('equal after resync', ms, readers, isEqual)
@@ -274,7 +277,8 @@ export class Recovery {
         return sim.sessions.nodeOf(0) === next ? undefined : next.id
       })
     check(
-      sim.order.commits.notKept === 0 || fleet.audit.excuses({ 'may-catch-up': !this.#isOrdinary }),
+      sim.order.commits.notKept === 0 ||
+        fleet.audit.excusesFor('recovery', { 'may-catch-up': !this.#isOrdinary }),
       'order given up',
       () => 'within all bounds',
     )
@@ -326,7 +330,9 @@ export class Recovery {
       const isIdle =
         directions === 0 ||
         bytes <= IDLE_BYTES ||
-        this.#fleet.audit.excuses({ 'repeated-comparison': bytes <= IDLE_BYTES + requestBytes })
+        this.#fleet.audit.excusesFor('recovery', {
+          'repeated-comparison': bytes <= IDLE_BYTES + requestBytes,
+        })
       return isIdle ? undefined : `${bytes} bytes for each direction and interval`
     })
   }

@@ -58,9 +58,9 @@ export class Simulation {
     this.registers = new RegisterClients(fleet, this.causes)
     this.commands = new CommandClients(fleet, this.causes)
     this.probes = new Probes(fleet)
-    this.sessions = new Sessions(fleet, this.causes)
-    this.faults = new FaultInjector(this)
     const timeouts = new TimeoutChecker(fleet, this.causes)
+    this.sessions = new Sessions(fleet, this.causes, timeouts)
+    this.faults = new FaultInjector(this)
     fleet.observers.push(
       this.causes,
       this.faults,

@@ -75,7 +75,8 @@ export class Agreement {
     for (const item of replica.fromDot('', 0)) {
       const fact = this.#known.fact(node, item)
       const isTwin = this.#known.twins.has(item.actor)
-      const same = fact.item?.lane0 === item.lane0 || this.#known.excuses(undefined, item.actor)
+      const same =
+        fact.item?.lane0 === item.lane0 || this.#known.excuses(undefined, item.actor, 'recovery')
       check(same, 'one content', () => `${node.id} holds other contents of ${short(item)}`)
       // What has expired is hidden and left out of comparisons; the purge ends it.
       if (item.expiry > 0 && item.expiry <= nowWall) continue
@@ -83,7 +84,7 @@ export class Agreement {
       // What only a lost disk knew of: whoever else had removed the item would not hold it, and could not agree.
       // Of two contents of a dot the one that stays may be one that was superseded: somebody says so (R14).
       const mayReturn = (remover: Superseded): boolean =>
-        this.#known.fleet.audit.excuses({
+        this.#known.fleet.audit.excusesFor('recovery', {
           'reused-dots':
             isTwin && (this.#known.twins.isTold(fact) || remover.content !== item.lane0),
           'lost-disk': this.#known.isOfLostDisk(remover),
@@ -107,7 +108,7 @@ export class Agreement {
         : replica.held(fact.actor, fact.counter) !== undefined ||
           (item.expiry > 0 && item.expiry < nowWall)
     if (isThere) return
-    const isExcused = this.#known.fleet.audit.excuses({
+    const isExcused = this.#known.fleet.audit.excusesFor('recovery', {
       'reused-dots': this.#known.twins.has(fact.actor),
       'lost-disk': this.#isLost(fact, node),
       'bad-memory': this.#known.forgotten.get(dotToLookupKey(fact))?.gone === true,

@@ -1,5 +1,10 @@
-/** Counts how many checks each checker has judged, and how often each entry of `excuses.ts` has saved one. */
+/**
+ * Applies each entry of `excuses.ts` only to the checkers that it lists. Counts how many checks each checker has judged, and how
+ * often each entry has saved one.
+ */
+import assert from 'node:assert/strict'
 import { CheckFailure } from './check-failure.ts'
+import { reaches } from './excuses.ts'
 import type { Checker, Excuse } from './excuses.ts'
 
 /** Whether each of some excuses applies. The first that does is counted. */
@@ -18,40 +23,56 @@ export class Audit {
   areFaultsOn = false
   /** Whether an excuse applies to the check under way. */
   #isWeakened = false
+  /** Of the check under way. */
+  #checker: Checker | undefined
 
   /**
    * Runs one check. Under one of the `waivers` it may fail in any way, so it does not count as judged even if it passes. The
    * waiver is used only if it fails.
    */
   judge(checker: Checker, run: () => void, waivers?: Excuses): void {
-    const waiver = waivers && firstOf(waivers)
+    const waiver = waivers && firstOf(waivers, checker)
+    const outer = this.#checker
+    this.#checker = checker
     this.#isWeakened = waiver !== undefined
     try {
       run()
     } catch (error) {
       if (waiver === undefined || !(error instanceof CheckFailure)) throw error
       this.#use(waiver)
+    } finally {
+      this.#checker = outer
     }
     this.#count(checker, !this.#isWeakened)
   }
 
   /** The check under way does not count as judged if one of these applies, because it would excuse most failures. */
   weaken(excuses: Excuses): void {
-    this.#isWeakened ||= firstOf(excuses) !== undefined
+    this.#isWeakened ||= firstOf(excuses, this.#judging) !== undefined
   }
 
   /** For a check that cannot even run under a waiver. Returns whether one applies. */
   skips(checker: Checker, waivers: Excuses): boolean {
-    const isWaived = this.excuses(waivers)
+    const isWaived = this.excusesFor(checker, waivers)
     if (isWaived) this.#count(checker, false)
     return isWaived
   }
 
   /** Ask only when the property is violated, so that a count of zero means that nothing needs the excuse. */
   excuses(candidates: Excuses): boolean {
-    const excuse = firstOf(candidates)
+    return this.excusesFor(this.#judging, candidates)
+  }
+
+  /** `excuses` for a check that runs outside of `judge`. */
+  excusesFor(checker: Checker, candidates: Excuses): boolean {
+    const excuse = firstOf(candidates, checker)
     if (excuse !== undefined) this.#use(excuse)
     return excuse !== undefined
+  }
+
+  get #judging(): Checker {
+    assert.ok(this.#checker !== undefined, 'outside of judge, excusesFor must name the checker')
+    return this.#checker
   }
 
   #use(excuse: Excuse): void {
@@ -67,6 +88,8 @@ export class Audit {
   }
 }
 
-export function firstOf(candidates: Excuses): Excuse | undefined {
-  return (Object.keys(candidates) as Excuse[]).find((name) => candidates[name])
+export function firstOf(candidates: Excuses, checker?: Checker): Excuse | undefined {
+  return (Object.keys(candidates) as Excuse[]).find(
+    (name) => candidates[name] && (checker === undefined || reaches(name, checker)),
+  )
 }

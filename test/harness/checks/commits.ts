@@ -113,7 +113,8 @@ export class Commits {
     const lost = tentative.reduce((rest, dots) => intervals.subtract(rest, dots), shrunk)
     const isRevoked = lost.length === 0
     const grows =
-      shrunk.length === 0 || this.#known.fleet.audit.excuses({ 'freed-early': isRevoked })
+      shrunk.length === 0 ||
+      this.#known.fleet.audit.excusesFor('commits', { 'freed-early': isRevoked })
     check(grows, 'growth', () => `the context of ${node.id} shrank`)
     const fresh = intervals.subtract(set, before)
     const isOwn = this.#known.originOf(actor) === node
@@ -124,7 +125,7 @@ export class Commits {
         const isTrusting = node.role === 'reader' && node.live.meta.completeAsOf === 0
         const isExcused =
           this.#known.excuses(node) ||
-          (isTrusting && audit.excuses(mutations.excusesOfActor(actor)))
+          (isTrusting && audit.excusesFor('commits', mutations.excusesOfActor(actor)))
         check(isExcused, 'no blindness', () => {
           return `${node.id} believes that ${short({ actor, counter: fresh[i + 1]! })} was made: it is blind to what the actor writes (R15)`
         })

@@ -27,6 +27,7 @@ export const CHECKERS = [
 export type Checker = (typeof CHECKERS)[number]
 
 interface Entry {
+  /** `Audit` applies it to no other. */
   checkers: readonly Checker[]
   /** Which nodes and items, and for how long. An incident ends when the fleet has healed (`simulation/causes.ts`). */
   covers: string
@@ -256,7 +257,7 @@ export const EXCUSES = {
     mutant: 'L8 ahead',
   },
   'reader-retains': {
-    checkers: [...ORDER, 'converged', 'sessions'],
+    checkers: [...ORDER, ...HAS_ALL, 'commits'],
     covers: 'one expiry record or tombstone on one reader',
     limit: 'a-read-only-leaf-keeps-expiry-records-longer',
     mutant: 'L7',
@@ -316,7 +317,7 @@ export const EXCUSES = {
     mutant: 'E8 hold',
   },
   'format-1': {
-    checkers: ['alarms', 'Redis replies', 'recovery'],
+    checkers: ['alarms', 'Redis replies', 'counts and watchers', 'recovery'],
     covers: 'one key that was written in format 1, and garbage collection in that format',
     limit: 'format-1-loses-writes-to-keys-with-a-ttl',
     mutant: 'E14',
@@ -364,3 +365,9 @@ export const BLIND_SPOTS = {
 } as const
 
 export type Excuse = keyof typeof EXCUSES | keyof typeof BLIND_SPOTS
+
+/** A blind spot is no limit of the product, and has no list of checkers. */
+export function reaches(excuse: Excuse, checker: Checker): boolean {
+  const entries: Partial<Record<Excuse, Entry>> = EXCUSES
+  return entries[excuse]?.checkers.includes(checker) ?? true
+}

@@ -8,6 +8,7 @@ import { short } from '../fleet-text.ts'
 import type { SimCluster, SimNode } from '../fleet.ts'
 import type { BatchAccount } from './batch-account.ts'
 import { check } from './check-failure.ts'
+import type { Checker } from './excuses.ts'
 import { Facts } from './facts.ts'
 import type { Fact } from './facts.ts'
 import { Twins } from './twins.ts'
@@ -75,8 +76,8 @@ export class Knowledge {
   }
 
   /** For a violation by a node with bad memory, or at a dot of an actor whose dots were used twice. */
-  excuses(node: SimNode | undefined, actor?: string): boolean {
-    return this.fleet.audit.excuses({
+  excuses(node: SimNode | undefined, actor?: string, checker: Checker = 'commits'): boolean {
+    return this.fleet.audit.excusesFor(checker, {
       'bad-memory': node?.broken === true,
       'reused-dots': actor !== undefined && this.twins.has(actor),
     })

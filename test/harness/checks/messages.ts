@@ -27,7 +27,7 @@ export class Messages {
   checkSynced(node: SimNode, what: string): void {
     if (!this.#isAheadOfDisk(node)) return
     // A node whose store has failed serves its peers from memory.
-    const isExcused = this.#known.fleet.audit.excuses({
+    const isExcused = this.#known.fleet.audit.excusesFor('commits', {
       'store-failed': node.live.storeFailed !== undefined,
     })
     check(isExcused, 'synced first', () => {

@@ -49,7 +49,7 @@ export class Removals {
     }
     if (this.#known.excuses(node, fact.actor)) return
     const isForgotten = this.#mayForget(node, fact, held ? read : undefined)
-    if (this.#known.fleet.audit.excuses({ 'bad-memory': isForgotten })) return
+    if (this.#known.fleet.audit.excusesFor('commits', { 'bad-memory': isForgotten })) return
     throw new CheckFailure(
       'no loss',
       `${node.id} has ${short(fact)} removed, and no mutation that is executed removes it`,
@@ -94,7 +94,8 @@ export class Removals {
         Math.max(this.#known.account(other).wallMax, this.#known.fleet.now(other).wall) > due,
     )
     return (
-      hasCompany && (expiry <= trueWall || this.#known.fleet.audit.excuses({ 'wrong-clock': true }))
+      hasCompany &&
+      (expiry <= trueWall || this.#known.fleet.audit.excusesFor('commits', { 'wrong-clock': true }))
     )
   }
 
@@ -134,7 +135,7 @@ export class Removals {
       'bad-memory': chain.some(isLost),
       'early-dead-dots': mutations.wasTakenEarly(chain),
     }
-    check(audit.excuses(excuses), 'survivors', () => {
+    check(audit.excusesFor('commits', excuses), 'survivors', () => {
       return `${node.id} has ${short(dot)} of ${mutation.item!.key} removed, and nothing of what replaced it has come (R5)`
     })
   }

@@ -132,7 +132,7 @@ export class RepairCostWatch implements Observer {
     const bound = TIMES_MAX * lacking + begun + links * rounds * perLink
     const isWithin =
       sent <= bound ||
-      audit.excuses({
+      audit.excusesFor('recovery', {
         'repeated-comparison': all - repeated <= bound,
         'session-fetches': sent - this.#bytesForSessions <= bound,
         'small-messages': this.#fleet.sizes !== SIZES && all - repeated <= SMALL_TIMES * bound,

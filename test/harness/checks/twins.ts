@@ -115,7 +115,7 @@ export class Twins {
     for (const [fact, { contents }] of this.#conflicts) {
       const isGone = fact.dead || contents.every((item) => isPast(item, node, nowWall))
       const excuses = { 'conflict-unreported': isGone, 'lost-disk': this.#beforeLostDisk.has(fact) }
-      const isFine = this.isTold(fact) || this.#fleet.audit.excuses(excuses)
+      const isFine = this.isTold(fact) || this.#fleet.audit.excusesFor('recovery', excuses)
       check(isFine, 'alarm', () => {
         return `${short(fact)} has two contents, and nobody has said so`
       })

@@ -37,7 +37,7 @@ export class AlarmChecker implements Observer {
       const causes = this.#causesOf(node, fields)
       if (fields['code'] === 'EXTENSION_LOST' || (causes === undefined && level !== 'error'))
         continue
-      const hasCause = audit.excuses(causes ?? {})
+      const hasCause = audit.excusesFor('alarms', causes ?? {})
       check(hasCause, `false ${String(fields['code'])}`, () => `${node.id} logs: ${message}`)
     }
     if (node.live.replica.context.gapCount > 0)

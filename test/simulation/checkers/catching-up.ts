@@ -44,7 +44,7 @@ export class CatchingUpChecker implements Observer {
     this.#keptWith.delete(node)
     if (context === undefined || node.live.replica.watermarks.verdict !== 'catching-up') return
     check(
-      this.#fleet.audit.excuses({ 'may-catch-up': this.#hasCause(node, context) }),
+      this.#fleet.audit.excusesFor('recovery', { 'may-catch-up': this.#hasCause(node, context) }),
       'order given up',
       () => `${node.id} has no cause`,
     )

@@ -36,7 +36,7 @@ export class GarbageChecker {
     this.#wait(Math.max(0, ...deadlines.filter(Number.isFinite)) - fleet.now(node).wall)
     const isAbsent = (one: SimNode): boolean => one.gone && !fleet.roster.removed.has(one)
     if (!fleet.nodes.some(isAbsent)) return
-    if (fleet.audit.excuses({ 'format-1': node.live.replica.format === 1 })) return
+    if (fleet.audit.excusesFor('recovery', { 'format-1': node.live.replica.format === 1 })) return
     commands.send(node, 'SET early * PX 1000')
     fleet.pass(
       4 *
@@ -70,7 +70,7 @@ export class GarbageChecker {
     for (const node of this.#fleet.running) this.#fleet.dispatch(node, { type: 'tick' })
     const isQuiet =
       commands.isExact &&
-      !this.#fleet.audit.excuses({
+      !this.#fleet.audit.excusesFor('recovery', {
         'after-amnesia': causes.hasAmnesia,
         'format-1': scenario.world.format !== 'format 2',
         'aged-tombstones': this.#fleet.time >= 5 * DAY_MS,
@@ -112,7 +112,7 @@ export class GarbageChecker {
   #datedAheadMs(): number {
     const { hadWrongClock, clockErrorMs } = this.#sim.causes
     const { audit, mutations, nodes } = this.#fleet
-    if (!audit.excuses({ 'dated-ahead': hadWrongClock })) return 0
+    if (!audit.excusesFor('recovery', { 'dated-ahead': hadWrongClock })) return 0
     // A clock that runs fast also gains during a suspend, which `clockErrorMs` does not count.
     return Math.max(clockErrorMs, ...nodes.map((node) => mutations.aheadMs(node)))
   }

@@ -34,7 +34,9 @@ export function releaseChecker(fleet: SimCluster, timeouts: TimeoutChecker): Obs
         const isListed = fleet.roster.lists.of(node).get(other.id)?.isOverdue === false
         const isSilent = !isListed && timeouts.hasGivenUp(node, other)
         check(
-          fleet.audit.excuses({ 'silent-member': isSilent || tooLate.has(other) }),
+          fleet.audit.excusesFor('format switch', {
+            'silent-member': isSilent || tooLate.has(other),
+          }),
           'switch',
           () => `${node.id} has switched before ${other.id} can follow`,
         )

@@ -15,6 +15,8 @@ interface Contacts {
   listed: Set<string>
   /** When the latest message of each peer has arrived. */
   heardAt: Map<string, number>
+  /** The members for which it did not wait after its latest event. */
+  overdue: ReadonlySet<string>
 }
 
 export class TimeoutChecker implements Observer {
@@ -26,7 +28,10 @@ export class TimeoutChecker implements Observer {
     this.#fleet = fleet
     this.#causes = causes
     this.#contacts = new Map(
-      fleet.peers.map((node) => [node, { listed: new Set(), heardAt: new Map() }]),
+      fleet.peers.map((node) => [
+        node,
+        { listed: new Set(), heardAt: new Map(), overdue: new Set() },
+      ]),
     )
   }
 
@@ -41,14 +46,17 @@ export class TimeoutChecker implements Observer {
       for (const { record } of list.entries()) contacts.listed.add(record.peer)
     if (options.forgetAfterMs === undefined) return
     const overdue = [...list.entries()].filter(({ isOverdue }) => isOverdue)
-    for (const { record } of [...overdue, ...list.silent()]) {
+    const before = contacts.overdue
+    contacts.overdue = new Set([...overdue, ...list.silent()].map(({ record }) => record.peer))
+    // A member that returns is heard before the list changes, so only the moment of giving up is judged.
+    for (const member of peers.filter(({ id }) => contacts.overdue.has(id) && !before.has(id))) {
       check(
-        time + this.#causes.clockErrorMs >= options.forgetAfterMs,
+        this.hasGivenUp(node, member),
         'timed out early',
-        () => `${node.id} no longer expects ${record.peer}`,
+        () => `${node.id} no longer expects ${member.id}`,
       )
-      this.#causes.forgetting.add(node)
     }
+    if (contacts.overdue.size > 0) this.#causes.forgetting.add(node)
   }
 
   /** Whether the node does not wait for that member, and has a cause that the simulator knows of. */

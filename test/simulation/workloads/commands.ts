@@ -290,7 +290,7 @@ export class CommandClients implements Observer {
     if (hasChanged && !this.#busy.has(node)) checkCounts(replica, keysIn(replica), wall)
     if (!isCommit && !hasChanged) return
     const keys = [...this.#keys].flatMap(([name, { isOld }]) => (isOld ? [] : [name]))
-    audit.excuses({ 'format-1': keys.length < this.#keys.size })
+    audit.excusesFor('counts and watchers', { 'format-1': keys.length < this.#keys.size })
     audit.judge('counts and watchers', () => this.watchers.check(node, keys, effects, isCommit))
   }
 
@@ -309,7 +309,7 @@ export class CommandClients implements Observer {
     if (outcome.ok) return running && this.#acknowledged(node, running)
     const { code, message } = outcome.refusal
     const { audit, settings } = this.#fleet
-    const isExcused = audit.excuses({
+    const isExcused = audit.excusesFor('Redis replies', {
       'memory-full': code === 'MEMORY_FULL' && this.#causes.shortOfMemory.has(node),
       'store-failed': code === 'STORE_FAILED' && this.#failedStores.has(node),
       overloaded:
@@ -323,7 +323,8 @@ export class CommandClients implements Observer {
     for (const name of keys) {
       const key = this.#key(name)
       const isExtended = key.mutations.some(({ item }) => item && isExpiryRecordSubkey(item.key))
-      const hasCause = isExtended && this.#fleet.audit.excuses(this.#causesOfAlarm(node, key))
+      const hasCause =
+        isExtended && this.#fleet.audit.excusesFor('alarms', this.#causesOfAlarm(node, key))
       check(hasCause, 'false EXTENSION_LOST', () => `${node.id} names ${name}`)
       key.oracle.hasAlarm = true
     }
@@ -508,7 +509,7 @@ export class CommandClients implements Observer {
   /** What format 1 promises despite races: a PERSIST that no later command saw keeps its subkeys (K10). */
   #checkPersisted(name: string, { latest, stamps, hasFormat2Ttl }: Key): void {
     // An expiry record covers every item of format 1, also those of a concurrent PERSIST (E14).
-    if (this.#fleet.audit.excuses({ 'format-1': hasFormat2Ttl })) return
+    if (this.#fleet.audit.excusesFor('Redis replies', { 'format-1': hasFormat2Ttl })) return
     const [node] = this.#fleet.running as [SimNode]
     for (const { stamp, exchange } of latest.values()) {
       const { words, answer, after } = exchange

@@ -24,6 +24,7 @@ import { componentOf } from '../../harness/member-lists.ts'
 import { isLeaf } from '../../harness/sim-network.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
+import type { TimeoutChecker } from '../checkers/timeouts.ts'
 
 const WITHIN_MS = 5_000
 /** The manual: a daemon that served the session last counts as away after a second without an answer. */
@@ -42,14 +43,16 @@ interface Session {
 export class Sessions implements Observer {
   readonly #fleet: SimCluster
   readonly #causes: Causes
+  readonly #timeouts: TimeoutChecker
   readonly #sessions = new Map<number, Session>()
   /** By request id. */
   readonly #requests = new Map<number, { name: number; session: Session; at: number }>()
   #askedAt = -Infinity
 
-  constructor(fleet: SimCluster, causes: Causes) {
+  constructor(fleet: SimCluster, causes: Causes, timeouts: TimeoutChecker) {
     this.#fleet = fleet
     this.#causes = causes
+    this.#timeouts = timeouts
   }
 
   /** `isAtLimit`: the token has only the run of its position. */
@@ -70,7 +73,7 @@ export class Sessions implements Observer {
     check(
       !hasStayed ||
         !this.#requests.has(id) ||
-        this.#fleet.audit.excuses({
+        this.#fleet.audit.excusesFor('sessions', {
           'reader-diverged': node.lostDataAt >= seen.at,
           'freed-early': !isAtLimit && node.live.replica.context.dots < position.dots,
         }),
@@ -109,7 +112,9 @@ export class Sessions implements Observer {
     const lacks = [...context].some(
       ([actor, dots]) => subtract(dots, node.live.replica.context.get(actor)).length > 0,
     )
-    return audit.excuses({ 'session-ends': lacks || issuer.gone || roster.removed.has(issuer) })
+    return audit.excusesFor('sessions', {
+      'session-ends': lacks || issuer.gone || roster.removed.has(issuer),
+    })
   }
 
   #judge(node: SimNode, { seen, read }: Session, waitedMs: number): void {
@@ -120,9 +125,10 @@ export class Sessions implements Observer {
     const list = judge?.awake === true ? fleet.roster.lists.of(judge) : undefined
     const overdue = [...(list?.entries() ?? [])].filter(({ isOverdue }) => isOverdue)
     const silent = [...(list?.silent() ?? []), ...overdue]
+    const hasTimedOut = (one: SimNode): boolean =>
+      silent.some(({ record }) => record.peer === one.id) && this.#timeouts.hasGivenUp(judge!, one)
     const remembered = fleet.nodes.filter(
-      (one) =>
-        !this.#causes.forgotten.has(one) && !silent.some(({ record }) => record.peer === one.id),
+      (one) => !this.#causes.forgotten.has(one) && !hasTimedOut(one),
     )
     // Gossip shows before its fsync (R18), so the end of a run can leave it only on its writer's disk.
     const isLostWithWriter = (dot: Dot): boolean => {
