@@ -174,12 +174,6 @@ members:
   # Default: 14d, but a member of the roster stays listed; after 14d only garbage collection stops waiting for it.
   forgetAfter:
 
-# The format of data and messages.
-upgrade:
-  # auto: the fleet switches to format 2 when all members can read it, and then refuses older daemons. 1: stay in the format of
-  # 0.2.0, so that daemons can be rolled back. Set it before the upgrade; one member is enough (docs/operating/upgrade.md).
-  format: auto
-
 log:
   # trace, debug, info, warn, error, fatal or silent.                                          Flag: --log-level LEVEL
   level: info
@@ -273,7 +267,7 @@ expiry:
   # How long after its deadline a key is kept that an absent member may have extended. After that a quorum deletes it, and the
   # extension is lost. From 1s to 3650d.
   hold: 24h
-  # If such keys take a tenth of the memory for the map, they are kept only for skew + grace. Values with a TTL of format 1 are
+  # If such keys take a tenth of the memory for the map, they are kept only for skew + grace. Values with a fixed TTL are
   # always deleted after skew + grace. At least 1m, because daemons compare those that expire after the current minute.
   grace: 10m
   # A full daemon deletes expired keys without waiting for absent members, rather than refuse a write. own: only keys that it

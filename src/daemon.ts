@@ -195,7 +195,6 @@ async function startMemberDaemon(
       hasPeers,
       members: members.list,
       census: members.census,
-      isFormatFinal: () => roster.hasMapsOrLeaves,
     }),
     nonce,
     hasRoster: opened.state !== undefined,

@@ -33,8 +33,6 @@ export interface CollectionRow {
   readonly hasCounters: boolean
   /** What orders its parts, if they have ranks (`core/data-types/read/rank-access.ts`). */
   readonly order?: 'score' | 'name'
-  /** The first format that has it. */
-  readonly format: 1 | 2
 }
 
 /** If concurrent writes leave several types in one key, a string or a counter is shown, otherwise the first of these. */
@@ -51,7 +49,6 @@ const ROWS = {
     reader: 'hgetall',
     hasSiblings: true,
     hasCounters: true,
-    format: 1,
   },
   set: {
     label: 'set',
@@ -64,7 +61,6 @@ const ROWS = {
     reader: 'smembers',
     hasSiblings: false,
     hasCounters: false,
-    format: 1,
   },
   zset: {
     label: 'sorted set',
@@ -79,7 +75,6 @@ const ROWS = {
     hasSiblings: false,
     hasCounters: true,
     order: 'score',
-    format: 2,
   },
   list: {
     label: 'list',
@@ -92,7 +87,6 @@ const ROWS = {
     hasSiblings: false,
     hasCounters: false,
     order: 'name',
-    format: 2,
   },
 } as const satisfies Record<string, CollectionRow>
 

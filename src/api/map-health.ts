@@ -42,7 +42,6 @@ const THRESHOLDS = {
   // A leaf on a slow link may need long to hand its writes over.
   behindLeaf: { daemon: Infinity, doctor: LAG_SHOWN_MS },
   catchingUp: { daemon: LASTING_MS, doctor: 5_000 },
-  orderOff: { daemon: LASTING_MS, doctor: 0 },
   clockInDoubt: { daemon: CLOCK_TRUSTED_AFTER_MS, doctor: CLOCK_TRUSTED_AFTER_MS },
   clockInDoubtAndSkewed: { daemon: CLOCK_TRUSTED_AFTER_MS, doctor: 0 },
 }
@@ -146,9 +145,7 @@ const RULES = {
   'out-of-order': {
     isNote: true,
     detect({ order, counters: { orderWrittenOff = 0 } }, judge) {
-      const isSuspended =
-        order.state !== 'kept' &&
-        order.forMs >= THRESHOLDS[order.state === 'off' ? 'orderOff' : 'catchingUp'][judge]
+      const isSuspended = order.state !== 'kept' && order.forMs >= THRESHOLDS.catchingUp[judge]
       return (isSuspended || orderWrittenOff > 0) && { isSuspended }
     },
   },

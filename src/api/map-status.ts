@@ -45,9 +45,6 @@ export const LeavesStatus = z.strictObject({
   listed: count.describe('In the roster.'),
   connected: count.describe('To this member. The others are offline, or with another member.'),
   connectedMax: count.describe('The setting `connections.leaves`.'),
-  olderMembers: z
-    .array(NamedPeer)
-    .describe('Members that serve no leaves and hold no named maps, because of their release.'),
   problems: z
     .array(
       z.strictObject({

@@ -84,7 +84,7 @@ export const MemberSummary = z.strictObject({
   tooOld: z
     .array(Member)
     .describe(
-      'Those of version 0.1.0, at most a hundred. Absent if there are none, or if the map has no counter, hash or set.',
+      'Those that are refused for their last known release, at most a hundred. Absent if there are none.',
     )
     .exactOptional(),
   silent: z

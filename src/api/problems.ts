@@ -48,6 +48,7 @@ export const REPORTED_MAP_PROBLEMS = [
 /** The most serious first. */
 export const LEAF_PROBLEMS = [
   'cloned',
+  'outdated',
   'cannot-adopt',
   'clock-skew',
   'undelivered',

@@ -274,7 +274,7 @@ export const RosterCopy = z.strictObject({
 })
 export type RosterCopy = z.infer<typeof RosterCopy>
 
-/** Each change is on disk when it resolves. On a leaf and on a removed daemon it throws NOT_A_MEMBER. The first one about leaves or maps may throw NEEDS_UPGRADE. */
+/** Each change is on disk when it resolves. On a leaf and on a removed daemon it throws NOT_A_MEMBER. */
 export interface RosterAdmin {
   /** Whether a member has said that this daemon was removed. Its writes then stay here, until it joins again. */
   readonly wasRemoved: boolean

@@ -268,9 +268,9 @@ export const HttpStatus = z.strictObject({
 export type HttpStatus = z.infer<typeof HttpStatus>
 
 export const OrderState = z
-  .enum(['kept', 'catching-up', 'off'])
+  .enum(['kept', 'catching-up'])
   .describe(
-    '`kept`: the writes of each other daemon show whole and in their order. `catching-up`: some may not, until this daemon has caught up. `off`: a member runs 0.3.0 or older.',
+    '`kept`: the writes of each other daemon show whole and in their order. `catching-up`: some may not, until this daemon has caught up.',
   )
 export type OrderState = z.infer<typeof OrderState>
 

@@ -59,9 +59,9 @@ export interface ChangeBatch<V = string> {
   changes: Change<V>[]
   /**
    * `kept` means that a copy with this batch applied shows each daemon's writes whole and in their order. The daemon
-   * cannot promise that while it is `catching-up`, or `off` because a member runs 0.3.0 or older.
+   * cannot promise that while it is `catching-up`.
    */
-  order: 'kept' | 'catching-up' | 'off'
+  order: 'kept' | 'catching-up'
 }
 
 /**

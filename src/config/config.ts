@@ -132,10 +132,6 @@ export interface DaemonConfig extends CoreSettings {
     /** How long a silent member is listed. If absent, 14 days, and a member of the roster for good. */
     forgetAfter?: number
   }
-  upgrade?: {
-    /** 1 keeps the fleet in the format of 0.2.0. If absent, `auto`. */
-    format?: 1 | 'auto'
-  }
   log: {
     level: LogLevel
     /** `auto`: readable on a terminal, JSON lines otherwise. */
@@ -288,7 +284,6 @@ export function defaultConfig(
     first: false,
     drainTimeout: DRAIN_TIMEOUT_MS,
     members: { leaveOnStop: false },
-    upgrade: { format: 'auto' },
     log: { level: 'info', pretty: 'auto' },
     repair: {
       interval: 5 * SECOND_MS,

@@ -366,8 +366,11 @@ export function settingsSchema(base: PathBase) {
       forgetAfter: durationSetting('14d', 10 * SECOND, 3650 * DAY),
     }),
     upgrade: configSectionSchema({
-      format: defineSetting('auto or 1', (found) =>
-        found === 'auto' ? 'auto' : String(found) === '1' ? 1 : undefined,
+      format: defineSetting(
+        'auto',
+        (found) => (found === 'auto' ? found : undefined),
+        () =>
+          'format 1 is no longer written. Upgrade every daemon of 0.2.0 or older, and remove this setting',
       ),
     }),
     log: configSectionSchema({
@@ -438,11 +441,14 @@ export interface SchemaNode extends Pick<z.ZodType, 'safeParse'> {
   unwrap(): { shape?: Record<string, SchemaNode> }
 }
 
-/** Every setting, as the path of its keys. */
-export function settingPaths(): string[][] {
+/** Copies of an earlier `default.yaml` have these, so they are accepted. They do nothing. */
+const RETIRED = new Set(['upgrade.format'])
+
+/** Every setting that has an effect, as the path of its keys. */
+export function settingPaths(withRetired = false): string[][] {
   const walk = (node: SchemaNode, at: string[]): string[][] => {
     const shape = node.unwrap().shape
-    if (shape === undefined) return [at]
+    if (shape === undefined) return withRetired || !RETIRED.has(at.join('.')) ? [at] : []
     return Object.entries(shape).flatMap(([key, child]) => walk(child, [...at, key]))
   }
   return walk(settingsSchema({ dir: '/', home: '/' }) as unknown as SchemaNode, [])

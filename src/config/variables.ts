@@ -29,7 +29,7 @@ export function envVariableName(keys: readonly string[]): string {
 }
 
 export function readEnvAssignments(env: Environment): Assignment[] {
-  return settingPaths().flatMap((keys) => {
+  return settingPaths(true).flatMap((keys) => {
     const by = envVariableName(keys)
     const value = readVariable(env, by)
     // Empty means unset, as everywhere in shells and unit files.
@@ -50,7 +50,7 @@ const OF_PLATFORMS =
 
 /** Warnings about probable mistakes that do not stop the daemon. */
 export function environmentWarnings(env: Environment): string[] {
-  const known = [...settingPaths().map(envVariableName), CONFIG]
+  const known = [...settingPaths(true).map(envVariableName), CONFIG]
   return Object.entries(env).flatMap(([name, value = '']) => {
     if (value === '' || !/^hearsayd?_/i.test(name) || OF_PLATFORMS.test(name)) return []
     if (known.includes(name)) {

@@ -53,7 +53,6 @@ const LINE_ERRORS: ReadonlySet<ErrorCode> = new Set([
 ])
 
 const REMEDIES: Partial<Record<ErrorCode, string>> = {
-  NEEDS_UPGRADE: 'let the fleet switch to format 2',
   MEMORY_FULL: 'make room in the memory of the daemon',
   OVERLOADED: 'wait until the daemon is less busy',
   STOPPING: 'start the daemon',

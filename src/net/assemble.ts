@@ -16,7 +16,7 @@ import type { Discovery } from './discovery/mdns.ts'
 import { Gossip } from './gossip/gossip.ts'
 import { KeepAlive } from './failure-detection/keep-alive.ts'
 import { LEAF_HANDSHAKES_MAX } from './leaf-links/leaf-server.ts'
-import { LINK_PROTOCOLS, LINK_STREAMS_MAX } from './link/link.ts'
+import { LINK_PROTOCOL, LINK_STREAMS_MAX } from './link/link.ts'
 import { LinkEventHandler } from './link-event-handler.ts'
 import { Links } from './link/links.ts'
 import { drainLink } from './surplus-links.ts'
@@ -108,8 +108,6 @@ export async function assembleTransport(
     book,
     accepts: () => gate.acceptedSecretIds(),
     allows: (peer) => gate.allows(peer),
-    nameAndRelease: (peer) => members?.getNameAndRelease(peer) ?? {},
-    members,
     learned: (peers) => targets.onAddressesLearned(peers),
     leaving: (peer) => drainLink(host, peer),
   })
@@ -188,7 +186,7 @@ export async function listen(
   { node, links, memberStreams, exchange }: Running,
 ): Promise<void> {
   await node.handle(
-    LINK_PROTOCOLS,
+    LINK_PROTOCOL,
     (stream, connection) => links.onStreamOpened(stream, connection),
     {
       maxInboundStreams: LINK_STREAMS_MAX,

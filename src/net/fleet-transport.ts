@@ -7,7 +7,7 @@ import type { Failure } from './dial/dial-failures.ts'
 import type { LeavesOptions } from './leaf-links/leaf-server.ts'
 import type { Log } from '../log.ts'
 import type { MapNetwork } from './map-network.ts'
-import type { MemberView, ReportedLiveness } from './member-view.ts'
+import type { MemberView } from './member-view.ts'
 import type { RosterPort } from './roster-port.ts'
 import type { Neighbour, PeerId, Transport } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
@@ -69,7 +69,6 @@ export interface FleetTransport extends Transport, MapNetwork {
   addressBookEntries(): BookEntry[]
   /** Ends the link with a peer and removes it from the address book. False if it was unknown. */
   forget(peer: PeerId): boolean
-  livenessOfOldReleasePeers(): ReportedLiveness
   /** Why peers and configured addresses are not linked: the last failure of each. */
   dialFailures(): Failure[]
   /** What the configured addresses stand for now, and who has answered there. */

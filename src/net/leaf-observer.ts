@@ -4,7 +4,7 @@ import type { Neighbour, PeerId } from './transport.ts'
 /** A connected leaf. */
 export interface LeafLink {
   readonly neighbour: Neighbour
-  /** Its process; `startedAt` is by this member's wall clock. Absent for 0.4.0, and at first. */
+  /** Its process; `startedAt` is by this member's wall clock. Absent at first. */
   readonly run: { id: string; startedAt: number } | undefined
   /** Whether it answers a ping now. */
   ping(): Promise<boolean>

@@ -41,7 +41,6 @@ import type { Failure } from './dial/dial-failures.ts'
 import type { DialControl } from './dial/dialler.ts'
 import { dialLink } from './dial/dial-link.ts'
 import type { FleetTransport, Libp2pTransportOptions } from './fleet-transport.ts'
-import type { ReportedLiveness } from './member-view.ts'
 import { FleetGate } from './admission/gate.ts'
 import { callCatchingErrors } from './guard.ts'
 import { LeafServer } from './leaf-links/leaf-server.ts'
@@ -277,15 +276,6 @@ class Libp2pTransport implements FleetTransport {
     this.#host.dialFailures.forget(peer)
     if (linked) running.links.disconnect(peer, 'an operator forgot it')
     return linked || known
-  }
-
-  livenessOfOldReleasePeers(): ReportedLiveness {
-    return (
-      this.#running?.exchange.legacy.livenessReportedByPeers() ?? {
-        running: new Map(),
-        lost: new Set(),
-      }
-    )
   }
 
   bootstrapEndpoints(): Endpoint[] {

@@ -1,5 +1,8 @@
 /** What the other parts do, and which handlers are called, when a connection or a link changes. */
 import type { Connection, IdentifyResult } from '@libp2p/interface'
+import { describeOutdated, UPGRADE_STEP } from '../api/releases.ts'
+import { REFUSED_RETRY_MS } from '../core/peers/peer.ts'
+import { isOutdatedLinkOffer } from './link/link.ts'
 import { dialableAddressesOf } from './libp2p/identify.ts'
 import type { LinksEvents } from './link/links.ts'
 import type { TransportHost } from './running.ts'
@@ -27,6 +30,16 @@ export class LinkEventHandler implements LinksEvents {
     running?.book.markSeen(answer.peerId.toString(), met, reported)
     // Only now can its address be advertised.
     running?.exchangeSchedule.broadcastPeerListSoon()
+    if (isOutdatedLinkOffer(answer.protocols)) this.#refuseOutdated(answer.peerId.toString())
+  }
+
+  /** Such a peer opens no link, so the hello cannot refuse it, and only this side learns why. */
+  #refuseOutdated(peer: PeerId): void {
+    const reason = `UNKNOWN_VERSION: it ${describeOutdated()}. ${UPGRADE_STEP}`
+    this.#host.log.warn({ peer, reason }, 'peer disconnected')
+    this.#host.dialFailures.recordRefusal(peer, reason)
+    this.#host.running()?.targets.pause(peer, REFUSED_RETRY_MS)
+    this.#host.running()?.links.disconnect(peer, reason)
   }
 
   onLinkUp(peer: PeerId, connection: Connection): void {
@@ -34,7 +47,6 @@ export class LinkEventHandler implements LinksEvents {
     if (running === undefined) return
     running.book.markSeen(peer, [])
     this.#host.dialFailures.recordSuccess([], peer)
-    running.exchange.linkUp(peer)
     running.dialler.onLinkUp()
     const address = String(connection.remoteAddr)
     this.#host.log.info({ peer, address }, 'peer connected')
@@ -48,7 +60,7 @@ export class LinkEventHandler implements LinksEvents {
     running?.memberStreams.linkDown(peer, reason, silentMs)
     running?.targets.linkDown(peer, stable)
     running?.bootstrap.linkDown(peer)
-    running?.exchange.linkDown(peer, !this.#host.dialFailures.hasFailure(peer))
+    running?.exchange.linkDown(peer)
     running?.exchangeSchedule.broadcastPeerListSoon()
     this.#host.log.info({ peer, reason }, 'peer disconnected')
     // A link may end during a call of `send` or `disconnect`. Handlers must not be called from there.

@@ -7,16 +7,8 @@ export interface PeerNameAndRelease {
   release?: string
 }
 
-/** What neighbours say of daemons that the member list cannot see, because they or their neighbours keep none. */
-export interface ReportedLiveness {
-  running: ReadonlyMap<PeerId, PeerNameAndRelease>
-  /** Some of these may be back, and in `running`. */
-  lost: ReadonlySet<PeerId>
-}
-
 /** What the member list says of a peer. */
 export interface MemberView {
-  getNameAndRelease(peer: PeerId): PeerNameAndRelease
   /** Whether some path leads to the peer. */
   isReachable(peer: PeerId): boolean
   /** Whether a record names the link to the peer. If it closes, the whole fleet gets new records. */

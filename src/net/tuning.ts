@@ -44,7 +44,6 @@ export const TUNING_DEFAULTS: Libp2pTransportTuning = {
   addressDialTimeoutMs: 20_000,
   connectionsMax: 300,
   linkSetupMs: 20_000,
-  sendStallMs: 30_000,
   settleMs: 1_000,
   reopenMs: 200,
   dialBackoffMinMs: 500,

@@ -146,9 +146,8 @@ export async function addSelf(
 }
 
 /**
- * Adds maps that were restored from a backup to the roster. The steps for a new map are skipped, because the fleet took
- * them when it created these: checking that all members support named maps (L3 leaf-prerequisites), and creating the
- * first replica (N1 map-creation). If the fleet has dropped a map since, the drop wins when the rosters merge.
+ * Adds maps that were restored from a backup to the roster. Their first replica is not created, because the fleet has
+ * done that (N1 map-creation). If the fleet has dropped a map since, the drop wins when the rosters merge.
  */
 export async function addRestoredMaps(
   roster: Roster,

@@ -405,7 +405,6 @@ export class FleetRoster implements RosterAdmin {
       const admin = await this.#admin()
       const addresses = chooseTicketAddresses(request.addresses ?? [], this.#addresses())
       const cluster = toHex(readKeyFile(this.#config.networkKey!).clusterId)
-      if (request.leaf === true) this.#assertFleetSupportsNamedMaps(roster)
       const issued = await (request.refused === undefined
         ? issueTicket(state, admin, request, Date.now())
         : this.#refusals.admit(state, { ...admin, createMap: this.#createStore }, request))
@@ -450,7 +449,6 @@ export class FleetRoster implements RosterAdmin {
       const { roster } = this.#requireRosterState()
       const key = await this.#maintainer.adminKey()
       const statements = plan(roster)
-      if (statements.length > 0) this.#assertFleetSupportsNamedMaps(roster)
       await prepare?.()
       for (const statement of statements) await roster.append(key, statement)
       await this.#maintainer.applyAndSave()
@@ -458,10 +456,6 @@ export class FleetRoster implements RosterAdmin {
       for (const record of statements) this.#host.log.info({ record }, 'roster changed')
       return statements.length > 0
     })
-  }
-
-  #assertFleetSupportsNamedMaps({ maps }: Roster): void {
-    if (!maps.isUsed) this.#fleet.assertMapsOffered?.()
   }
 
   async remove(peerRemoval: RemoveRequest): Promise<Removed> {

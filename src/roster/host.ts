@@ -26,11 +26,6 @@ export interface RosterFleet {
   restoredMaps?(): Promise<RosterMap[]>
   /** Resolves when the daemon holds the maps that the roster gives it now. */
   applied?(): Promise<void>
-  /**
-   * Throws NEEDS_UPGRADE unless every member runs a release that supports maps other than `default`, and *leaves*:
-   * daemons that hold only some maps (L3 leaf-prerequisites).
-   */
-  assertMapsOffered?(): void
   /** The leaves that have been connected since this daemon started. */
   leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen' | 'oldKey'>>
 }

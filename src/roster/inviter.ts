@@ -1,4 +1,5 @@
 /** The member's side of a join: it checks a device's ticket, and adds the device to the roster (F6 one-redeemer). */
+import { describeOutdated, UPGRADE_STEP } from '../api/releases.ts'
 import { formatLeafKey, formatNetworkKey, readKeyFile } from '../config/key-file.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
@@ -24,6 +25,10 @@ export function createInviter(maintainer: RosterMaintainer, parts: InviterParts)
   const { log } = parts
 
   async function enroll(request: JoinRequest): Promise<Welcome> {
+    if (request.isOutdated === true) {
+      const message = `the joining machine ${describeOutdated()}, and the ticket stays unused. ${UPGRADE_STEP}`
+      throw new HearsayError('UNKNOWN_VERSION', message)
+    }
     const { roster } = maintainer.state!
     assertNotSuspended(maintainer.state!, request.ticket)
     const key = readKeyFile(parts.networkKeyFile!)

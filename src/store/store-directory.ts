@@ -44,10 +44,10 @@ export interface StoreDirectory {
     keptAs: KeptAs,
   ): Promise<Store>
   /**
-   * Runs `write`, after which the store has this format. The file `format` never says less than the store has, so an older
-   * hearsay refuses what it would misread.
+   * Runs `write`, which may leave the store in data format 2. The file `format` never says less than the store has, so
+   * a release of format 1 refuses what it would damage.
    */
-  withDataFormatRecorded<T>(format: number, write: () => Promise<T>): Promise<T>
+  withDataFormatRecorded<T>(write: () => Promise<T>): Promise<T>
   close(): Promise<void>
 }
 
@@ -174,7 +174,7 @@ export class OpenStoreDirectory implements StoreDirectory {
   }
 
   /** A named map has one format for good. */
-  withDataFormatRecorded<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  withDataFormatRecorded<T>(write: () => Promise<T>): Promise<T> {
     return write()
   }
 

@@ -1,4 +1,5 @@
 /** The state of a leaf as text: for `leaves`, `doctor` and the web UI. */
+import { UPGRADE_STEP } from '../api/releases.ts'
 import { DEFAULT_MAP } from '../api/maps.ts'
 import type { LeafProblemKind } from '../api/problems.ts'
 import type { Leaf, LeafProblem } from '../api/leaves.ts'
@@ -19,6 +20,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
     'two processes have run on copies of its data directory',
     'The one that started later was stopped, and may be the original: see "hearsay help leaves".',
   ],
+  outdated: ['its release is refused', `${UPGRADE_STEP}.`],
   'cannot-adopt': [
     'it obeys an old admin key, and cannot adopt the new one',
     (leaf) =>

@@ -13,6 +13,7 @@ import type { Log } from '../../src/log.ts'
 import type { Transport } from '../../src/net/transport.ts'
 import { openDataDirectory } from '../../src/store/data-dir.ts'
 import type { DataDirectory } from '../../src/store/data-dir.ts'
+import { VERSION } from '../../src/version.ts'
 import { hash, SETTINGS } from './fleet.ts'
 import { MemoryData } from './memory-data.ts'
 import { Seeded } from './seeded.ts'
@@ -32,7 +33,7 @@ export function engineOptions(peerId = 'a', settings: CoreSettings = SPLITTING):
     peerHash: hash(new TextEncoder().encode(peerId)).slice(0, 8),
     peerId,
     name: peerId,
-    release: '0.1.0',
+    release: VERSION,
     hasPeers: true,
     first: true,
   }

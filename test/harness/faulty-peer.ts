@@ -152,22 +152,13 @@ export function gossipOfLaterVersion(payload: Uint8Array): Uint8Array {
   return withFields(payload, UNKNOWN_FIELD)
 }
 
-/** A message on a link with a release that keeps no order. Without the word in their hellos, neither end keeps it. */
-export function withoutOrder(bytes: Uint8Array): Uint8Array {
-  const message = bytes[0] === HELLO ? decodeLinkMessage(bytes) : 'unknown'
-  if (typeof message === 'string' || message.type !== 'hello') return bytes
-  return encodeLinkMessage('hello', { ...message.body, isOrdered: false, takesRemovalsLast: false })
-}
-
-/** A message on a link with a release up to 0.7.0, which serves each page of a context as a part of the pull, and whole key states. */
+/** A message on a link with a peer that serves each page of a context as a part of the pull. */
 export function withoutPages(bytes: Uint8Array): Uint8Array {
   const message = bytes[0] === PULL_REQUEST ? decodeLinkMessage(bytes) : 'unknown'
   if (typeof message === 'string' || message.type !== 'pullRequest') return bytes
   return encodeLinkMessage('pullRequest', {
     ...message.body,
     hasMorePages: false,
-    takesShares: false,
-    takesSubBuckets: false,
   })
 }
 

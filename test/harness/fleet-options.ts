@@ -1,9 +1,7 @@
 /** What a simulated fleet is like: its settings, its faults, and who watches it. */
 import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
 import type { CoreEffect, CoreEvent } from '../../src/core/contract/events.ts'
-import type { Change } from '../../src/core/map/change.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
-import type { Format } from '../../src/core/items/item.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/contract/settings.ts'
 import type { GossipFaults } from './sim-gossip.ts'
 import type { LinkFaults, Span } from './sim-network.ts'
@@ -56,8 +54,6 @@ export interface Observer {
   before?(node: SimNode, event: CoreEvent): void
   /** The event has made a write of these deltas. Called before `after`. */
   wrote?(node: SimNode, deltas: readonly Delta[]): void
-  /** A node of an older release has put dead dots into this change before the end of their pull. */
-  tookDeadDotsEarly?(change: Change): void
   after?(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void
   /** The batch is on disk, but the engine has not been told yet. */
   committed?(node: SimNode, sync: boolean): void
@@ -75,9 +71,7 @@ export interface FleetOptions {
   writers?: number
   /** Read-only leaves, numbered after all other nodes. */
   readers?: number
-  /** The setting `upgrade.format` at the first start; 2 if absent. */
-  format?: Format
-  /** The nodes run as in 0.2.0: in format 1, without a member list. */
+  /** The nodes run as an embedded engine does: without a member list. */
   isLegacy?: boolean
   /** The setting `members.forgetAfter`; its default if absent. */
   forgetAfterMs?: number

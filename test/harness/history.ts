@@ -39,7 +39,6 @@ export class History {
   constructor(options: HistoryOptions) {
     this.#options = options
     this.replica = new Replica(options.hash)
-    this.replica.format = 2
     this.random = options.random
     this.wall = options.beginsAt
   }
@@ -59,11 +58,10 @@ export class History {
     { writer, clockInDoubt }: Run,
     command: Command<T>,
   ): { value: T; deltas: readonly Delta[] } {
-    const { hash, shardsPerItem = 8 } = this.#options
+    const { hash, shardsPerItem: shardsPerItemMax } = this.#options
     const { wall } = this
     const change = new Change(this.replica, wall)
     const host = { change, writer, wall, latestWall: wall, clockInDoubt, hash, limits: LIMITS }
-    const shardsPerItemMax = (): number => shardsPerItem
     const step = runCommandStep({ ...host, isWhole: true, shardsPerItemMax }, command)
     if ('refusal' in step) throw new Error(step.refusal.message)
     if (!step.isDone) throw new Error('an atomic command took several commits')

@@ -40,7 +40,7 @@ export class MemoryData implements DataDirectory {
     return Promise.resolve()
   }
 
-  withDataFormatRecorded<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  withDataFormatRecorded<T>(write: () => Promise<T>): Promise<T> {
     return write()
   }
 

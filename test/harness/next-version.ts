@@ -30,8 +30,8 @@ interface Patch {
 const PATCHES: Patch[] = [
   { file: 'version.js', find: VERSION, put: '99.0.0' },
   {
-    file: 'core/links/format-switch.js',
-    find: 'versionMax: this.#maxOfferedFormat,',
+    file: 'core/links/handshake.js',
+    find: 'versionMax: DATA_FORMAT,',
     put: 'versionMax: 3,',
   },
   {
@@ -77,9 +77,9 @@ const PATCHES: Patch[] = [
 
 /** The current version of the protocol is not spoken any more. */
 const NOT_TODAYS: Patch = {
-  file: 'core/links/format-switch.js',
-  find: 'versionMin: this.#isShared ? this.#activeFormat : 1,',
-  put: 'versionMin: 3,',
+  file: 'core/peers/version-check.js',
+  find: 'DATA_FORMAT = 2',
+  put: 'DATA_FORMAT = 3',
 }
 
 /** Makes such a build in a new directory. Returns the path of its hearsayd, which runs from separate files. */

@@ -35,8 +35,6 @@ export interface FleetShape {
   sizes?: RepairSizes
   /** `expiry.hold`, milliseconds. */
   hold: number
-  /** The nodes begin with `formatMax: 1`. */
-  isOld?: boolean
   /** Further settings of `expiry`, and further options for each start of a node. */
   expiry?: Partial<CoreSettings['expiry']>
   options?: (node: SimNode) => Partial<EngineOptions>
@@ -46,7 +44,6 @@ export interface FleetShape {
 export interface Exchange {
   words: Words
   wall: number
-  format: number
   before: View
   answer: Answer
   after: View
@@ -54,7 +51,7 @@ export interface Exchange {
 
 export const SKEW_MS = 3_000
 export const PURGE_INTERVAL_MS = 10_000
-const MODELLED_REFUSALS = new Set(['NEEDS_UPGRADE', 'FIXED_TTL'])
+const MODELLED_REFUSALS = new Set(['FIXED_TTL'])
 /** A lone member purges ten minutes after its clock has jumped, and its readers may have done so before. */
 const AGREE_MS = 11 * 60_000
 
@@ -74,7 +71,6 @@ export class RedisFleet extends SimCluster {
       seed: shape.seed,
       nodes: shape.nodes,
       readers: shape.readers ?? 0,
-      format: shape.isOld === true ? 1 : 2,
       ...(shape.writers !== undefined && { writers: shape.writers }),
       ...(shape.sizes && { sizes: shape.sizes }),
       settings: settingsOf(shape),
@@ -87,13 +83,6 @@ export class RedisFleet extends SimCluster {
     this.order = new OrderOracle(this)
   }
 
-  /** Whether every node writes format 2. */
-  get hasSwitched(): boolean {
-    return this.nodes.every((node) =>
-      node.isOn ? node.live.replica.format === 2 : node.format === 2 && this.options.format === 2,
-    )
-  }
-
   /** Starts the nodes, and creates the map on the first one. */
   found(nodes = this.nodes): void {
     this.startAll(nodes)
@@ -101,11 +90,10 @@ export class RedisFleet extends SimCluster {
   }
 
   /** Starts the nodes, and waits until they are one fleet. */
-  form(isOld = false, nodes = this.nodes): void {
+  form(nodes = this.nodes): void {
     this.found(nodes)
     const peers = this.peers.filter(({ isOn }) => isOn)
     const isFormed = (): boolean =>
-      (isOld || this.hasSwitched) &&
       peers.every((node) => this.roster.lists.reachableFrom(node).length === peers.length)
     check(this.until(isFormed, AGREE_MS), 'formation', () => 'the fleet does not form')
     this.pass(1_000)
@@ -116,10 +104,9 @@ export class RedisFleet extends SimCluster {
     for (const a of side) for (const b of this.nodes) if (!side.includes(b)) this.partition(a, b)
   }
 
-  /** Waits until all running nodes hold the same, and read it by the rules of one data format. */
+  /** Waits until all running nodes hold the same. */
   agree(): void {
     const isAgreed = (): boolean =>
-      new Set(this.running.map(({ live }) => live.replica.format)).size <= 1 &&
       this.running.every((node, _at, [first]) => node.live.idle && holdTheSame(node, first!))
     check(this.until(isAgreed, AGREE_MS), 'convergence', () => 'the fleet does not agree')
   }
@@ -181,7 +168,6 @@ function exchange(txn: WriteTransaction, words: Words): Exchange {
   return {
     words,
     wall: txn.wall,
-    format: txn.format,
     before,
     answer,
     after: viewOf(transactionView(txn), key),

@@ -2,7 +2,6 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { Clock } from '@sinonjs/fake-timers'
-import type { Format } from '../../src/core/items/item.ts'
 import type { CoreSettings } from '../../src/core/contract/settings.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { Connection } from '../../src/redis/connection/connection.ts'
@@ -121,14 +120,14 @@ export class MemoryRedis {
   #release: (failure?: Error) => void = () => undefined
 
   /** Gives each test of the current suite an empty map. */
-  static forEachTest(format: Format = 2, settings?: CoreSettings): MemoryRedis {
+  static forEachTest(settings?: CoreSettings): MemoryRedis {
     const redis = new MemoryRedis()
-    beforeEach(() => redis.#start(format, settings))
+    beforeEach(() => redis.#start(settings))
     afterEach(() => redis.#end())
     return redis
   }
 
-  async #start(format: Format, settings?: CoreSettings): Promise<void> {
+  async #start(settings?: CoreSettings): Promise<void> {
     this.clock = stoppedClock()
     this.log = new CollectedLog()
     const store = {
@@ -139,7 +138,7 @@ export class MemoryRedis {
         await this.#heldDisk
       },
     }
-    const withDataFormatRecorded = (_format: number, write: () => unknown): unknown => write()
+    const withDataFormatRecorded = (write: () => unknown): unknown => write()
     const { epoch } = new MemoryData()
     const data = {
       path: '/nonexistent',
@@ -157,7 +156,6 @@ export class MemoryRedis {
           committedView(this.driver.map, Date.now()),
         ),
     })
-    this.driver.map.format = format
     this.serverState = this.anotherServer()
     this.commits = 0
   }

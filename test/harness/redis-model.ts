@@ -42,7 +42,6 @@ export const REFUSED = '-'
 /** `expiry.fixedPrefixes`: a SET with a TTL gives such a key a fixed one. */
 export const FIXED_PREFIX = 'sensor'
 const NOTHING: Effect = { does: 'nothing' }
-const NEEDS_FORMAT_2 = /^(?:ZADD|ZINCRBY|[LR]PUSH|H?INCRBYFLOAT)$/
 
 /** Undefined for a command that takes every type. */
 export function typeFor([name = '']: Words): Type | undefined {
@@ -63,23 +62,17 @@ function sumOf(view: View, subkey: string, by: string): string {
 }
 
 /** What Redis does, unless that would change a fixed TTL, or keep it for another value. */
-export function modelDoes(
-  words: Words,
-  view: View,
-  wall: number,
-  format: number,
-): [Effect, Answer] {
-  const [effect, answer] = redisDoes(words, view, wall, format)
+export function modelDoes(words: Words, view: View, wall: number): [Effect, Answer] {
+  const [effect, answer] = redisDoes(words, view, wall)
   const isRefused = view.isFixed === true && ['expire', 'put', 'add'].includes(effect.does)
   return isRefused ? [NOTHING, REFUSED] : [effect, answer]
 }
 
-function redisDoes(words: Words, view: View, wall: number, format: number): [Effect, Answer] {
+function redisDoes(words: Words, view: View, wall: number): [Effect, Answer] {
   const [name = '', , first = '', second = ''] = words
   const type = typeFor(words)
   const exists = view.subkeys.size > 0
   if (exists && type !== undefined && type !== view.type) return [NOTHING, REFUSED]
-  if (format < 2 && NEEDS_FORMAT_2.test(name)) return [NOTHING, REFUSED]
   if (type === 'zset') return sortedSetDoes(words, view)
   if (type === 'list') return listDoes(words, [...view.subkeys.keys()])
   const string = view.subkeys.get('') ?? null

@@ -137,7 +137,7 @@ export async function eventsUntilNow(listener: WireClient): Promise<string[]> {
   }
 }
 
-export type WorldOptions = Partial<RedisServerOptions> & Partial<ServedMap> & { format?: 1 | 2 }
+export type WorldOptions = Partial<RedisServerOptions> & Partial<ServedMap>
 
 export class RedisWorld {
   readonly #drivers = new Drivers()
@@ -146,7 +146,7 @@ export class RedisWorld {
   /** The server of a lone daemon's core. */
   async start(
     redis: DaemonConfig['redis'] = {},
-    { format = 2, ...options }: WorldOptions = {},
+    options: WorldOptions = {},
   ): Promise<{ server: RedisServer; driver: CoreDriver; socket: string }> {
     const network = liveNetwork()
     const data = await this.#drivers.dataDirectory()
@@ -155,7 +155,6 @@ export class RedisWorld {
     const driver = await this.#drivers.start('a', transport, data, undefined, {
       changed: (keys) => changed(keys),
     })
-    driver.map.format = format
     const socket = { path: path.join(data.path, 'hearsay.sock'), mode: 0o600 }
     const config = options.config ?? { ...defaultConfig(data.path), socket }
     const map: ServedMap = {

@@ -2,7 +2,6 @@
 import type { MapRole } from '../../src/api/maps.ts'
 import type { Engine } from '../../src/core/engine/engine.ts'
 import type { CoreEvent } from '../../src/core/contract/events.ts'
-import type { Format } from '../../src/core/items/item.ts'
 import type { Now } from '../../src/core/base/now.ts'
 import type { Corruption } from './faulty-peer.ts'
 import { quickHash } from './quick-hash.ts'
@@ -35,9 +34,9 @@ export class SimNode implements Station {
   ahead = false
   /** Of its own line, which all its links share: bytes a second in each direction. */
   bandwidth = Infinity
-  /** It is a release that keeps no order of writes. */
-  isOlder = false
-  /** Whether it knows no pages of a context, as 0.7.0. */
+  /** Its gossip marks no writes, as that of an old daemon which a member of the previous release relays. */
+  gossipsWithoutOrder = false
+  /** Whether its pulls are served in parts, and not in pages. */
   pullsInParts = false
   /** The run whose random numbers it has: a process that was set back to an earlier moment draws the same again. */
   sameRunAs: number | undefined
@@ -51,8 +50,6 @@ export class SimNode implements Station {
   role: MapRole = 'member'
   /** The only node with which a leaf links. */
   member: SimNode | undefined
-  /** The setting `upgrade.format`. A change takes effect at its next start. */
-  format: Format = 2
   /** It never returns. */
   gone = false
   /** A wall clock with a wrong speed: with `rate` 0 it stops, with a negative one it runs backward. */

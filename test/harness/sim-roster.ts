@@ -33,9 +33,8 @@ export class SimRoster {
   constructor(host: RosterHost) {
     this.#host = host
     this.lists = new MemberLists(host.options.forgetAfterMs)
-    const { nodes, writers = 0, format = 2 } = host.options
+    const { nodes, writers = 0 } = host.options
     const members = nodes - writers
-    for (const node of host.nodes) node.format = format
     for (const leaf of host.nodes.slice(members)) {
       leaf.role = leaf.index < nodes ? 'writer' : 'reader'
       leaf.member = host.nodes[leaf.index % members]
@@ -53,7 +52,6 @@ export class SimRoster {
       ...settings,
       name: node.id,
       first: options.first !== false && node.index === 0,
-      upgrade: { format: node.format === 1 ? 1 : 'auto' },
       connections: { max: Infinity },
     }
     const { role } = node
@@ -65,13 +63,12 @@ export class SimRoster {
             members,
             census: this.#openCensus(node, members),
             hasPeers: options.nodes > 1,
-            isFormatFinal: () => (options.readers ?? 0) > 0,
           })
     if (this.isNamed) return namedMapEngineOptions(ofDefault, { map: ofDefault.map, role, members })
     if (options.isLegacy !== true) return ofDefault
     delete ofDefault.members
     delete ofDefault.census
-    return { ...ofDefault, formatMax: 1, searches: false, first: config.first && node.run === 1 }
+    return { ...ofDefault, searches: false, first: config.first && node.run === 1 }
   }
 
   /** `hearsay remove`, which reaches every running node. */

@@ -4,6 +4,7 @@ import type { Stretch } from '../harness/stretch-ledger.ts'
 import { featuresOf } from './coverage.ts'
 import { generate } from './generator/generate.ts'
 import { drawWorld } from './generator/world.ts'
+import { isOldFleetSeed, OldFleetRun } from './old-fleet-run.ts'
 import { Run } from './run.ts'
 import type { RunResult } from './run.ts'
 import type { Scenario } from './scenario.ts'
@@ -42,23 +43,31 @@ export function runStretch(
 }
 
 export function hasFeatures(seed: number, features: readonly string[]): boolean {
-  const drawn = featuresOf(drawWorld(seed))
+  const drawn = isOldFleetSeed(seed) ? [] : featuresOf(drawWorld(seed))
   return features.every((feature) => drawn.includes(feature))
 }
 
 export function runSeed(seed: number): RunResult | Failure {
-  const result = runScenario(generate(seed))
+  const result = attempt(seed, () => runOf(seed).run())
   if ('failure' in result || seed % REPEATED_EVERY !== 0) return result
-  const again = runScenario(generate(seed))
+  const again = attempt(seed, () => runOf(seed).run())
   if ('hash' in again && again.hash === result.hash) return result
   return { seed, failure: 'determinism', message: 'two runs of one seed had different events' }
 }
 
+function runOf(seed: number): Run | OldFleetRun {
+  return isOldFleetSeed(seed) ? new OldFleetRun(seed) : new Run(generate(seed))
+}
+
 export function runScenario(scenario: Scenario): RunResult | Failure {
+  return attempt(scenario.seed, () => new Run(scenario).run())
+}
+
+function attempt(seed: number, run: () => RunResult): RunResult | Failure {
   try {
-    return new Run(scenario).run()
+    return run()
   } catch (error) {
-    return failureOf(scenario.seed, error)
+    return failureOf(seed, error)
   }
 }
 

@@ -65,7 +65,7 @@ export class Causes implements Observer {
     return this.#incident !== undefined && this.#incident.amnesic.size > 0
   }
 
-  /** Opens an incident, or prolongs it: a node has lost data or its watermarks, or runs an older release. */
+  /** Opens an incident, or prolongs it: a node has lost data or its watermarks. */
   strike(): Incident {
     this.#incident ??= new Incident()
     this.#incident.healthyAt = Infinity
@@ -103,7 +103,6 @@ export class Causes implements Observer {
       (node) =>
         node.awake &&
         !node.broken &&
-        !node.isOlder &&
         node.live.replica.watermarks.state.isVerified &&
         holdTheSame(node, nodes[0]!),
     )

@@ -8,7 +8,7 @@ import type { Observer } from '../harness/fleet-options.ts'
 import type { SimCluster } from '../harness/fleet.ts'
 import type { SimNode } from '../harness/sim-node.ts'
 import { DATA_TYPES } from './generator/commands.ts'
-import { FAULT_KINDS, FORMATS, TOPOLOGIES, WORKLOADS, membersOf } from './scenario.ts'
+import { FAULT_KINDS, TOPOLOGIES, WORKLOADS, membersOf } from './scenario.ts'
 import type { World } from './scenario.ts'
 
 const SITUATIONS = [
@@ -22,7 +22,6 @@ const SITUATIONS = [
 /** The features that the report has a row for. */
 export const MAIN_FEATURES: readonly string[] = [
   ...TOPOLOGIES,
-  ...FORMATS,
   'named map',
   'writer',
   'reader',
@@ -39,12 +38,7 @@ export const FEATURES: readonly string[] = [
 ]
 
 /** Features of which a world has at most one. */
-const EXCLUSIVE: readonly (readonly string[])[] = [
-  TOPOLOGIES,
-  FORMATS,
-  WORKLOADS,
-  ...['named map', 'writer', 'reader'].map((role) => [role, 'format 1', 'upgrade']),
-]
+const EXCLUSIVE: readonly (readonly string[])[] = [TOPOLOGIES, WORKLOADS]
 
 export function mayMeet(a: string, b: string): boolean {
   return !EXCLUSIVE.some((group) => group.includes(a) && group.includes(b))
@@ -56,10 +50,9 @@ export function pairsOf(features: readonly string[]): [string, string][] {
 
 /** The features that are known before a run. */
 export function featuresOf(world: World): string[] {
-  const { topology, format, writers, readers, workload, applications, kinds } = world
+  const { topology, writers, readers, workload, applications, kinds } = world
   return [
     membersOf(world) < 3 ? 'full' : topology,
-    format,
     ...(writers === undefined ? [] : ['named map']),
     ...((writers ?? 0) > 0 ? ['writer'] : []),
     ...(readers > 0 ? ['reader'] : []),

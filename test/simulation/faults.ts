@@ -101,8 +101,6 @@ export class FaultInjector implements Observer {
       case 'start':
       case 'join':
         return this.#start(node)
-      case 'upgrade':
-        return this.#upgrade(node)
       case 'leave':
         return this.#leave(node)
       case 'remove':
@@ -148,7 +146,7 @@ export class FaultInjector implements Observer {
     }
   }
 
-  /** Ends all faults but the memory limits, and finishes the upgrades. */
+  /** Ends all faults but the memory limits. */
   end(): void {
     const fleet = this.#fleet
     this.#hasEnded = true
@@ -160,10 +158,6 @@ export class FaultInjector implements Observer {
     fleet.heal()
     for (const node of fleet.running) {
       if (isLeaf(node) && node.member?.isOn !== true) fleet.move(node, fleet.running[0])
-      if (node.format === 1 && this.#parts.scenario.world.format === 'upgrade') this.#upgrade(node)
-      if (!node.isOlder) continue
-      node.isOlder = false
-      this.#damage.loseLogs(node)
     }
   }
 
@@ -260,13 +254,6 @@ export class FaultInjector implements Observer {
         this.#later(1, () => this.#restart(node, downMs, isClean))
       },
     })
-  }
-
-  #upgrade(node: SimNode): void {
-    node.format = 2
-    if (node.run === 0) return
-    this.#stop(node, true)
-    this.#start(node)
   }
 
   /** At least one member stays. */

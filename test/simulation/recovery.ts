@@ -121,9 +121,6 @@ export class Recovery {
       fleet.audit.excusesFor('recovery', {
         'memory-full': !hasRoom || syncing.every(isSmallReader),
         'no-complete-copy': this.#hasNoCompleteCopy,
-        'format-1':
-          this.#world.format !== 'format 2' &&
-          fleet.running.every(({ live }) => live.replica.format === 1),
       })
     if (syncing.length > 0 && !isExcused()) {
       this.#sim.eventuallyAll(

@@ -95,12 +95,8 @@ export class Run extends Simulation {
     this.causes.clockErrorMs = world.skewMs
     if (world.kinds.includes(POISON)) fleet.poisonedKey = keyOf(POISONED_KEY)
     for (const node of fleet.nodes) node.pullsInParts = world.pullsInParts === true
-    if (world.kinds.includes('older release')) {
-      present[0]!.isOlder = true
-      this.causes.strike()
-    }
     if (world.isFormed) {
-      fleet.form(world.format !== 'format 2', present)
+      fleet.form(present)
       this.eventuallyAll(
         'formation',
         MINUTE_MS,

@@ -24,7 +24,6 @@ export const HEAVY_NODES_MIN = 30
 export const PODS_KEY = 'pods'
 
 export const TOPOLOGIES = ['full', 'ring', 'star', 'chain', 'sparse'] as const
-export const FORMATS = ['format 2', 'format 1', 'upgrade'] as const
 export const PROBES = [
   'converged',
   'fleet converged',
@@ -59,7 +58,6 @@ export interface World {
   joiners: number
   /** The links between the members. */
   topology: (typeof TOPOLOGIES)[number]
-  format: (typeof FORMATS)[number]
   /** The steps begin when the fleet has formed, and not at its first start. */
   isFormed: boolean
   /** The nodes keep no member lists. Only for regressions that depend on exact timing. */
@@ -84,7 +82,7 @@ export interface World {
   closedActors: number
   /** Daemons that incremented one counter before the run began, and are gone. None if absent. */
   departedPods?: number
-  /** Whether the nodes know no pages of a context, as 0.7.0. No seed draws it: `older release` includes it. */
+  /** Whether pulls are served in parts, and not in pages. No seed draws it. */
   pullsInParts?: boolean
   /** Nobody is told the addresses of this many nodes, the last ones: they dial, and are not dialled. None if absent. */
   hidden?: number
@@ -99,7 +97,6 @@ export const CALM_WORLD: World = {
   readers: 0,
   joiners: 0,
   topology: 'full',
-  format: 'format 2',
   isFormed: true,
   applications: [],
   settings: SETTINGS,
@@ -141,7 +138,6 @@ export const FAULT_WEIGHTS = {
   'corrupted items': 2,
   'poisoned item': 2,
   'version ahead': 1,
-  'older release': 3,
   crash: 8,
   restart: 3,
   'crash loop': 2,
@@ -267,8 +263,6 @@ export type Fault =
   /** Each node restarts once, when it has committed this many chunks of unfinished pulls. */
   | { do: 'restartInPull'; chunks: number; isClean: boolean; downMs: number }
   | { do: 'start'; node: number }
-  /** A restart that offers format 2. */
-  | { do: 'upgrade'; node: number }
   | { do: 'leave'; node: number }
   /** An operator removes a node that has left. */
   | { do: 'remove'; node: number }

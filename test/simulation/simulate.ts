@@ -19,6 +19,7 @@ import { FEATURES } from './coverage.ts'
 import { generate } from './generator/generate.ts'
 import { large } from './large.ts'
 import { Ledger, codeHash } from './ledger.ts'
+import { isOldFleetSeed, OldFleetRun } from './old-fleet-run.ts'
 import { Run } from './run.ts'
 import { describeStep, describeWorld } from './scenario.ts'
 import { search } from './search.ts'
@@ -78,11 +79,16 @@ function steps(text: string): number[] {
 
 // One seed.
 
-function replay(seed: number, reduction: Reduction): boolean {
+function tracedRun(seed: number, reduction: Reduction): Run | OldFleetRun {
+  if (isOldFleetSeed(seed)) return new OldFleetRun(seed, true)
   const scenario = reduce(generate(seed), reduction)
   console.log(describeWorld(scenario.world))
   for (const step of scenario.steps) console.log(describeStep(step))
-  const run = new Run(scenario, true)
+  return new Run(scenario, true)
+}
+
+function replay(seed: number, reduction: Reduction): boolean {
+  const run = tracedRun(seed, reduction)
   try {
     const result = run.run()
     console.log(run.fleet.history.join('\n'))
@@ -96,6 +102,7 @@ function replay(seed: number, reduction: Reduction): boolean {
 }
 
 function explain({ seed, failure, message }: Failure, shrinkMs: number): void {
+  if (isOldFleetSeed(seed)) return console.log(`\nseed ${seed} fails: ${message}`)
   const scenario = generate(seed)
   console.log(`\nseed ${seed} fails: ${message}\n\n${describeWorld(scenario.world)}\n`)
   const reduction = shrink(scenario, failure, shrinkMs)

@@ -12,7 +12,6 @@ import { CatchingUpChecker } from './checkers/catching-up.ts'
 import { CompletenessChecker } from './checkers/completeness.ts'
 import { FastClockChecker } from './checkers/fast-clock.ts'
 import { ReaderChecker } from './checkers/readers.ts'
-import { releaseChecker } from './checkers/releases.ts'
 import { TimeoutChecker } from './checkers/timeouts.ts'
 import { FaultInjector } from './faults.ts'
 import { DAY_MS } from './scenario.ts'
@@ -39,7 +38,7 @@ export class Simulation {
   constructor(scenario: Scenario, trace = false) {
     const { seed, world } = scenario
     const { nodes, writers, readers, settings, sizes, isLegacy = false } = world
-    const shape = { seed, nodes, readers, sizes, isOld: world.format !== 'format 2', hold: DAY_MS }
+    const shape = { seed, nodes, readers, sizes, hold: DAY_MS }
     const options = {
       settings,
       isLegacy,
@@ -72,7 +71,6 @@ export class Simulation {
       new ShownTypes(fleet),
       new ReaderChecker(fleet),
       new FastClockChecker(fleet, this.causes),
-      releaseChecker(fleet, timeouts),
       this.commands,
       this.probes,
       this.sessions,

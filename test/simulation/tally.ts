@@ -80,7 +80,7 @@ export function report({ runs, simulatedMs, events, pairs }: Tally, isVerbose: b
   })
   return [
     `${runs} runs passed: ${events} events in ${Math.round(simulatedMs / HOUR_MS)} simulated hours`,
-    `pairs of topology, role, format, data type and situation: ${share(possible(MAIN_FEATURES))}`,
+    `pairs of topology, role, data type and situation: ${share(possible(MAIN_FEATURES))}`,
     ...missed,
     `pairs with every workload and fault: ${share(possible(FEATURES))}`,
     ...(isVerbose ? possible(FEATURES).map((name) => `  ${name}: ${pairs[name] ?? 0}`) : []),

@@ -9,7 +9,7 @@ import { adminKeyCheck } from './admin-key-check.ts'
 import type { Check } from './check.ts'
 import { demoteConsequences } from './consequences.ts'
 import type { Status } from '../../api/daemon.ts'
-import { arrivals, expired, format } from './expiry-checks.ts'
+import { arrivals, expired } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
 import { notJoinedCheck, rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
@@ -51,13 +51,12 @@ export const CHECKS: readonly Check[] = [
   loop,
   expired,
   heap,
-  format,
 ]
 
-/** A leaf has no list of members, no network key, and no say in the format. */
+/** A leaf has no list of members, and no network key. */
 const LEAF_CHECKS = [
   link,
-  ...CHECKS.filter((check) => !memberChecks.includes(check) && check !== format).map((check) =>
+  ...CHECKS.filter((check) => !memberChecks.includes(check)).map((check) =>
     check === completeness ? leafCompleteness : check,
   ),
 ]

@@ -1,4 +1,4 @@
-/** Checks of the format, and of expired data that waits for absent members. */
+/** Checks of expired data that waits for absent members. */
 import type { Status } from '../../api/daemon.ts'
 import { detectInStatus } from '../../api/map-health.ts'
 import { formatByteSize, formatCount } from '../../text/quantities.ts'
@@ -12,15 +12,6 @@ import { formatTruncatedNames, peersInStatus } from '../output/names.ts'
 /** Expired data needs a person if it takes this share of what the map may take. */
 const GARBAGE_SHARE = 0.1
 
-export function describeDataFormat({ format }: Status): string {
-  if (format === undefined) return '1'
-  if (format.active > 1) return String(format.active)
-  const others = format.heldBy.length === 0 ? [] : [formatTruncatedNames(format.heldBy)]
-  const holders = [...(format.offered === 1 ? ['upgrade.format on this daemon'] : []), ...others]
-  if (holders.length === 0) return '1, until this daemon is complete and has met the other members'
-  return `1, held back by ${holders.join(' and by ')}`
-}
-
 export function describeGarbage({ garbage }: Status): string | undefined {
   if (garbage.waitsFor.length === 0) return undefined
   return `${formatByteSize(garbage.bytes)} wait for ${formatTruncatedNames(garbage.waitsFor)}`
@@ -29,12 +20,6 @@ export function describeGarbage({ garbage }: Status): string | undefined {
 export function describeTombstones({ tombstones }: Status): string | undefined {
   if (tombstones.items === 0) return undefined
   return `${formatCount(tombstones.items, 'tombstone')} of counters, ${formatByteSize(tombstones.bytes)}`
-}
-
-export const format: Check = {
-  name: 'format',
-  problem: () => undefined,
-  fine: (status) => `writes format ${describeDataFormat(status)}`,
 }
 
 export const expired: Check = {

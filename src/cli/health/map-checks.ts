@@ -101,7 +101,7 @@ export const leaves: Check = {
   name: 'leaves',
   problem(status, now) {
     const { leaves: all, map } = status
-    const { listed, connected, connectedMax, olderMembers } = all!
+    const { listed, connected, connectedMax } = all!
     const diverged = detectInStatus('readers-diverged', status, now)
     const texts = [
       diverged &&
@@ -109,8 +109,6 @@ export const leaves: Check = {
       listed > connected &&
         connected >= connectedMax &&
         `Further leaves are refused, because ${formatNumber(connected)} are connected: raise connections.leaves, or add a member.`,
-      olderMembers.length > 0 &&
-        `No leaves and no named maps are served by ${formatTruncatedNames(olderMembers)}: upgrade to 0.4.0 or later, without the setting upgrade.format.`,
     ]
     return texts.filter(Boolean).join(' ') || undefined
   },

@@ -1,6 +1,7 @@
 /** Checks of the members: is a daemon missing, and do two daemons refuse each other? */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import type { Member } from '../../api/membership.ts'
+import { OLDEST_PEER_RELEASE, UPGRADE_STEP } from '../../api/releases.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import type { Check } from './check.ts'
 import { formatAbsence, createMemberNameLookup } from '../output/member-lines.ts'
@@ -127,13 +128,9 @@ const versions: Check = {
   problem(status) {
     const old = status.members.tooOld ?? []
     if (old.length === 0) return undefined
-    const has = old.length === 1 ? 'has' : 'have'
-    return (
-      `${formatNames(old, old)} ${has} version 0.1.0, which is too old for the counters, hashes and sets in this map. A put or delete ` +
-      'made there can bring back a part of an old count. Upgrade all daemons before you count.'
-    )
+    return `${formatNames(old, old)} last ran a release older than ${OLDEST_PEER_RELEASE}. ${UPGRADE_STEP}.`
   },
-  fine: () => 'every known daemon is new enough for what the map has',
+  fine: () => 'every known member is new enough',
 }
 
 /** Ends a text with a full stop, unless it has one. */

@@ -9,7 +9,6 @@ const TORN = 'can show in part, or before earlier ones'
 
 export function describeWriteOrder({ order }: Status): string {
   const { state, members, isPartial, forMs, waitingWrites } = order
-  if (state === 'off') return `off, while ${formatTruncatedNames(members)} must be upgraded`
   if (state === 'catching-up') {
     return `catching up${isPartial ? ` with ${formatTruncatedNames(members)}` : ''}, for ${formatTimeSpan(forMs)}`
   }
@@ -24,10 +23,8 @@ export const order: Check = {
   note: byRule('out-of-order', ({ isSuspended }, status) => {
     if (!isSuspended)
       return 'Some writes were lost with their only disk, and later ones are shown without them. The log names them under ORDER_BROKEN.'
-    const { state, members, isPartial, forMs } = status.order
+    const { members, isPartial, forMs } = status.order
     const names = formatTruncatedNames(members)
-    if (state === 'off')
-      return `Writes of other daemons ${TORN}, until ${names} ${members.length === 1 ? 'is' : 'are'} upgraded.`
     return `For ${formatTimeSpan(forMs)}, writes of ${isPartial ? names : 'other daemons'} ${TORN}. This ends when this daemon has caught up with them.`
   }),
   fine: (status) => `of writes: ${describeWriteOrder(status)}`,

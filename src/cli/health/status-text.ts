@@ -4,7 +4,7 @@
  */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from './checks.ts'
-import { describeDataFormat, describeGarbage, describeTombstones } from './expiry-checks.ts'
+import { describeGarbage, describeTombstones } from './expiry-checks.ts'
 import { displayNamesFromStatus } from '../output/names.ts'
 import { formatTable } from '../../terminal/table.ts'
 import type { Style } from '../../terminal/output.ts'
@@ -165,7 +165,6 @@ function buildDaemonStatusRows(status: Status, now: number): string[][] {
       'data',
       `${status.dataDir}, ${formatByteSize(store.sizeBytes)}${store.failing === undefined ? '' : ', FAILED'}`,
     ],
-    ['format', describeDataFormat(status)],
     ['memory', describeMemory(status)],
     ...(tombstones === undefined ? [] : [['resets', tombstones]]),
     ...(status.socket === undefined ? [] : [['socket', status.socket]]),

@@ -149,7 +149,7 @@ function replaceStoreFromBackup(directory: StoreDirectory, map: BackedUpMap): Pr
     await writeMarker(directory.path, 'restored-at', String(Date.now()))
     const write = (): Promise<unknown> =>
       directory.replaceStore(storeBatchesOf(backup), 'store.replaced')
-    await directory.withDataFormatRecorded(backup.manifest.format, write)
+    await directory.withDataFormatRecorded(write)
     await directory.setAwaitsFirstCommit(false)
   })
 }

@@ -40,8 +40,6 @@ const MEANINGS: Record<ErrorCode, string> = {
     'An increment met a value that is no number, or its result would be none, such as inf plus -inf. The value is unchanged.',
   INVALID_VALUE:
     'The Node client met a value that is not JSON, that its schema refuses, or that would not read back as it was written. If the call was a write, nothing was written.',
-  NEEDS_UPGRADE:
-    'Sorted sets, lists and float counters need format 2. The message says what holds the fleet at format 1: upgrade or remove those members, or remove the setting upgrade.format.',
   NOT_AN_INTEGER:
     'Only a 64-bit integer can be incremented or decremented. The value is unchanged.',
   OUT_OF_RANGE:

@@ -207,7 +207,7 @@ export class DaemonClient {
     return [...maps.map(({ name }) => name), ...unopened]
   }
 
-  /** For a map that exists, it can only raise the size. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, NEEDS_UPGRADE. */
+  /** For a map that exists, it can only raise the size. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT. */
   async createMap(request: MapRequest): Promise<MapChanged> {
     const body = JSON.stringify(request)
     return this.#requests.json({ method: 'POST', path: '/v1/roster/maps', body })

@@ -299,9 +299,8 @@ export class RepairSession {
   }
 
   get #needsPullForWriteOrder(): boolean {
-    const { isOrderingOff: isOff, isOrderGuaranteed: isKept } =
-      this.#channel.host.replica.watermarks
-    return !isOff && (!isKept || this.#plan.ranges !== 'none')
+    const { isOrderGuaranteed } = this.#channel.host.replica.watermarks
+    return !isOrderGuaranteed || this.#plan.ranges !== 'none'
   }
 
   #startPull(isPaused = false): void {

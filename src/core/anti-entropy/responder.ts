@@ -76,8 +76,6 @@ export interface ResponderHost {
    */
   isBeingSentToNeighbour(transfer: OutgoingTransfer): boolean
   isFullySynced(): boolean
-  /** Whether a dot may be dead here although its replacement is still to come (R5 atomic-replacement). */
-  mayLackReplacements(): boolean
   /** Tells the `PullScheduler`, which may send a chunk at once. */
   onPullOpened(responder: Responder): void
   /** Closes the link because the peer has sent a malformed `what`. */
@@ -260,8 +258,7 @@ export class Responder {
     const compared = buckets && this.#bucketComparison
     if (wire.subBuckets.length > 0 && compared === undefined) return this.#abortAsBusy(session)
     compared?.completePage(theirs, bucketList, wire.subBuckets)
-    const takesShares = wire.takesShares === true
-    const scope = { ...(compared?.addPage(theirs, buckets!) ?? page), skipped, takesShares }
+    const scope = { ...(compared?.addPage(theirs, buckets!) ?? page), skipped }
     if (wire.hasMorePages === true && compared?.hasRoomForPage(replica) === true) {
       const context = encodeWithProofs(replica.context, compared.answerPage(page), theirs)
       const answer = { session, context, awaitsNextPage: true, keyContexts: [] }
@@ -307,14 +304,13 @@ export class Responder {
     compared: BucketComparison | undefined,
   ): { pull: PullResponder; initiator?: InitiatorState } {
     const { replica, sizes } = this.#host
-    const { isOrderingOff, state } = replica.watermarks
+    const { state } = replica.watermarks
     const hasTooManyMarks =
       order?.isVerified === true &&
       !state.isVerified &&
       (compared?.answeredActors ?? 0) > LISTED_WATERMARKS_MAX
     const context =
       order &&
-      !isOrderingOff &&
       !hasTooManyMarks &&
       (scope.buckets === undefined ? scope : compared?.inferInitiatorContext(replica.context))
     const isFresh = fresh || this.hasSkippedGossip
@@ -361,7 +357,7 @@ export class Responder {
       session: wire.session,
       buckets: packNumbers(differingBuckets),
       actorCounts: packNumbers(differingBuckets.map((bucket) => context.actorsIn(bucket))),
-      subHashes: wire.takesSubBuckets === true ? compared.splitBuckets(context, unsplitActors) : [],
+      subHashes: compared.splitBuckets(context, unsplitActors),
     })
   }
 
@@ -398,7 +394,7 @@ export class Responder {
       hasPulledAll: asOfPull,
       skippedDots: this.#skipped?.session === wire.session ? this.#skipped.dots : NO_DOTS,
       isReader: this.#host.isReader === true,
-      withholdsLastValues: hidesDeletes || this.#host.mayLackReplacements(),
+      withholdsLastValues: hidesDeletes,
       bytesMax: sizes.resolvedBytes,
       actorsChangedSincePull: asOfPull ? undefined : removalTracker?.changedActors,
     })

@@ -47,8 +47,7 @@ export class UnsyncedCommits {
    */
   beginCommit(change: Change, needsSync: boolean, mono: number): boolean {
     const bytes = needsSync ? Infinity : this.#bytes + estimateChangeBytes(change)
-    // Always fsync a switch of the data format: once peers know of it, a crash must not undo it.
-    const sync = bytes > UNSYNCED_BYTES_MAX || change.format !== change.replica.format
+    const sync = bytes > UNSYNCED_BYTES_MAX
     if (sync && this.#hasUnsyncedCommits) change.forceCommit()
     if (change.isEmpty) return sync
     this.#isSyncing = sync

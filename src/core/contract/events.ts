@@ -16,7 +16,7 @@ import type {
 } from './query-results.ts'
 import type { WatchPosition } from '../map/change-log/missed-changes.ts'
 import type { WriteRequest } from '../data-types/write/transaction.ts'
-import type { Dot, Format, Item } from '../items/item.ts'
+import type { Dot, Item } from '../items/item.ts'
 import type { RawBatch } from '../map/records/raw-batch.ts'
 import type { RepairResult } from './repair-result.ts'
 import type { LocalResult } from '../data-types/write/operation-batch.ts'
@@ -27,12 +27,11 @@ import type { MapRole } from '../../api/maps.ts'
 
 // The compiler leaves internal members of an interface out of the declarations, but not those of a union.
 interface UnexportedEvents {
-  /** @internal Waits until this replica includes the position of a session. Response: `sessionAwaited`. */
+  /** Waits until this replica includes the position of a session. Response: `sessionAwaited`. */
   session: { type: 'session'; id: number; position: SessionPosition; withinMs: number }
 }
 
 interface UnexportedEffects {
-  /** @internal */
   sessionAwaited: { type: 'sessionAwaited'; id: number; outcome: SessionOutcome }
 }
 
@@ -43,9 +42,7 @@ export type CoreEvent =
   | { type: 'write'; id: number; mutations: LocalMutation[]; stream?: object | undefined }
   /** A client's write of any data type. Response: `commanded`. */
   | ({ type: 'command'; id: number } & WriteRequest)
-  /**
-   * A client has read. This only affects scheduling priority, so one event per 100 ms is enough.
-   */
+  /** A client has read. This only affects scheduling priority, so one event per 100 ms is enough. */
   | { type: 'read' }
   | { type: 'committed' }
   | { type: 'commitFailed'; message: string }
@@ -142,18 +139,15 @@ export type CommandOutcome =
 export type CoreEffect =
   /**
    * Writes a batch. The store must respond with `committed` or `commitFailed`; no other commit is
-   * emitted until then. `format` is the store's format after the batch. Without `sync`, the store
-   * may respond before the batch is durable, but must write it no later than the next batch with
-   * `sync`.
+   * emitted until then. Without `sync`, the store may respond before the batch is durable, but must
+   * write it no later than the next batch with `sync`.
    */
-  | { type: 'commit'; batch: RawBatch; sync: boolean; format: Format }
+  | { type: 'commit'; batch: RawBatch; sync: boolean }
   | { type: 'send'; peer: string; lane: 'control' | 'bulk'; bytes: Uint8Array }
   | { type: 'publish'; bytes: Uint8Array }
   | { type: 'disconnect'; peer: string; reason: string; retryMs: number }
   | { type: 'written'; id: number; outcome: WriteOutcome }
-  /**
-   * Keys whose visible state may have changed. `position`: the watch cursor after these changes.
-   */
+  /** Keys whose visible state may have changed. `position`: the watch cursor after these changes. */
   | { type: 'changed'; keys: Iterable<string>; position: WatchPosition }
   | { type: 'commanded'; id: number; outcome: CommandOutcome }
   /** `isLinked`: true if the peer has sent its hello, false if its link has closed. */

@@ -12,39 +12,22 @@ export interface RepairSizes {
   chunkBytes: number
   /** The maximum number of dot ranges in a chunk. */
   chunkRanges: number
-  /**
-   * The maximum item count and bytes of a pull that is applied in one commit. Default: `ATOMIC`.
-   */
+  /** The maximum item count and bytes of a pull that is applied in one commit. Default: `ATOMIC`. */
   atomic?: CommitLimit
-  /**
-   * The gaps that a full replica may have beyond one for each item. Default: `SPARE_GAPS`.
-   * @internal
-   */
+  /** The gaps that a full replica may have beyond one for each item. Default: `SPARE_GAPS`. */
   spareGaps?: number
   /**
    * The intervals of an actor beyond which its record in the store lags during a pull. Default:
    * `EXACT_INTERVALS_MAX`.
-   * @internal
    */
   exactIntervals?: number
-  /**
-   * The encoded size from which a counter has a summary. Default: `SUMMARY_BYTES`.
-   * @internal
-   */
+  /** The encoded size from which a counter has a summary. Default: `SUMMARY_BYTES`. */
   summaryBytes?: number
-  /**
-   * The most shards in the item that an increment writes. Default: `SHARDS_PER_ITEM`.
-   * @internal
-   */
+  /** The most shards in the item that an increment writes. Default: `SHARDS_PER_ITEM`. */
   shardsPerItem?: number
-  /**
-   * A differing bucket with more actors is split. Default: `UNSPLIT_ACTORS_MAX`.
-   * @internal
-   */
+  /** A differing bucket with more actors is split. Default: `UNSPLIT_ACTORS_MAX`. */
   unsplitActors?: number
-  /**
-   * If the context has more actors than this, a pull first compares hashes of buckets of actors.
-   */
+  /** If the context has more actors than this, a pull first compares hashes of buckets of actors. */
   actorsInline: number
   /**
    * The maximum number of actors in one page of a context. This bounds the size of the messages that

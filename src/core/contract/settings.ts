@@ -5,7 +5,7 @@
  */
 import type { WriteLimits } from '../memory/write-rejection.ts'
 import type { MapRole } from '../../api/maps.ts'
-import type { Format, Hash } from '../items/item.ts'
+import type { Hash } from '../items/item.ts'
 import type { MemberCensus } from '../members/census.ts'
 import type { MemberList } from '../members/member-list.ts'
 import type { RepairSizes } from './repair-sizes.ts'
@@ -137,11 +137,7 @@ export interface EngineOptions {
   hasPeers: boolean
   /** Whether this daemon is configured as the first of its fleet. */
   first: boolean
-  /**
-   * Whether the fleet has a roster. A daemon that has one and knows no peer has begun that fleet.
-   *
-   * @internal
-   */
+  /** Whether the fleet has a roster. A daemon that has one and knows no peer has begun that fleet. */
   hasRoster?: boolean
   /**
    * Whether the daemon searches for peers at startup. If so, it must send the engine a `searched`
@@ -153,23 +149,10 @@ export interface EngineOptions {
    * gets a random identity, so that unrelated maps refuse to merge (`map-identity.ts`).
    */
   keyless?: boolean
-  /**
-   * The member list to exchange with peers. After changing the list, the caller must send a `tick`.
-   */
+  /** The member list to exchange with peers. After changing the list, the caller must send a `tick`. */
   members?: MemberList
-  /** @internal The census of `members`, if the shell has facts for it. */
+  /** The census of `members`, if the shell has facts for it. */
   census?: MemberCensus
-  /**
-   * The highest data format that this daemon is ready to switch to. Default: 1. The daemon starts a
-   * switch only if the `members` option is set, because every member must be ready too.
-   */
-  formatMax?: Format
-  /**
-   * Returns true once named maps or leaves exist, which need data format 2 (L3 leaf-prerequisites).
-   * The engine then upgrades for good, even if a member supports only format 1. It calls this only
-   * after events, so the daemon must send a `tick` when the result turns true.
-   */
-  isFormatFinal?: () => boolean
   /**
    * Whether this daemon bootstraps a new fleet together with others. Peer discovery is then over
    * only when the expected number of daemons have connected.
@@ -184,23 +167,23 @@ export interface EngineOptions {
   metered?: boolean
   /** When the store was last restored from a backup, in wall-clock milliseconds. */
   restoredAt?: number | undefined
-  /** @internal Whether the store was just emptied, because this reader may write now (L9 fixed-role). */
+  /** Whether the store was just emptied, because this reader may write now (L9 fixed-role). */
   wasReader?: boolean
 }
 
 /**
- * Overrides the options for a named map (any but `default`), which always uses data format 2. A new
+ * Overrides the options for a named map (any but `default`). A new
  * replica must sync from a peer, so `founding` rules out that it acts as a fleet's first, which
  * counts as synced at once. The map's creator starts with a synced store (N1 map-creation).
  */
 export function overrideOptionsForNamedMap<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }
-  return { ...options, ...founding, peersMax: Infinity, isFormatFinal: () => true }
+  return { ...options, ...founding, peersMax: Infinity }
 }
 
 /**
- * Overrides the options for a read-only replica, which has no member list. Like a named map, it
- * always uses data format 2, and is fully synced only after syncing from another daemon.
+ * Overrides the options for a read-only replica, which has no member list. Like a named map, it is
+ * fully synced only after syncing from another daemon.
  */
 export function overrideOptionsForReadOnly(given: EngineOptions): EngineOptions {
   const options = overrideOptionsForNamedMap(given)

@@ -15,7 +15,7 @@ export function nextHopToCoordinator(
   let shortest = spanningTree.get(self.record.peer)?.depth ?? Infinity
   for (const peer of peers) {
     // A leaf is not trusted to speak for others (N4 map-isolation).
-    if (!peer.sharesFleetChecks || peer.isLeaf || peer.isSuspect) continue
+    if (peer.hello === undefined || peer.isLeaf || peer.isSuspect) continue
     const distance = spanningTree.get(peer.id)?.depth ?? Infinity
     if (distance < shortest) [best, shortest] = [peer, distance]
   }

@@ -186,8 +186,7 @@ export class SessionWaits {
   /** The neighbour to ask: the next on the way to the issuer. A leaf always asks its member. */
   #nextHop({ origin, position, hops }: Wait): Peer | undefined {
     const { peers, options, policy, self } = this.#engine
-    const usable = (peer: string): Peer | undefined =>
-      peers.get(peer)?.answersSessions === true ? peers.get(peer) : undefined
+    const usable = (peer: string): Peer | undefined => peers.get(peer)?.hello && peers.get(peer)
     if (!policy.forwardsGossip)
       return origin === 'client' ? [...peers.keys()].map(usable).find(Boolean) : undefined
     const issuer = options.members?.byShortId(position.issuer)?.record.peer
@@ -260,13 +259,11 @@ export class SessionWaits {
   /**
    * The writers with which this replica must still catch up. The issuer is normally not one of them,
    * because its latest dot and the other writers cover all that it had. It is needed if it expected
-   * other writers than this daemon does, since one of those may be unknown here. It is also needed
-   * while write ordering is off, since its latest dot then does not cover its earlier runs.
+   * other writers than this daemon does, since one of those may be unknown here.
    */
   #unconfirmedWriters({ position, caughtUp }: Wait): string[] {
-    const { options, peers, replica } = this.#engine
-    const needsIssuer = !this.#own.hasWritersOf(position) || replica.watermarks.isOrderingOff
-    const excepted = needsIssuer ? undefined : position.issuer
+    const { options, peers } = this.#engine
+    const excepted = this.#own.hasWritersOf(position) ? position.issuer : undefined
     const expected = options.members?.expected().filter(({ shortId }) => shortId !== excepted)
     const writers = expected?.map(({ record }) => record.peer) ?? [...peers.keys()]
     return writers.filter((peer) => !caughtUp.has(peer))

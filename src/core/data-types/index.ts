@@ -25,7 +25,7 @@ export {
 export type { UserKeyRange } from './keys/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-state.ts'
-export { isInKeyIncarnations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './keys/ttl-subkey.ts'
+export { isInKeyIncarnations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './old-ttl/reading.ts'
 export { countKeysFromIndexes } from './read/count-keys.ts'
 export { updateKeyIndexes } from './read/key-expiry.ts'
 export { SnapshotView } from './read/snapshot-view.ts'
@@ -67,10 +67,9 @@ export { incrementScore, readMemberScore, setScore } from './types/sorted-set.ts
 export { makeSetStringCommand } from './types/string.ts'
 export { OperationBatch } from './write/operation-batch.ts'
 export type { LocalOperation, LocalResult } from './write/operation-batch.ts'
-export { removeItems } from './write/format2.ts'
+export { removeItems, removeKey } from './write/item-writes.ts'
 export {
   removeCollectionElement,
-  removeKey,
   makeRemoveByRankCommand,
   makeExpireCommand,
 } from './write/key-writes.ts'

@@ -176,9 +176,7 @@ export class CausalContext extends CausalContextView {
    * this Map has the old counters, whose hash must be subtracted.
    */
   readonly #lastHashedCounters = new Map<ActorId, Intervals>()
-  /**
-   * A ring buffer that caches the latest results of `encode`: an actor's dots as bytes and hash.
-   */
+  /** A ring buffer that caches the latest results of `encode`: an actor's dots as bytes and hash. */
   readonly #encodingCache: EncodedActorDots[] = []
   #nextCacheSlot = 0
   readonly #bucketHashSums = new Int32Array(BUCKETS * HASH_WORDS)
@@ -200,7 +198,7 @@ export class CausalContext extends CausalContextView {
     return PACKED_ACTOR_BYTES * this.packed.actorCount + this.#openBytes
   }
 
-  /** @internal The number of gaps, each of which is a range of unseen dots. */
+  /** The number of gaps, each of which is a range of unseen dots. */
   get gapRanges(): number {
     return this.#gapRanges
   }
@@ -213,9 +211,7 @@ export class CausalContext extends CausalContextView {
     this.grow(actor, intervals.union(this.get(actor), seen))
   }
 
-  /**
-   * Replaces the seen counters of an actor with `superset`, which must include all current ones.
-   */
+  /** Replaces the seen counters of an actor with `superset`, which must include all current ones. */
   grow(actor: ActorId, superset: Intervals): void {
     const before = this.get(actor)
     const gained = intervals.count(superset) - intervals.count(before)
@@ -246,10 +242,7 @@ export class CausalContext extends CausalContextView {
     }
   }
 
-  /**
-   * Removes all dots, and resets the hashes.
-   * @internal
-   */
+  /** Removes all dots, and resets the hashes. */
   clear(): void {
     this.#clearDots()
     this.#lastHashedCounters.clear()
@@ -277,7 +270,6 @@ export class CausalContext extends CausalContextView {
   /**
    * Whether the actors of a bucket still have the hash that was summed up as their dots arrived. A
    * flipped bit in memory makes this false.
-   * @internal
    */
   isBucketIntact(bucket: number): boolean {
     this.#updateHashes()

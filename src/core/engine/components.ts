@@ -11,15 +11,13 @@ import { ExpiryPurger } from '../expiry/expiry-purger.ts'
 import { GarbageCollector } from '../expiry/gc/collector.ts'
 import { KeyDeadlines } from '../expiry/key-deadlines.ts'
 import { GossipBroadcaster } from '../gossip/broadcaster.ts'
-import { CounterLayout } from '../members/counter-layout.ts'
 import { MemberGossip } from '../gossip/member-gossip.ts'
 import { NeighbourTracker } from '../gossip/neighbours.ts'
 import { DigestPush } from '../links/digest-push.ts'
-import { DataFormatSwitch } from '../links/format-switch.ts'
 import { PeerLinks } from '../links/peer-links.ts'
 import { AntiEntropySchedule } from '../links/schedule.ts'
 import { RepairSessions } from '../links/repair-sessions.ts'
-import { EMPTY_GC_HISTORY } from '../map/records/record-layout.ts'
+import { EMPTY_HISTORY, historyOfFormat1 } from '../map/records/record-layout.ts'
 import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import { HoldBackQueue } from '../order/hold-back.ts'
 import { WriteOrderMonitor } from '../order/write-order-monitor.ts'
@@ -43,7 +41,6 @@ export interface EngineComponents {
    */
   identity: MapIdentity | undefined
   writes: LocalWrites
-  format: DataFormatSwitch
   keyDeadlines: KeyDeadlines
   purge: ExpiryPurger
   expiredArrivals: ExpiredOnArrivalStats
@@ -80,22 +77,16 @@ export function createEngineComponents(
     onNeighbourLostLink: () => members?.onNeighbourLostLink(),
   })
   const broadcasts = new GossipBroadcaster(engine, holdBack, {
-    mayPublish: () => links.mayGossip && !format.mayUndoUpgrade,
+    mayPublish: () => links.mayGossip,
     originToName: () => neighbours.originToName(),
   })
   const identity = options.keyless === true ? createMapIdentity() : undefined
-  const counterLayout = new CounterLayout(options.members, meta.format2?.maySplitShares === true)
   const writes = new LocalWrites(engine, {
-    maySplitShares: () => counterLayout.maySplitShares,
     latestCommitAt: () => metaWriter.currentMeta.clock,
     mustWaitForMemory: (bytes) => collector.mustWaitForMemory(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
   const members = options.members && new MemberGossip(engine, options.members)
-  const format: DataFormatSwitch = new DataFormatSwitch(engine, writes, meta, {
-    hasPeerMemberLists: () => members?.isMemberListSynced === true,
-    onUpgraded: () => links.announceDataFormat(),
-  })
   const compactor = new CompactionScheduler(engine, writes)
 
   // Links, and the protocols that run on them.
@@ -128,13 +119,13 @@ export function createEngineComponents(
     sessions,
     neighbours,
     identity,
-    format,
     recentDots: broadcasts.recentDots,
     sessionWaits: convergence.sessionWaits,
   })
 
   // Expiry and garbage collection.
-  const { hadFleet, forcedAt } = meta.format2 ?? EMPTY_GC_HISTORY
+  const { hadFleet, forcedAt } =
+    meta.history ?? historyOfFormat1(Array.from(replica.context, ([actor]) => actor))
   // A damaged store may have lost the flag.
   const history = { hadFleet: hadFleet || (meta.lossAt > 0 && options.hasPeers), forcedAt }
   const collector: GarbageCollector = new GarbageCollector(engine, writes, catchUpChecks, history)
@@ -151,15 +142,9 @@ export function createEngineComponents(
     { ...meta },
     {
       identity,
-      format2: () => {
+      history: () => {
         const { founderAsOf } = completeness
-        const isShared = !format.mayUndoUpgrade
-        return {
-          ...history,
-          isShared,
-          ...(counterLayout.maySplitShares && { maySplitShares: true }),
-          ...(founderAsOf !== undefined && { founderAsOf }),
-        }
+        return { ...EMPTY_HISTORY, ...history, ...(founderAsOf !== undefined && { founderAsOf }) }
       },
     },
   )
@@ -182,7 +167,6 @@ export function createEngineComponents(
     engine.census,
     members,
     convergence,
-    format,
     collector,
     expiredArrivals,
     sessions,
@@ -198,7 +182,6 @@ export function createEngineComponents(
     holdBack,
     reportGuard,
     writes,
-    format,
     keyDeadlines,
     purge,
     expiredArrivals,

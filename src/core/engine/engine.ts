@@ -228,7 +228,7 @@ export class Engine extends EngineView {
     this.replica.memory.onCommitBegun()
     const change = new Change(this.replica, now.wall)
     const { policy } = this.#engine
-    const { writes, holdBack, format, metaWriter, reader, reportGuard } = this.#components
+    const { writes, holdBack, metaWriter, reader, reportGuard } = this.#components
     reportGuard.onCommitBegun(change)
     const needsSync = this.#engine.commits.beginCommit(change, () => {
       holdBack.applyReadyWrites(change)
@@ -238,9 +238,7 @@ export class Engine extends EngineView {
       // same commit.
       reader?.earlyRemovals.deferPrematureRemovals(change)
       if (policy.isReadOnly) return undefined
-      const rewriteCommand = format.mayUndoUpgrade
-        ? undefined
-        : makeUndoPrematureRemovalsCommand(change)
+      const rewriteCommand = makeUndoPrematureRemovalsCommand(change)
       return rewriteCommand && writes.prepareMaintenanceWrite(rewriteCommand)
     })
     const sync = this.#engine.unsynced.beginCommit(change, needsSync, now.mono)
@@ -249,7 +247,6 @@ export class Engine extends EngineView {
       type: 'commit',
       batch: metaWriter.buildCommitBatch(change),
       sync,
-      format: change.format,
     })
   }
 
@@ -261,17 +258,15 @@ export class Engine extends EngineView {
     const { currentChange: change } = this.#engine.commits
     if (change === undefined) return
     const { replica, completeness } = this.#engine
-    const { lifeCycle, keyDeadlines, purge, format, reader } = this.#components
+    const { lifeCycle, keyDeadlines, purge, reader } = this.#components
     this.#engine.unsynced.onCommitted()
     this.#engine.sender.flushIfFsynced()
     const keys = change.keysChanged(
       Math.min(keyDeadlines.expiriesNotifiedUntil, purge.expiriesNotifiedUntil),
     )
     for (const name of reader?.earlyRemovals.findKeysWhoseTtlIsRemoved(change) ?? []) keys.add(name)
-    const before = replica.format
     if (!this.#engine.policy.isReadOnly) this.#components.collector.detectLostTtlExtensions(change)
     change.apply()
-    if (replica.format > before) format.onNewerFormatItemReceived()
     replica.changes.onCommitted()
     lifeCycle.onCommitted(change, now)
     this.#engine.count('commits', 1)

@@ -4,12 +4,12 @@
  * - the time as of which the replica is fully synced;
  * - whether the store was found to have lost data that peers must send back;
  * - the map's identity;
- * - the data format.
+ * - its history.
  */
 import type { EngineContext } from '../context/engine-context.ts'
 import type { Change } from '../map/change.ts'
 import type { RawBatch } from '../map/records/raw-batch.ts'
-import type { ReplicaMeta } from '../map/records/record-layout.ts'
+import type { ReplicaHistory, ReplicaMeta } from '../map/records/record-layout.ts'
 import { encodeBatch, addMapIdentityChange, mapStateIdAfterBatch } from '../map/records/records.ts'
 import type { MapIdentity } from '../self/map-identity.ts'
 
@@ -23,8 +23,7 @@ const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 
 interface Dependencies {
   identity: MapIdentity | undefined
-  /** The additional metadata fields of data format 2. */
-  format2(): NonNullable<ReplicaMeta['format2']>
+  history(): ReplicaHistory
 }
 
 export class ReplicaMetaWriter {
@@ -53,8 +52,7 @@ export class ReplicaMetaWriter {
     const latest = clock.state(now).doubt ? this.#meta.clock : 0
     this.#meta.clock = Math.max(latest, Math.floor(now.wall))
     this.#meta.completeAsOf = Math.floor(completeness.syncedAsOf)
-    if (change.format === 2) this.#meta.format2 = this.#deps.format2()
-    else delete this.#meta.format2
+    this.#meta.history = this.#deps.history()
     const batch = encodeBatch(change, this.#meta, options.hash, this.#isPulling)
     replica.changes.addEntryToBatch(batch, change, mapStateIdAfterBatch(batch))
     this.#addMapIdentityIfChanged(batch)

@@ -6,7 +6,6 @@ import type { LargeCounter } from '../data-types/counter/large-counters.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
 import type { GarbageState } from '../expiry/gc/collector.ts'
-import type { FormatState } from '../links/format-switch.ts'
 import type { Hello, Peer } from '../peers/peer.ts'
 import type { Digest } from '../anti-entropy/digest.ts'
 import type { RepairResult } from '../contract/repair-result.ts'
@@ -27,7 +26,6 @@ export interface CoreStatus {
   garbage: GarbageState
   tombstones: { items: number; bytes: number }
   largeCounters: LargeCounter[]
-  format: FormatState
   digest: Digest
   context: {
     actors: number

@@ -49,7 +49,6 @@ export class EngineView {
       tombstones: { ...this.#engine.replica.tombstones },
       largeCounters: findLargeCounters(replica.counters),
       garbage: this.garbage(now.wall),
-      format: this.#components.format.state(),
       digest: makeDigest(replica, self, now.wall, now.wall),
       context: {
         actors: context.actors,
@@ -213,10 +212,7 @@ export class EngineView {
     return this.#components.links.peers.get(peer)?.hello !== undefined
   }
 
-  /**
-   * The members to which a payload is passed on, after it came from the peer `from`.
-   * @internal
-   */
+  /** The members to which a payload is passed on, after it came from the peer `from`. */
   relayTargets(author: string, writes: Uint8Array | undefined, from: string): string[] {
     return this.#components.neighbours.relayTargets(author, writes, from)
   }
@@ -226,27 +222,18 @@ export class EngineView {
     return this.#components.neighbours.needsForwarding(author)
   }
 
-  /**
-   * The position of a session that this replica serves now, as bytes for a token.
-   * @internal
-   */
+  /** The position of a session that this replica serves now, as bytes for a token. */
   sessionPosition(isOpen = false): Uint8Array {
     const { current } = this.#components.convergence.position
     return encodePosition(isOpen ? openPosition(current) : current, this.#engine.options)
   }
 
-  /**
-   * Undefined if the bytes are damaged, or of another map.
-   * @internal
-   */
+  /** Undefined if the bytes are damaged, or of another map. */
   decodeSessionPosition(bytes: Uint8Array): SessionPosition | undefined {
     return decodePosition(bytes, this.#engine.options)
   }
 
-  /**
-   * Whether this replica is known to include a position, without a wait.
-   * @internal
-   */
+  /** Whether this replica is known to include a position, without a wait. */
   includesSessionPosition(position: SessionPosition): boolean {
     return this.#components.convergence.position.includes(position, true)
   }

@@ -9,7 +9,7 @@ import type { Cursor } from '../items/range-index.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../base/now.ts'
 import { isSubkey, parseSubkey } from '../data-types/keys/subkeys.ts'
-import { keyTtlOf } from '../data-types/keys/ttl-subkey.ts'
+import { keyTtlOf } from '../data-types/old-ttl/reading.ts'
 import { createCommittedView } from '../data-types/keys/map-view.ts'
 
 /** Watchers are notified of expired keys in batches of about this size. */

@@ -13,10 +13,7 @@ import { GossipOutbox } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'
 
 interface Dependencies {
-  /**
-   * Whether gossip may be sent now. Requires `PeerLinks.mayGossip`. Also false while the upgrade to
-   * data format 2 may still be undone: a peer that received format 2 items would rule out an undo.
-   */
+  /** Whether gossip may be sent now (`PeerLinks.mayGossip`). */
   mayPublish(): boolean
   /** The origin that payloads must name for their relays, if any (`relay.ts`). */
   originToName(): string | undefined

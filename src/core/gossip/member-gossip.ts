@@ -217,11 +217,11 @@ export class MemberGossip {
       waiting.add(id)
       this.#sendAt = Math.min(this.#sendAt, beganAt + newLinkMs)
     }
-    const legacy = new Map<string, NameAndRelease>()
+    const listless = new Map<string, NameAndRelease>()
     for (const { id, hello, hasMemberList } of this.#engine.peers.values()) {
-      if (hello !== undefined && !hasMemberList) legacy.set(id, hello)
+      if (hello !== undefined && !hasMemberList) listless.set(id, hello)
     }
-    this.#list.settle({ synced, waiting, legacy }, now)
+    this.#list.settle({ synced, waiting, listless }, now)
   }
 
   #queueLocalChanges(): void {

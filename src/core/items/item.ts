@@ -20,7 +20,7 @@ import { headLength, writeHead } from './item-head.ts'
 import { decodeItemHeader } from './item-header.ts'
 import type { ItemHeader } from './item-header.ts'
 import { findItemValue } from './item-value.ts'
-import { lengthWithoutDbPrefix, isKeyTooLongForDataFormat1, KEY_BYTES_MAX } from './key-length.ts'
+import { KEY_BYTES_MAX, lengthWithoutDbPrefix } from './key-length.ts'
 import type { HashLanes } from './range-index.ts'
 import type { ValueLog } from './value-disk.ts'
 import { Envelope } from '../wire/messages.ts'
@@ -32,10 +32,7 @@ export type { Dot } from '../dots/dot.ts'
  * writes.
  */
 export { KEY_BYTES_MAX }
-/**
- * Maximum length of an internal key, such as a hash's key combined with a field name. In data
- * format 1 the limit is `KEY_BYTES_MAX`.
- */
+/** Maximum length of an internal key, such as a hash's key combined with a field name. */
 export const INTERNAL_KEY_BYTES_MAX = 4096
 export const FIELD_BYTES_MAX = 1024
 export const VALUE_BYTES_MAX = 16 * 1024 * 1024
@@ -61,13 +58,6 @@ export const KIND_COUNTER = 2
  * expiry time stored with the values of its key (`data-types/incarnations/key-incarnation.ts`).
  */
 export const KIND_EXPIRY_RECORD = 3
-
-/**
- * The data format version. Data format 1 stores a TTL in each value. Data format 2 attaches the TTL
- * to a key incarnation: one lifetime of a key, from its creation until it is replaced, deleted or
- * expires.
- */
-export type Format = 1 | 2
 
 /**
  * Length of the id of a key incarnation (one lifetime of a key). The id is the dot of the write that
@@ -198,16 +188,6 @@ export class Item implements Dot, Stamp, HashLanes {
     this.#to = to
   }
 
-  /** An alias of `incarnation`, kept for library users. Releases up to 0.4.0 had this name. */
-  get generation(): string | undefined {
-    return this.incarnation
-  }
-
-  /** Compares the timestamps of two items. Kept for library users. */
-  compareStamp(other: Item): number {
-    return compareStamps(this, other)
-  }
-
   /** Whether the item has more than a dot, a kind, a key, a timestamp and a value. */
   get hasOptionalFields(): boolean {
     return (
@@ -229,9 +209,7 @@ export class Item implements Dot, Stamp, HashLanes {
     return (this.#flags & HAS_COUNTER_SHARDS) !== 0
   }
 
-  /**
-   * Whether this is a string with a fixed TTL: an `expiry` that cannot be changed (E18 fixed-ttl).
-   */
+  /** Whether this is a string with a fixed TTL: an `expiry` that cannot be changed (E18 fixed-ttl). */
   get isFixed(): boolean {
     return (this.#flags & HAS_FIXED_TTL) !== 0
   }
@@ -270,10 +248,7 @@ export class Item implements Dot, Stamp, HashLanes {
     this.#to = this.#bytes.length
   }
 
-  /**
-   * What a read of the value would copy from the disk; 0 if the value is in memory.
-   * @internal
-   */
+  /** What a read of the value would copy from the disk; 0 if the value is in memory. */
   get bytesOnDisk(): number {
     return this.#bytes instanceof Uint8Array ? 0 : this.#to - this.#from
   }
@@ -320,14 +295,6 @@ function hashToLanes(hash: Uint8Array): HashLanes {
 
 function hasFixedTtl({ isFixed, kind, expiry, incarnation }: ItemHeader): boolean {
   return isFixed && kind === KIND_REGISTER && expiry !== 0 && incarnation === undefined
-}
-
-/** Whether the item is unreadable for daemons that support only data format 1. */
-export function requiresFormat2({ incarnation, key }: Item): boolean {
-  return (
-    incarnation !== undefined ||
-    (isKeyTooLongForDataFormat1(key) && lengthWithoutDbPrefix(key) <= KEY_BYTES_MAX)
-  )
 }
 
 export interface NewItem extends Dot, Stamp {

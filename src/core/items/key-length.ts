@@ -1,7 +1,4 @@
-/**
- * The key length limit. From data format 2 on, the limit is the same in every Redis database
- * (`data-types/keys/databases.ts`).
- */
+/** The key length limit, which is the same in every Redis database (`data-types/keys/databases.ts`). */
 
 export const KEY_BYTES_MAX = 1024
 
@@ -21,20 +18,4 @@ export function lengthWithoutDbPrefix(internalKey: string): number {
   return internalKey.startsWith(DB_SUBKEY_PREFIX)
     ? internalKey.length - DB_SUBKEY_PREFIX.length - 1 + SUBKEY_MARK_BYTES
     : internalKey.length
-}
-
-/**
- * Whether an internal key is too long for data format 1. In that format, the prefix for the Redis
- * database counts toward the length limit.
- */
-export function isKeyTooLongForDataFormat1(internalKey: string): boolean {
-  return internalKey.length > KEY_BYTES_MAX
-}
-
-/**
- * The error message for a key that is too long for data format 1. `why` explains why the map still
- * uses that format.
- */
-export function keyTooLongMessage(why: string): string {
-  return `outside of database 0, keys of nearly ${KEY_BYTES_MAX} bytes need format 2, but ${why}`
 }

@@ -4,13 +4,13 @@ import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import { NONCE_BYTES } from '../gossip/neighbours.ts'
 import { DuplicateProcessDetector } from '../peers/duplicate-process-detector.ts'
 import { sanitizeHello } from '../peers/peer.ts'
+import { checkVersion, DATA_FORMAT, displayName } from '../peers/version-check.ts'
 import type { Peer } from '../peers/peer.ts'
 import { REFUSED_RETRY_MS } from '../peers/peer.ts'
 import { IDENTITY_BYTES } from '../self/map-identity.ts'
 import type { MapIdentity } from '../self/map-identity.ts'
 import type { LinkBodies } from '../wire/link.ts'
 import type { Hello } from '../wire/messages.ts'
-import type { DataFormatSwitch } from './format-switch.ts'
 
 /** A peer's rejection message is truncated to this many characters for the log. */
 const REASON_LENGTH_MAX = 1024
@@ -35,7 +35,6 @@ interface Dependencies {
 export class HelloHandshake {
   readonly #identity: MapIdentity | undefined
   readonly #engine: EngineContext
-  readonly #format: DataFormatSwitch
   readonly #deps: Dependencies
   readonly #nonce: Uint8Array
   readonly #duplicateDetector = new DuplicateProcessDetector()
@@ -44,16 +43,10 @@ export class HelloHandshake {
    * @param identity a random id that keeps unrelated maps from merging. Undefined if the cluster
    * has a shared secret (network key), which already keeps strangers out.
    */
-  constructor(
-    engine: EngineContext,
-    format: DataFormatSwitch,
-    identity: MapIdentity | undefined,
-    deps: Dependencies,
-  ) {
+  constructor(engine: EngineContext, identity: MapIdentity | undefined, deps: Dependencies) {
     const { options } = engine
     this.#identity = identity
     this.#engine = engine
-    this.#format = format
     this.#deps = deps
     this.#nonce = options.nonce?.slice(0, NONCE_BYTES) ?? options.random.bytes(NONCE_BYTES)
   }
@@ -65,17 +58,19 @@ export class HelloHandshake {
 
   sendHello(peer: Peer): void {
     peer.sentMapIdentity = this.#identity?.persistedIdentity
-    this.#engine.send(peer, 'hello', this.buildHello(peer.id))
+    this.#engine.send(peer, 'hello', this.buildHello())
   }
 
-  buildHello(recipient?: string): Hello {
+  buildHello(): Hello {
     const { map, name, release, members, metered, settings } = this.#engine.options
     const identity = this.#identity?.persistedIdentity
     return {
-      ...this.#format.buildOffer(recipient),
+      versionMin: DATA_FORMAT,
+      versionMax: DATA_FORMAT,
       map: map as Uint8Array<ArrayBuffer>,
       nonce: this.#nonce as Uint8Array<ArrayBuffer>,
       name,
+      // The previous release reads these five.
       isOrdered: true,
       omitsSkipped: true,
       sharesTours: true,
@@ -90,24 +85,11 @@ export class HelloHandshake {
 
   /**
    * Resends the hello if the map identity (a random id that tells unrelated maps apart) has changed
-   * since the last hello. Skips peers of version 0.1.0, which would treat a second hello as a new
-   * handshake.
+   * since the last hello.
    */
   announceMapIdentity(peer: Peer): void {
     const hasChanged = this.#identity?.persistedIdentity !== peer.sentMapIdentity
-    if (hasChanged && peer.hello?.release !== undefined) this.sendHello(peer)
-  }
-
-  /**
-   * Tells a peer of a switch to another data format, or rejects a peer that does not support it.
-   */
-  announceDataFormat(peer: Peer): void {
-    // The new format is announced by resending the hello. An incompatible peer would then close the
-    // link without a reason, so reject that peer explicitly instead.
-    const { formatMax: versionMax, hello } = peer
-    const rejection = hello && this.#checkVersion({ versionMin: 1, versionMax, name: hello.name })
-    if (rejection === undefined) this.sendHello(peer)
-    else this.#reject(peer, rejection)
+    if (hasChanged && peer.hello !== undefined) this.sendHello(peer)
   }
 
   /** Responds to a `greet` request once the peer's hello has arrived. */
@@ -134,18 +116,8 @@ export class HelloHandshake {
       return false
     }
     const isFirst = peer.hello === undefined
-    if (!this.#format.negotiateFormat(hello)) {
-      this.#deps.disconnect(peer, 'this daemon first goes back to the format of that peer', 0)
-      return false
-    }
-    peer.formatMax = hello.versionMax
     peer.hello = sanitizeHello(hello)
     peer.hasMemberList = hello.memberList === true
-    peer.preservesWriteOrder = hello.isOrdered === true
-    peer.canOmitSkippedItems = hello.omitsSkipped === true
-    peer.sharesFleetChecks = hello.sharesTours === true
-    peer.answersSessions = hello.answersSessions === true
-    peer.takesDeadDotsEarly = hello.takesRemovalsLast !== true
     peer.requestedIntervalMs = Math.min(hello.idleMs ?? 0, REQUESTED_INTERVAL_MS_MAX)
     this.announceMapIdentity(peer)
     if (isFirst) this.resolveHelloWaiters(peer, true)
@@ -171,28 +143,16 @@ export class HelloHandshake {
     const { map, name } = this.#engine.options
     const sameMap = hello.map.length === map.length && hello.map.every((byte, i) => byte === map[i])
     if (!sameMap) return { code: 'WRONG_CLUSTER', message: 'this map belongs to another fleet' }
-    const wrongVersion = this.#checkVersion(hello)
+    const wrongVersion = checkVersion(this.#engine.options, hello)
     if (wrongVersion !== undefined) return wrongVersion
     if (hello.nonce.length !== NONCE_BYTES) return 'malformed'
     if ((hello.identity?.length ?? IDENTITY_BYTES) !== IDENTITY_BYTES) return 'malformed'
-    if (
-      !this.#duplicateDetector.tryAdmitProcess(peer.id, hello.nonce, hello.release !== undefined)
-    ) {
+    if (!this.#duplicateDetector.tryAdmitProcess(peer.id, hello.nonce)) {
       return duplicateIdentityRejection(peer.id)
     }
     if (this.#isSameMap(peer, hello)) return this.#checkConnectionLimit(peer, hello)
     const message = `${displayName(name)} and ${displayName(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, export the keys of one, start it with another data directory and --bootstrap, and import them`
     return { code: 'OTHER_MAP', message }
-  }
-
-  #checkVersion(
-    theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>,
-  ): HandshakeRejection | undefined {
-    const own = { ...this.#format.buildOffer(), name: this.#engine.options.name }
-    const [older, newer] = own.versionMax < theirs.versionMin ? [own, theirs] : [theirs, own]
-    if (older.versionMax >= newer.versionMin) return undefined
-    const message = `${displayName(newer.name)} has switched to format ${newer.versionMin}, and ${displayName(older.name)} offers only format ${older.versionMax}. Upgrade hearsay there, or remove its setting upgrade.format. It then joins with its data`
-    return { code: 'UNKNOWN_VERSION', message }
   }
 
   /**
@@ -210,11 +170,10 @@ export class HelloHandshake {
 
   /**
    * Whether the peer replicates the same map, judging by the map's random id (`identity`). May
-   * adopt the peer's id, or generate an id. Always true if `release` is absent: such a peer is on
-   * version 0.1.0, which sends no id.
+   * adopt the peer's id, or generate an id.
    */
-  #isSameMap(peer: Peer, { identity, release }: Hello): boolean {
-    if (this.#identity === undefined || release === undefined) return true
+  #isSameMap(peer: Peer, { identity }: Hello): boolean {
+    if (this.#identity === undefined) return true
     return this.#identity.negotiate(identity && toBinaryString(identity), !peer.dialled)
   }
 }
@@ -223,8 +182,4 @@ export class HelloHandshake {
 export function duplicateIdentityRejection(peer: string): HandshakeRejection {
   const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later`
   return { code: 'DUPLICATE_IDENTITY', message }
-}
-
-function displayName(name: string): string {
-  return name === '' ? 'a daemon without a name' : name.slice(0, 256)
 }

@@ -34,7 +34,6 @@ import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
 import { decodeLinkMessage, isForInitiator } from '../wire/link.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
 import type { LocalWrites } from '../writes/local-writes.ts'
-import type { DataFormatSwitch } from './format-switch.ts'
 import { HelloHandshake } from './handshake.ts'
 import type { AntiEntropySchedule } from './schedule.ts'
 import type { RepairSessions } from './repair-sessions.ts'
@@ -62,7 +61,6 @@ interface Dependencies {
    * unique.
    */
   identity: MapIdentity | undefined
-  format: DataFormatSwitch
 }
 
 export class PeerLinks implements Component {
@@ -85,7 +83,7 @@ export class PeerLinks implements Component {
     this.peers = engine.peers
     this.leafGuard = new LeafMessageGuard(engine)
     this.#catchUp = new CatchUpTracker(this.peers)
-    this.handshake = new HelloHandshake(engine, deps.format, deps.identity, {
+    this.handshake = new HelloHandshake(engine, deps.identity, {
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
       closeForViolation: (peer, what) => this.#closeForViolation(peer, what),
     })
@@ -100,7 +98,6 @@ export class PeerLinks implements Component {
       responderDependencies: this.#responderDependencies(),
       buildHello: () => this.handshake.buildHello(),
       buildDigest: (clock) => deps.sessions.buildDigest(clock),
-      isProvisional: () => deps.format.mayUndoUpgrade,
       sessionWaits: deps.sessionWaits,
     })
   }
@@ -140,11 +137,6 @@ export class PeerLinks implements Component {
   /** Sends the map's new identity to the peers that do not know it yet. */
   announceMapIdentity(): void {
     for (const peer of this.peers.values()) this.handshake.announceMapIdentity(peer)
-  }
-
-  /** Tells all peers that this daemon has switched to another data format. */
-  announceDataFormat(): void {
-    for (const peer of this.peers.values()) this.handshake.announceDataFormat(peer)
   }
 
   /** Releases all state of a closed link. `silentMs`: how long the peer had been silent. */
@@ -416,8 +408,6 @@ export class PeerLinks implements Component {
       recentDots: () => this.#deps.recentDots.getRecentByActor(this.#engine.now().mono),
       isMetered: this.#engine.options.metered === true,
       isFullySynced: () => this.#engine.completeness.hasFinishedInitialSync,
-      mayLackReplacements: () =>
-        this.#catchUp.mayLackReplacements(this.#engine.replica, this.#engine.now().mono),
       onPullOpened: (responder) => this.pulls.onPullOpened(responder, this.#engine.now().mono),
     }
   }

@@ -268,9 +268,7 @@ export class RepairSessions {
         if (this.#engine.commits.storeFailure !== undefined) return 'later'
         const start = decidePullStart(peer, peers.values(), isUrgent, mono)
         if (isUrgent || start === 'later') return start
-        return replica.memory.mayPull(replica.bytes, mono, peer.canOmitSkippedItems)
-          ? start
-          : 'later'
+        return replica.memory.mayPull(replica.bytes, mono) ? start : 'later'
       },
       mayResumePull: () => mayContinuePull(peer, peers.values(), this.#engine.now().mono),
       onMissingDotsKnown: (part, wholeContext) => {

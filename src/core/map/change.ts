@@ -20,13 +20,8 @@ import {
 } from '../data-types/hooks/subkey-changes.ts'
 import { isDeleteOfCounter } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import {
-  KIND_COUNTER,
-  requiresFormat2,
-  estimateItemBytes,
-  compareWinnerFirst,
-} from '../items/item.ts'
-import type { Dot, Format, Item } from '../items/item.ts'
+import { KIND_COUNTER, estimateItemBytes, compareWinnerFirst } from '../items/item.ts'
+import type { Dot, Item } from '../items/item.ts'
 import { isSameItem, ItemMap, ItemSet } from '../items/item-identity.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
@@ -78,14 +73,11 @@ export class Change {
   #growthBytes = 0
   #heapBytes = 0
   #writtenBytes = 0
-  #hasFormat2 = false
   #isCommitForced = false
   #isContextReset = false
   /** True while adding a batch of a peer's items that has already passed the memory check. */
   #isBatchAdmitted = false
-  /**
-   * Whether a stored item was replaced by a different item with the same dot (R14 dot-conflict).
-   */
+  /** Whether a stored item was replaced by a different item with the same dot (R14 dot-conflict). */
   #hasDotConflict = false
   #contextUpdates: ReadonlyMap<ActorId, Intervals> | undefined
   #noOpRewrittenKeys: ReadonlySet<string> | undefined
@@ -106,7 +98,6 @@ export class Change {
   /**
    * Whether further work should wait for the next commit, for lack of heap or of disk. The size of a
    * message does not tell: a delete names only a dot.
-   * @internal
    */
   get isFull(): boolean {
     const { plan, diskCommitBytes } = this.replica.memory
@@ -118,14 +109,6 @@ export class Change {
     return (
       !this.#isCommitForced && added.size === 0 && removed.size === 0 && this.#seen.actorCount === 0
     )
-  }
-
-  /**
-   * The data format version after this change. A peer's item in data format 2 can arrive before the
-   * message that announces the cluster's switch to that format.
-   */
-  get format(): Format {
-    return this.#hasFormat2 ? 2 : this.replica.format
   }
 
   /**
@@ -165,25 +148,19 @@ export class Change {
       : [...kept, ...added].sort(compareWinnerFirst)
   }
 
-  /** @internal The siblings that may have replaced an item. */
+  /** The siblings that may have replaced an item. */
   possibleSuccessorsOf(item: Item): Item[] {
     return (
       this.replica.counters.get(item.key)?.possibleSuccessorsOf(item) ?? this.siblings(item.key)
     )
   }
 
-  /**
-   * Like `Replica.condensedSiblings`, after this change.
-   * @internal
-   */
+  /** Like `Replica.condensedSiblings`, after this change. */
   condensedSiblings(key: string): Item[] {
     return this.replica.counters.get(key)?.condense(this.counterEditsOf(key)) ?? this.siblings(key)
   }
 
-  /**
-   * What this change does to a counter that has a summary.
-   * @internal
-   */
+  /** What this change does to a counter that has a summary. */
   counterEditsOf(key: string): SiblingEdits | undefined {
     return this.#counterEdits?.get(key)
   }
@@ -217,7 +194,6 @@ export class Change {
   /**
    * Marks a dot of a peer's delete, or one that a delta supersedes, as seen if the context has room
    * for it. Returns whether it had.
-   * @internal
    */
   markSeenIfRoom(dot: Dot): boolean {
     const hasRoom = this.#mayOpenGap(dot)
@@ -327,15 +303,11 @@ export class Change {
     this.replica.unfinishedPulls.clear()
   }
 
-  /** @internal */
   get forgetsDots(): boolean {
     return this.#isContextReset || this.#dotsToForget !== undefined
   }
 
-  /**
-   * The dots that this change removes the item of, or marks as seen without one.
-   * @internal
-   */
+  /** The dots that this change removes the item of, or marks as seen without one. */
   findDeadDots(): DotsByActor {
     const added = groupRangesByActor(Array.from(this.added, dotToRange))
     const dead = groupRangesByActor(Array.from(this.removed, dotToRange))
@@ -349,7 +321,6 @@ export class Change {
   /**
    * The number of dots outside `except` that this change adds to the context without an item. Call
    * it before `apply`.
-   * @internal
    */
   countNewDotsWithoutItem(except: DotsByActor): number {
     let count = 0
@@ -408,7 +379,6 @@ export class Change {
   /**
    * Takes the dot of a peer's unseen item as dead, if what replaced the item has been here
    * (`unfinished-pulls.ts`). Returns whether it did.
-   * @internal
    */
   takeIfReplaced(item: Item, sources?: readonly UnfinishedPull[]): boolean {
     if (!this.replica.unfinishedPulls.isReplaced(this, item, sources)) return false
@@ -432,7 +402,6 @@ export class Change {
 
   #insert(item: Item): void {
     this.added.add(item)
-    this.#hasFormat2 ||= requiresFormat2(item)
     this.#writtenBytes += item.envelopeBytes
     this.#heapBytes += estimateCommitHeapBytes(item)
     this.#growthBytes += estimateItemBytes(item)
@@ -446,9 +415,7 @@ export class Change {
     byDot.set(item.counter, item)
   }
 
-  /**
-   * Removes a stored item. Its dot stays in the causal context, which marks the item as removed.
-   */
+  /** Removes a stored item. Its dot stays in the causal context, which marks the item as removed. */
   remove(item: Item): void {
     // A dot conflict can add an item again that this change has removed.
     if (this.removed.has(item) && !this.added.has(item)) return
@@ -524,10 +491,7 @@ export class Change {
     this.#dotConflictWinners.add(item)
   }
 
-  /**
-   * What this change adds to the cache of removed items, and takes out of it.
-   * @internal
-   */
+  /** What this change adds to the cache of removed items, and takes out of it. */
   get cacheUpdates(): { removed: Item[]; restored: Item[] } {
     return { removed: [...this.#removedItemsToCache], restored: [...this.#dotConflictWinners] }
   }
@@ -584,7 +548,6 @@ export class Change {
   /**
    * Returns the added item that overwrites `removed`, if each is the only item of the key.
    * Such an overwrite can reuse the old item's slot in the key index.
-   * @internal
    */
   findOverwritingItem(removed: Item): Item | undefined {
     // An overwrite inserts its new item early, before the change's other removals are applied.

@@ -21,7 +21,6 @@ const ITEMS_MAX = 4096
 const BYTES_MAX = 8 * 1024 * 1024
 
 export class RecentlyRemovedCache {
-  /** @internal */
   readonly stored = new RemovedItemHashes()
   /** The removed items by dot, in order of removal. */
   readonly #byDot = new Map<string, Item>()
@@ -50,7 +49,6 @@ export class RecentlyRemovedCache {
   /**
    * Call it after a commit, so that no cached item keeps a log on the disk. `add` reads no value,
    * because most items of a large purge are evicted at once.
-   * @internal
    */
   detachValuesOnDisk(): void {
     if (!this.#hasValuesOnDisk) return
@@ -79,7 +77,6 @@ export class RecentlyRemovedCache {
   /**
    * Whether a recently removed item with this dot had other contents. If `findConflictingItem` lacks
    * it, only its hash is left, and it loses the conflict.
-   * @internal
    */
   hasConflict(dot: Dot, otherHashPrefix: string): boolean {
     return (

@@ -53,8 +53,8 @@ export interface Neighbours {
   synced: readonly string[]
   /** Those of them that get time to advertise their new link themselves. */
   waiting?: ReadonlySet<string>
-  /** The linked daemons that run a release too old to exchange member lists. */
-  legacy: ReadonlyMap<string, NameAndRelease>
+  /** The linked daemons that keep no member list, as an embedded engine need not. */
+  listless: ReadonlyMap<string, NameAndRelease>
 }
 
 export interface MemberListOptions {
@@ -95,11 +95,6 @@ export class MemberList {
   readonly #droppedMembers = new Map<string, DroppedMember>()
   /** Members whose record has changed since the last `takeChanged`. */
   readonly #changed = new Set<string>()
-  /**
-   * The running members that old-release neighbours have reported. An old release has no member
-   * records, but names its own neighbours in peer exchange.
-   */
-  #legacyReported: ReadonlyMap<string, NameAndRelease> = new Map()
   /** Computed when it is needed, and kept until the next `settle`. */
   #spanningTree: ReadonlyMap<string, TreePosition> | undefined
   /**
@@ -145,8 +140,7 @@ export class MemberList {
       Math.floor(now.wall),
       before ? this.#restoreRecord(before).version + 1 : 1,
     )
-    const offers = { isOrdered: true, holdsMaps: true, sumsCounters: true }
-    const fields = { ...emptyMemberFields(self.peer), ...self, ...offers, version, isProxy: false }
+    const fields = { ...emptyMemberFields(self.peer), ...self, version, isProxy: false }
     this.#self = this.#add(makeRecord(fields, hash), now)
     this.#self.isReachable = true
     // If this daemon has no stored `firstSeen`, use the earliest `firstSeen` of the other members.
@@ -242,7 +236,7 @@ export class MemberList {
    * Updates this daemon's own member record. Setting `isGone` announces that this daemon is leaving
    * the fleet.
    */
-  describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone' | 'format'>>): void {
+  describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone'>>): void {
     this.#updateRecord(this.#self, fields)
   }
 
@@ -255,7 +249,7 @@ export class MemberList {
     const unlisted = new Set(this.#entries.values())
     unlisted.delete(this.#self)
     for (const { peer, name, isLeaf, isGone } of writers) {
-      const fields = { ...emptyMemberFields(peer), name, isOrdered: true, format: 2 }
+      const fields = { ...emptyMemberFields(peer), name }
       const entry =
         this.#entries.get(peer) ?? this.#add(makeRecord(fields, this.#options.hash), now)
       unlisted.delete(entry)
@@ -377,20 +371,6 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  /**
-   * Records which members are running according to old-release neighbours. An old release has no
-   * member records, but names its own neighbours in peer exchange.
-   */
-  reportLegacy(members: ReadonlyMap<string, NameAndRelease>): void {
-    const before = this.#legacyReported
-    this.#legacyReported = members
-    const isSame =
-      before.size === members.size && [...members.keys()].every((peer) => before.has(peer))
-    const isNamed = ([peer, { name }]: [string, NameAndRelease]): boolean =>
-      name === before.get(peer)?.name
-    this.isUnsettled ||= !isSame || ![...members].every(isNamed)
-  }
-
   /** Monotonic time when `expire` finds the next member overdue. */
   nextTimeoutAt(): number {
     let seenAt = Infinity
@@ -446,11 +426,11 @@ export class MemberList {
 
   /**
    * Brings the list up to date with this daemon's current neighbours. Writes records on behalf of
-   * old-release members, chooses the links that this daemon advertises in its own record, and
+   * members without a list, chooses the links that this daemon advertises in its own record, and
    * recomputes which members are reachable.
    */
-  settle({ synced, waiting, legacy }: Neighbours, now: Now): void {
-    this.#upsertOldReleaseMembers(legacy, now)
+  settle({ synced, waiting, listless }: Neighbours, now: Now): void {
+    this.#writeProxyRecords(listless, now)
     const entriesOf = (peers: readonly string[]): Entry[] =>
       peers.flatMap((peer) => this.#entries.get(peer) ?? [])
     const { links, leaves, isPresent } = findPaths({
@@ -458,7 +438,7 @@ export class MemberList {
       byShortId: this.#byShortId,
       synced: entriesOf(synced),
       waiting,
-      legacy: entriesOf([...legacy.keys(), ...this.#legacyReported.keys()]),
+      listless: entriesOf([...listless.keys()]),
       hash: this.#options.hash,
     })
     this.#updateRecord(this.#self, { links, leaves })
@@ -469,24 +449,13 @@ export class MemberList {
     this.isUnsettled = false
   }
 
-  /**
-   * Creates or updates records on behalf of members whose release is too old to have member
-   * records. If such a member is a direct neighbour, the name and release from its hello overwrite
-   * the record. If the member is known only from another daemon's report, the report only fills in
-   * a record that has no name yet.
-   */
-  #upsertOldReleaseMembers(legacy: Neighbours['legacy'], now: Now): void {
-    for (const [peer, { name = '', release }] of legacy) {
+  /** Writes the records of neighbours that keep none, with the name and release from their hello. */
+  #writeProxyRecords(listless: Neighbours['listless'], now: Now): void {
+    for (const [peer, { name = '', release }] of listless) {
       const entry =
         this.#entries.get(peer) ?? this.#addPlaceholderEntry(peer, { name, release }, now)
       if (entry !== undefined)
         this.#updateRecord(entry, { ...emptyMemberFields(peer), name, release })
-    }
-    for (const [peer, { name, release }] of this.#legacyReported) {
-      const entry =
-        this.#entries.get(peer) ?? this.#addPlaceholderEntry(peer, { name, release }, now)
-      if (entry?.record.isProxy !== true || entry.record.name !== '' || name === undefined) continue
-      this.#updateRecord(entry, { name, release })
     }
   }
 
@@ -528,17 +497,7 @@ export class MemberList {
   }
 
   #setRecord(entry: Entry, record: MemberRecord): void {
-    const stored = [
-      'name',
-      'release',
-      'isGone',
-      'replacedBy',
-      'isNew',
-      'isOrdered',
-      'holdsMaps',
-      'sumsCounters',
-      'format',
-    ] as const
+    const stored = ['name', 'release', 'isGone', 'replacedBy', 'isNew'] as const
     if (stored.some((field) => entry.record[field] !== record[field])) this.revision++
     entry.record = record
     this.#changed.add(record.peer)

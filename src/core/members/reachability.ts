@@ -20,8 +20,8 @@ interface LinkGraph {
   synced: readonly MemberEntry[]
   /** The peer ids of those that get time to advertise their new link themselves. */
   waiting: ReadonlySet<string> | undefined
-  /** The running members of releases that have no member records. */
-  legacy: readonly MemberEntry[]
+  /** The neighbours that keep no member list. */
+  listless: readonly MemberEntry[]
   hash: Hash
 }
 
@@ -57,7 +57,7 @@ export function findPaths(graph: LinkGraph): Paths {
   })
   for (const { id } of neighbours) walk(id)
   const isPresent = (id: string): boolean => reached.has(id) || seen.has(id)
-  const heard = new Set(graph.legacy.map(({ shortId }) => shortId))
+  const heard = new Set(graph.listless.map(({ shortId }) => shortId))
   const kept = own.leaves.filter((id) => heard.has(id))
   const leaves = completePaths(kept, heard, { has: isPresent, add: (id) => seen.add(id) })
   return { links, leaves, isPresent }

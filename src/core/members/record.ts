@@ -25,40 +25,30 @@ const SECRETS_MAX = 16
  */
 const VERSION_MAX = 2 ** 52
 
+/** The previous release turns features off beside a member whose record lacks these. */
+const CAPABILITIES = { format: 2, isOrdered: true, holdsMaps: true, sumsCounters: true }
+
 export interface MemberFields {
   peer: string
   version: number
   /** Empty while unknown. */
   name: string
-  /** The member's software release. Absent if it runs release 0.1.0. */
+  /** The member's software release; undefined while unknown. */
   release: string | undefined
-  /**
-   * Whether another member wrote this record, because this member's release is too old to do so.
-   */
+  /** Whether another member wrote this record, because this member keeps no member list. */
   isProxy: boolean
   /** The member has left, was forgotten by the fleet, or was replaced. */
   isGone: boolean
   replacedBy: string | undefined
   /** The member has never completed its initial sync. */
   isNew: boolean
-  /** Whether the member's release applies each daemon's writes in order (`order/`). */
-  isOrdered: boolean
-  /**
-   * Whether the member's release can hold maps other than `default`. Such a release also supports
-   * leaves: daemons that have access to only some maps (L3 leaf-prerequisites).
-   */
-  holdsMaps: boolean
-  /** Whether the member's release reads a counter of many items quickly (K23 bounded-increment). */
-  sumsCounters: boolean
-  /** The highest data format that the member is ready to switch to (`links/format-switch.ts`). */
-  format: number
   /** Fingerprints of the shared secrets that the member accepts in a connection handshake. */
   secrets: readonly string[]
   /** The direct neighbours that the member advertises, as truncated hashes of their peer ids. */
   links: readonly string[]
   /**
-   * Running members whose release is too old to advertise `links`, as short ids (`shortId`). This
-   * member is linked to them, or a neighbour has reported them. The search for reachable members
+   * Neighbours that keep no member list, and so advertise no `links`, as short ids (`shortId`).
+   * The search for reachable members
    * stops at them, so they are leaves of that graph. They are unrelated to leaf daemons.
    */
   leaves: readonly string[]
@@ -71,7 +61,7 @@ export interface MemberRecord extends Readonly<MemberFields> {
 }
 
 export function emptyMemberFields(peer: string): MemberFields {
-  const flags = { isProxy: true, isGone: false, isNew: false, isOrdered: false, holdsMaps: false }
+  const flags = { isProxy: true, isGone: false, isNew: false }
   const lists = { secrets: [], links: [], leaves: [] }
   return {
     peer,
@@ -79,8 +69,6 @@ export function emptyMemberFields(peer: string): MemberFields {
     name: '',
     release: undefined,
     replacedBy: undefined,
-    format: 1,
-    sumsCounters: false,
     ...flags,
     ...lists,
   }
@@ -91,20 +79,17 @@ export function shortId(peer: string, hash: Hash): string {
 }
 
 export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
-  const { peer, version, isProxy, isGone, isNew, isOrdered, release, replacedBy } = fields
+  const { peer, version, isProxy, isGone, isNew, release, replacedBy } = fields
   const bytes = Wire.encode({
     peer,
     version,
     isProxy,
     isGone,
     isNew,
-    isOrdered,
-    holdsMaps: fields.holdsMaps,
-    sumsCounters: fields.sumsCounters,
+    ...CAPABILITIES,
     name: fields.name.slice(0, TEXT_MAX),
     ...(release === undefined ? {} : { release: release.slice(0, TEXT_MAX) }),
     ...(replacedBy === undefined ? {} : { replacedBy }),
-    ...(fields.format > 1 ? { format: fields.format } : {}),
     secrets: [...fields.secrets],
     links: fromBinaryString(fields.links.join('')),
     leaves: fromBinaryString(fields.leaves.join('')),
@@ -121,7 +106,7 @@ export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | unde
   } catch {
     return undefined
   }
-  const { peer, version, name, release, replacedBy, secrets, format = 1 } = wire
+  const { peer, version, name, release, replacedBy, secrets } = wire
   const [links, leaves] = [decodeShortIds(wire.links), decodeShortIds(wire.leaves)]
   const texts = [peer, name, release ?? '', replacedBy ?? '', ...secrets]
   if (peer === '' || texts.some(({ length }) => length > TEXT_MAX)) return undefined
@@ -131,7 +116,6 @@ export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | unde
     ...wire,
     release,
     replacedBy,
-    format,
     links,
     leaves,
     bytes: own,

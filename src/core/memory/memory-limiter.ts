@@ -190,9 +190,9 @@ export class MemoryLimiter {
   hasHardLimits = false
   /** See `PlanInputs`. */
   heapShareBytes = Infinity
-  /** @internal Above this much memory, commits move values to the disk. */
+  /** Above this much memory, commits move values to the disk. */
   residentBytesMax = Infinity
-  /** @internal See `SPARE_GAPS`. */
+  /** See `SPARE_GAPS`. */
   spareGaps = SPARE_GAPS
   /** The number of local writes rejected for lack of memory or disk since startup. */
   writesRefused = 0
@@ -220,7 +220,6 @@ export class MemoryLimiter {
       this.skipped.allowRefetch(Infinity)
   }
 
-  /** @internal */
   setDiskLimits(limits: DiskLimits): void {
     // What a skipped item needs was estimated without credit for replaced values and deletes.
     if (this.#diskLimits.overwritesExceedRoom === true && limits.overwritesExceedRoom !== true)
@@ -253,7 +252,6 @@ export class MemoryLimiter {
     return this.#memoryLimits.peers === Infinity ? 0 : this.#limitBesideDisk('peers')
   }
 
-  /** @internal */
   onCommitBegun(): void {
     this.#allowanceOfCommit = this.#allowance
   }
@@ -288,10 +286,7 @@ export class MemoryLimiter {
     )
   }
 
-  /**
-   * Whether local writes that are exempt from the limits may grow the map to this size.
-   * @internal
-   */
+  /** Whether local writes that are exempt from the limits may grow the map to this size. */
   hasMarginUpTo(mapBytes: number): boolean {
     return mapBytes <= Math.min(this.#sizeLimits.writes, this.capacityForExemptItems('writes'))
   }
@@ -313,7 +308,6 @@ export class MemoryLimiter {
   /**
    * The memory that a commit must free, after which the map takes `memoryBytes`. If the bound has
    * fallen, commits catch up gradually.
-   * @internal
    */
   bytesToSpill(memoryBytes: number): number {
     const growth = memoryBytes - this.#usage.memoryBytes
@@ -322,7 +316,6 @@ export class MemoryLimiter {
 
   /**
    * What counts against the limit, of a write that makes a map of `mapBytes` larger by `growthBytes`.
-   * @internal
    */
   chargedGrowth(
     mapBytes: number,
@@ -353,12 +346,10 @@ export class MemoryLimiter {
     return exceedsSize ? Math.max(charged, memoryBytes) : memoryBytes
   }
 
-  /** @internal */
   get isBoundByMemory(): boolean {
     return this.#limits.writes < this.#sizeCeiling
   }
 
-  /** @internal */
   get isBoundByDisk(): boolean {
     return this.#limits.writes < this.#limitBesideDisk('writes')
   }
@@ -401,7 +392,6 @@ export class MemoryLimiter {
   /**
    * About the size that the map can reach with more data like its present data. It exceeds
    * `capacity` if values can leave memory, because that limit rises as they do.
-   * @internal
    */
   get forecastCapacity(): number {
     return Math.min(this.#forecastBesideDisk, this.#diskLimits.forecast)
@@ -420,7 +410,7 @@ export class MemoryLimiter {
     return Math.max(capacity, forecast)
   }
 
-  /** @internal `capacity` without the values on disk: the measure for what cannot leave memory. */
+  /** `capacity` without the values on disk: the measure for what cannot leave memory. */
   get residentCapacity(): number {
     const { disk } = this.#usage
     const capacity = this.#limitBesideDisk('writes')
@@ -433,13 +423,12 @@ export class MemoryLimiter {
     return this.#limits.peers
   }
 
-  /** @internal Reserves memory for a write until the current commit ends. */
+  /** Reserves memory for a write until the current commit ends. */
   reserveUntilCommitEnds(footprint: MemoryFootprint): void {
     this.requests.hold(footprint)
     addFootprint(this.#heldForCommit, footprint, 1)
   }
 
-  /** @internal */
   releaseCommitReservations(): void {
     this.requests.release(this.#heldForCommit)
     this.#heldForCommit = { heap: 0, external: 0 }
@@ -482,7 +471,6 @@ export class MemoryLimiter {
 
   /**
    * What a write may add without a look at what it replaces. Negative if the map is above its limit.
-   * @internal
    */
   surelyFreeBytes(change: PendingChangeSize, source: keyof MapSizeLimits): number {
     const freeBytes = this.#limits[source] - change.bytes
@@ -563,7 +551,6 @@ export class MemoryLimiter {
 
   /**
    * Records as skipped an item that fits, but whose dot would open more gaps than a full map may have.
-   * @internal
    */
   skipItemForItsGap(item: Item): void {
     this.#skipItemForLackOfMemory(item, WAITS_FOR_OTHERS)
@@ -573,7 +560,6 @@ export class MemoryLimiter {
    * Whether the new siblings of a key fit together. If not, all are recorded as skipped: one alone
    * would stand beside the values that they replace, and its delete would uncover those.
    * @param omitted the siblings that have been skipped before, and were not sent
-   * @internal
    */
   admitOrSkipSiblings(
     change: PendingChangeSize,
@@ -643,27 +629,23 @@ export class MemoryLimiter {
     return this.requests.transitShortfall(item.envelopeBytes, TRANSIT_COPIES.peer)
   }
 
-  /**
-   * Whether a map of this size has room for at least one item that was skipped for lack of memory.
-   */
+  /** Whether a map of this size has room for at least one item that was skipped for lack of memory. */
   hasRoomForSkippedItem(mapBytes: number): boolean {
     return this.isSkippingItems && this.skipped.freeBytesNeeded <= this.#limits.peers - mapBytes
   }
 
-  /**
-   * Lets the next pull fetch the items that were skipped for lack of memory, as many as now fit.
-   */
+  /** Lets the next pull fetch the items that were skipped for lack of memory, as many as now fit. */
   retrySkippedItems(mapBytes: number): void {
     this.skipped.allowRefetch(this.#limits.peers - mapBytes)
   }
 
   /**
    * Whether a pull from a peer may start now. While the map is full, a pull is rate-limited if it
-   * would bring the same items that did not fit before. `peerOmitsSkipped` says whether the peer
-   * can leave out those items on request.
+   * would bring the same items that did not fit before. That takes more skipped items than a
+   * request can list.
    */
-  mayPull(mapBytes: number, mono: number, peerOmitsSkipped: boolean): boolean {
-    if (!this.isSkippingItems || (peerOmitsSkipped && !this.skipped.hasOverflowed)) return true
+  mayPull(mapBytes: number, mono: number): boolean {
+    if (!this.isSkippingItems || !this.skipped.hasOverflowed) return true
     const hasRoom = mapBytes < this.#limits.writes && this.hasRoomForSkippedItem(mapBytes)
     if (!hasRoom && mono < this.#pulledAt + PULL_RETRY_MS) return false
     this.#pulledAt = mono

@@ -106,7 +106,6 @@ class Ledger {
 
 /** An account of a ledger. A daemon has one ledger, and a replica alone an unlimited one. */
 export class RequestMemoryBudget {
-  /** @internal */
   readonly ledger: Ledger
   readonly #isCapped: boolean
   #heldHeap = 0
@@ -139,7 +138,6 @@ export class RequestMemoryBudget {
     return peak
   }
 
-  /** @internal */
   get reservedBytes(): number {
     return this.ledger.reserved.heap + this.ledger.reserved.external
   }

@@ -14,7 +14,6 @@ export interface WriteRejection {
     | 'NOT_AN_INTEGER'
     | 'NOT_A_NUMBER'
     | 'FIXED_TTL'
-    | 'NEEDS_UPGRADE'
     | 'OUT_OF_RANGE'
     | 'WRITE_TOO_LARGE'
     | 'RESERVED_KEY'

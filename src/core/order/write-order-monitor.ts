@@ -1,7 +1,6 @@
 /**
- * Monitors the write-order guarantee, and reports its state in the status and the log. Turns
- * ordering off while an old release is in the fleet. Stops waiting for missing writes once it is
- * clear that no daemon has them.
+ * Monitors the write-order guarantee, and reports its state in the status and the log. Stops
+ * waiting for missing writes once it is clear that no daemon has them.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -24,11 +23,7 @@ export interface NamedMember {
 
 export interface WriteOrderStatus {
   state: OrderGuarantee
-  /**
-   * The members that keep this replica from guaranteeing write order. In state `off`, they run a
-   * release without write ordering. In state `catching-up`, some of their writes are visible here
-   * before earlier ones.
-   */
+  /** The members of whose writes some are visible here before earlier ones. */
   members: NamedMember[]
   /**
    * True if only the daemons in `members` are affected, and all others' writes are still in order.
@@ -40,12 +35,6 @@ export interface WriteOrderStatus {
 
 export class WriteOrderMonitor {
   readonly #engine: EngineContext
-  #membersWithoutOrdering: NamedMember[] = []
-  /**
-   * The revision of the member list when `#membersWithoutOrdering` was computed; -1 if a link has
-   * opened or closed since.
-   */
-  #memberListRevision = -1
   /**
    * For each out-of-order actor, the monotonic time since which no peer has offered any of its
    * missing writes. After `PERSISTENT_DIFFERENCE_MS`, `#abandonLostWrites` may give up on them.
@@ -57,14 +46,6 @@ export class WriteOrderMonitor {
 
   constructor(engine: EngineContext) {
     this.#engine = engine
-  }
-
-  onPeerHello(): void {
-    this.#memberListRevision = -1
-  }
-
-  onLinkDown(): void {
-    this.#memberListRevision = -1
   }
 
   /**
@@ -91,7 +72,7 @@ export class WriteOrderMonitor {
    * do if all linked peers are unverified: otherwise an upgraded fleet could never get verified.
    */
   mayRebuildWatermarksFromPeer(peer: Peer): boolean {
-    if (this.#engine.replica.watermarks.isOrderingOff || !peer.complete) return false
+    if (!peer.complete) return false
     if (peer.watermarks?.isVerified === true) return true
     if (this.#engine.policy.followsUpstream) return false
     return [...this.#engine.peers.values()].every(
@@ -126,15 +107,10 @@ export class WriteOrderMonitor {
   /** Tracks whether write order is guaranteed, and commits any watermark change that is due. */
   afterEvents(): void {
     const { watermarks } = this.#engine.replica
-    this.#checkMembersSupportOrdering()
     if (watermarks.isOrderGuaranteed && this.#orderLostAt === undefined) return
     this.#updateOutOfOrderTimers()
     if (this.#isCommitting) return
-    const { isVerified } = watermarks.state
-    if (watermarks.isOrderingOff) {
-      if (isVerified)
-        this.#submitWatermarkChange((change) => change.watermarks.markWriteOrderUnknown())
-    } else if (isVerified) this.#abandonLostWrites()
+    if (watermarks.state.isVerified) this.#abandonLostWrites()
     else if (this.#engine.peers.size === 0 && this.#engine.isAlone()) {
       this.#submitWatermarkChange((change) =>
         change.watermarks.markWriteOrderKnown(guessWatermarks(change.replica.context)),
@@ -143,29 +119,10 @@ export class WriteOrderMonitor {
     }
   }
 
-  #checkMembersSupportOrdering(): void {
-    const { options, peers, replica } = this.#engine
-    const revision = options.members?.revision ?? 0
-    if (revision === this.#memberListRevision) return
-    this.#memberListRevision = revision
-    const older = new Map<string, string>()
-    for (const { isReachable, record } of options.members?.entries() ?? []) {
-      if (isReachable && !record.isOrdered) older.set(record.peer, record.name)
-    }
-    // A peer's hello is more recent than its member record.
-    for (const { id, hello, preservesWriteOrder: isOrdered } of peers.values()) {
-      if (isOrdered) older.delete(id)
-      else if (hello !== undefined) older.set(id, hello.name)
-    }
-    this.#membersWithoutOrdering = Array.from(older, ([peer, name]) => ({ peer, name }))
-    replica.watermarks.isOrderingOff = older.size > 0
-  }
-
   #updateOutOfOrderTimers(): void {
-    const { isOrderGuaranteed, isOrderingOff, outOfOrderActors } = this.#engine.replica.watermarks
+    const { isOrderGuaranteed, outOfOrderActors } = this.#engine.replica.watermarks
     const { mono } = this.#engine.now()
-    if (!isOrderGuaranteed && !isOrderingOff && this.#orderLostAt === undefined)
-      this.#engine.count('orderLost', 1)
+    if (!isOrderGuaranteed && this.#orderLostAt === undefined) this.#engine.count('orderLost', 1)
     this.#orderLostAt = isOrderGuaranteed ? undefined : (this.#orderLostAt ?? mono)
     for (const actor of outOfOrderActors)
       if (!this.#noProgressSince.has(actor)) this.#noProgressSince.set(actor, mono)
@@ -231,8 +188,6 @@ export class WriteOrderMonitor {
   status({ mono }: Now): WriteOrderStatus {
     const { verdict: state, outOfOrderActors } = this.#engine.replica.watermarks
     const forMs = Math.round(mono - (this.#orderLostAt ?? mono))
-    if (state === 'off')
-      return { state, members: [...this.#membersWithoutOrdering], isPartial: false, forMs }
     const writers = new Set<string | undefined>(outOfOrderActors.map(peerHashOfActor))
     const known = writers.size === 0 ? [] : [...this.#peerNamesById()]
     const members = known

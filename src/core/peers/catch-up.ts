@@ -5,7 +5,6 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { Replica } from '../map/replica.ts'
 import { evictOldest } from '../base/evict-oldest.ts'
 import type { CausalContext } from '../dots/context.ts'
 import type { Peer } from './peer.ts'
@@ -25,15 +24,6 @@ export class CatchUpTracker {
     if (!peer.mayHaveUnpulledDots(context)) return
     this.#disconnected.set(peer.id, peer)
     evictOldest(this.#disconnected, DISCONNECTED_MAX)
-  }
-
-  /**
-   * Whether a dot may be dead here although its replacement is still to come. R3 removals-last
-   * rules that out, except for dots from a release up to 0.6.0.
-   */
-  mayLackReplacements({ context, memory }: Replica, mono: number): boolean {
-    const isSuspect = [...this.#peers.values()].some((peer) => peer.takesDeadDotsEarly)
-    return isSuspect && (memory.isSkippingItems || this.isCatchingUp(context, mono))
   }
 
   /** @param mono monotonic milliseconds */

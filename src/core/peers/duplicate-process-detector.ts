@@ -32,10 +32,8 @@ export class DuplicateProcessDetector {
   /**
    * Records the startup nonce from a peer's hello. Returns false if the sender is a duplicate
    * process that must exit.
-   * @param nonceHasStartTime false for version 0.1.0, whose nonces are purely random. In that case,
-   * the process that connected later counts as the duplicate.
    */
-  tryAdmitProcess(peerId: string, nonceBytes: Uint8Array, nonceHasStartTime: boolean): boolean {
+  tryAdmitProcess(peerId: string, nonceBytes: Uint8Array): boolean {
     const nonce = toBinaryString(nonceBytes)
     const history = this.#getOrCreate(peerId)
     const index = history.seen.indexOf(nonce)
@@ -44,7 +42,7 @@ export class DuplicateProcessDetector {
       if (history.seen.length > NONCES_MAX) history.refused.delete(history.seen.shift()!)
     } else {
       for (const other of history.seen.slice(index + 1)) {
-        history.refused.add(nonceHasStartTime && other < nonce ? nonce : other)
+        history.refused.add(other < nonce ? nonce : other)
       }
     }
     return !history.refused.has(nonce)

@@ -47,11 +47,9 @@ export function decidePullStart(
 ): PullStart {
   const others = activePullsFromOtherPeers(peer, peers)
   if (others.length === 0) return 'now'
-  // A probe asks only which dots are missing, without fetching their items. Releases that lack
-  // write ordering also lack probes, and would send the items anyway.
-  const mayProbe = peer.preservesWriteOrder
-  if (isUrgent) return mayProbe && others.some((pull) => pull.isSlow(mono)) ? 'probe' : 'now'
-  return mayProbe && others.every(({ startedAt: since }) => mono - since >= SLOW_PULL_AGE_MIN_MS)
+  // A probe asks only which dots are missing, without fetching their items.
+  if (isUrgent) return others.some((pull) => pull.isSlow(mono)) ? 'probe' : 'now'
+  return others.every(({ startedAt: since }) => mono - since >= SLOW_PULL_AGE_MIN_MS)
     ? 'probe'
     : 'later'
 }

@@ -68,7 +68,7 @@ const RECOMPARE_DELAY_MS = 1_000
 export interface Hello {
   name: string
   nonce: string
-  /** The peer's version of hearsay; absent for 0.1.0. */
+  /** The peer's version of hearsay; an embedded engine may have none. */
   release: string | undefined
 }
 
@@ -119,22 +119,7 @@ export class Peer {
   hasMemberList = false
   /** From the hello: the minimum interval between digest exchanges while the replicas agree. */
   requestedIntervalMs = 0
-  /** From the hello: whether the peer preserves the order of writes. */
-  preservesWriteOrder = false
-  /**
-   * From the hello: whether the peer can leave out of a pull the items that this replica has
-   * skipped for lack of memory (R19 skip-when-full).
-   */
-  canOmitSkippedItems = false
-  /** From the hello: whether the peer takes requests for a fleet-wide check. */
-  sharesFleetChecks = false
-  /** From the hello: whether the peer answers `sessionAsk`. */
-  answersSessions = false
-  /** From the hello: whether the peer may take a dot for dead before it has the replacement. */
-  takesDeadDotsEarly = false
   readonly fullReplicaPause = new OutOfMemorySyncPause()
-  /** The highest data format that the peer offers; 0 before its hello. */
-  formatMax = 0
   /** Whether the failure detector suspects the link. */
   isSuspect = false
   /** Set once the peer has announced that it is stopping. */

@@ -23,6 +23,7 @@ import type { Change } from '../map/change.ts'
 import { HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from '../peers/peer.ts'
 import { sanitizeHello } from '../peers/peer.ts'
 import type { Hello } from '../peers/peer.ts'
+import { checkVersion } from '../peers/version-check.ts'
 import { decodeLinkMessage } from '../wire/link.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import { ReaderConvergenceCheck } from './reader-converge.ts'
@@ -68,11 +69,6 @@ interface Dependencies {
    */
   buildDigest(clock: number): Digest
   responderDependencies: ResponderDependencies
-  /**
-   * Whether this daemon's upgrade of the data format could still be undone. If so, leaves are not
-   * served, because a downgrade converts only the local items, not a leaf's copies.
-   */
-  isProvisional(): boolean
   sessionWaits: Pick<SessionWaits, 'onAsk'>
 }
 
@@ -262,13 +258,15 @@ export class ReaderLinks {
     else this.#delayedRequests.set(reader, { message, bytes: bytes.length })
   }
 
-  /**
-   * Accepts a leaf's hello, whichever data formats the leaf supports. This daemon takes no data
-   * from the leaf, and never adapts its own format. So the leaf alone checks compatibility.
-   */
   #onHello(reader: ReaderLink, hello: LinkBodies['hello']): void {
     if (!sameBytes(hello.map, this.#engine.options.map))
       return this.#closeForViolation(reader, 'another map')
+    const refusal = checkVersion(this.#engine.options, hello)
+    if (refusal !== undefined) {
+      this.#engine.count('peersRefused', 1)
+      this.#send(reader, 'refused', { ...refusal, retryMs: REFUSED_RETRY_MS })
+      return this.#disconnect(reader, `${refusal.code}: ${refusal.message}`)
+    }
     reader.hello = sanitizeHello({ ...hello, nonce: new Uint8Array(0) })
     this.#awaitingHello.delete(reader)
     if ((hello.idleMs ?? 0) === 0) this.unmetered.add(reader.id)
@@ -276,9 +274,6 @@ export class ReaderLinks {
 
   #handleRequest(reader: ReaderLink, message: LinkMessage, bytes: number): void {
     this.#delayedRequests.delete(reader)
-    if (this.#deps.isProvisional()) {
-      return this.#disconnect(reader, 'the format of this map is not final yet', TIMEOUT_CHECK_MS)
-    }
     this.#responseBytes = 0
     if (message.type === 'digestAsk') this.#onDigest(reader, message.body)
     else this.#onSessionRequest(reader, message)
@@ -377,8 +372,8 @@ export class ReaderLinks {
     this.#disconnect(reader, `PROTOCOL_VIOLATION: ${what}`)
   }
 
-  #disconnect({ id }: ReaderLink, reason: string, retryMs = REFUSED_RETRY_MS): void {
+  #disconnect({ id }: ReaderLink, reason: string): void {
     this.removeLink(id)
-    this.#engine.emit({ type: 'disconnect', peer: id, reason, retryMs })
+    this.#engine.emit({ type: 'disconnect', peer: id, reason, retryMs: REFUSED_RETRY_MS })
   }
 }

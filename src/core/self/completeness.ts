@@ -82,7 +82,6 @@ export class CompletenessTracker {
   readonly #members: EngineOptions['members']
   readonly #storedAsOf: number
 
-  /** @internal */
   constructor(
     options: Pick<
       EngineOptions,
@@ -95,7 +94,7 @@ export class CompletenessTracker {
       | 'restoredAt'
       | 'hasRoster'
     >,
-    { completeAsOf, lossAt, format2 }: ReplicaMeta,
+    { completeAsOf, lossAt, history }: ReplicaMeta,
     isEmpty: boolean,
     { wall, mono }: Now,
   ) {
@@ -116,9 +115,9 @@ export class CompletenessTracker {
     if (assumesSynced && knowsMembers && !expectsFleet) this.#assumeOnlyEarlierSync(wall)
     this.#assumption = assumesSynced ? 'waits' : 'none'
     this.#isFounder = !hasPeers && options.hasRoster === true
-    if (isNew && format2?.founderAsOf !== undefined) {
+    if (isNew && history?.founderAsOf !== undefined) {
       this.#isFounder = true
-      this.#assumedAsOf = { wall: format2.founderAsOf }
+      this.#assumedAsOf = { wall: history.founderAsOf }
       if (!assumesSynced) this.#assumption = 'withdrawn'
     }
     this.#isDiscoveryDone = !hasPeers || searches !== true
@@ -268,9 +267,7 @@ export class CompletenessTracker {
     return Math.ceil(Math.max(wall - this.syncedAsOf, mono - this.#syncedNoLaterThan))
   }
 
-  /**
-   * Called on a leaf when its upstream reports being out of date. The leaf is then out of date too.
-   */
+  /** Called on a leaf when its upstream reports being out of date. The leaf is then out of date too. */
   onUpstreamOutOfDate(): void {
     this.#confirmedAt = undefined
   }

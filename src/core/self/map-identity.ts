@@ -21,8 +21,6 @@
  * An identity is sent to peers only once it is durable. Otherwise a daemon could crash, forget the
  * identity that it sent, and adopt another. The next commit after an adoption always stores the
  * identity, so no later data reaches the disk without it.
- *
- * Daemons of version 0.1.0 neither send nor store an identity, and are accepted.
  */
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { Now } from '../base/now.ts'

@@ -18,12 +18,12 @@ import {
   shouldCleanUpExpiredKeyTtl,
   removeOrphanTtl,
   cleanUpExpiredKeyTtl,
-} from '../data-types/format1/index.ts'
+} from '../data-types/old-ttl/removal.ts'
 import { iterateKeyAndSubkeys } from '../data-types/keys/subkey-items.ts'
 import { isSubkey, userKeyOf, parseSubkey, sumOverTypes } from '../data-types/keys/subkeys.ts'
-import { keyTtlOf } from '../data-types/keys/ttl-subkey.ts'
+import { keyTtlOf } from '../data-types/old-ttl/reading.ts'
 import { visibleKeyType, createCommittedView } from '../data-types/read/reading.ts'
-import { compactInternalKey } from '../data-types/write/compaction.ts'
+import { compactInternalKey, EXTENSION_LEAD_MS } from '../data-types/write/compaction.ts'
 import type { Command } from '../data-types/write/transaction.ts'
 import { peerHashOfActor } from '../dots/dot.ts'
 import type { Change } from '../map/change.ts'
@@ -33,6 +33,7 @@ import type { RangeBound } from '../items/range-bound.ts'
 import type { LocalWrites } from './local-writes.ts'
 
 const SCAN_INTERVAL_MS = 60 * 60_000
+const WAITING_SCAN_INTERVAL_MS = EXTENSION_LEAD_MS / 2
 /** Items per scan step, and the pause between steps. */
 const SCAN_ITEMS = 2_000
 const SCAN_PAUSE_MS = 20
@@ -138,7 +139,15 @@ export class CompactionScheduler {
       this.#enqueueKeyScan(key, mono)
   }
 
+  /** Whether extensions of data format 1 may wait for the end of a catch-up (`compaction.ts`). */
+  get #mayExtensionsWait(): boolean {
+    const { hasFormat1Ttls, watermarks } = this.#engine.replica
+    return hasFormat1Ttls && !watermarks.isOrderGuaranteed
+  }
+
   afterEvents(now: Now): void {
+    if (this.#mayExtensionsWait && this.#periodicScanAt !== undefined)
+      this.#periodicScanAt = Math.min(this.#periodicScanAt, now.mono + WAITING_SCAN_INTERVAL_MS)
     // Fast path: this method runs on every event.
     if (now.mono < this.nextWakeupAt()) return
     const fromKeyScans = this.#findQueuedKeysToCompact(now)
@@ -149,9 +158,10 @@ export class CompactionScheduler {
     const fromPeriodicScan = this.#findExpiringKeysToCompact(now)
     if (fromPeriodicScan.length > 0)
       this.#writes.submitMaintenanceWrite(makeCompactCommand(fromPeriodicScan))
+    const intervalMs = this.#mayExtensionsWait ? WAITING_SCAN_INTERVAL_MS : SCAN_INTERVAL_MS
     this.#periodicScanAt =
       now.mono +
-      (this.#periodicScanCursor === undefined ? this.#addJitter(SCAN_INTERVAL_MS) : SCAN_PAUSE_MS)
+      (this.#periodicScanCursor === undefined ? this.#addJitter(intervalMs) : SCAN_PAUSE_MS)
   }
 
   /**

@@ -12,7 +12,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { invariant } from '../base/invariant.ts'
-import { syncBarrier, MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../commits/work.ts'
 import type { CommitWork } from '../commits/work.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { CommandOutcome, WriteOutcome } from '../contract/events.ts'
@@ -38,12 +38,6 @@ const ACTOR_SALT_BYTES = 8
 /** A placeholder actor for the transactions of a read-only replica, which create no dots. */
 const NO_ACTOR = '\0'.repeat(16)
 
-/**
- * The most shards in the item that an increment writes. More would make each increment larger, and
- * fewer would take more memory, since an item costs as much as eight shards.
- */
-const SHARDS_PER_ITEM = 8
-
 type WriteRefusal = Extract<WriteOutcome, { ok: false }>['refusal']
 
 interface Dependencies {
@@ -53,7 +47,6 @@ interface Dependencies {
    * Whether a write of this size must wait for free memory, until `resumePausedWrites` is called.
    */
   mustWaitForMemory(bytes: number): boolean
-  maySplitShares(): boolean
   broadcast(deltas: readonly Delta[]): void
 }
 
@@ -77,17 +70,10 @@ export class LocalWrites {
   readonly #deps: Dependencies
   readonly #fixedPrefixes: readonly string[]
   readonly #locks = new WriteLocks<LocalWrite>()
-  /** Client writes that wait for memory or for an exclusive command, in arrival order. */
+  /** Client writes that wait for memory, in arrival order. */
   readonly #pausedWrites: LocalWrite[] = []
   #writerState: WriterState | undefined
-  readonly #shardsPerItemMax = (): number =>
-    this.#engine.replica.format === 2 && this.#deps.maySplitShares()
-      ? (this.#engine.options.sizes.shardsPerItem ?? SHARDS_PER_ITEM)
-      : Infinity
   #queuedBytes = 0
-  /** The number of writes that are queued for a commit, or are being committed. */
-  #queuedWriteCount = 0
-  #isExclusive = false
 
   constructor(engine: EngineContext, deps: Dependencies) {
     this.#engine = engine
@@ -156,26 +142,7 @@ export class LocalWrites {
     return this.#createCommitQueueEntry(toMaintenanceWrite(command))
   }
 
-  /** Runs a command after all pending writes, and pauses client writes until it has ended. */
-  runExclusively(command: Command<void>, done: () => void): void {
-    this.#isExclusive = true
-    const end = (): void => {
-      this.#isExclusive = false
-      done()
-      this.resumePausedWrites()
-    }
-    // Start the exclusive command only when no write is queued, and check again after each commit.
-    // Otherwise a write that spans several commits would interleave with the command.
-    const begin = (): void =>
-      this.#queuedWriteCount > 0
-        ? this.#engine.submit(syncBarrier((ok) => (ok ? begin() : end())))
-        : this.submitMaintenanceWrite(command, end)
-    begin()
-  }
-
-  /** Submits the paused client writes, unless an exclusive command is running. */
   resumePausedWrites(): void {
-    if (this.#isExclusive) return
     for (const write of this.#pausedWrites.splice(0)) {
       this.#queuedBytes -= write.bytes
       this.#submit(write)
@@ -204,9 +171,7 @@ export class LocalWrites {
     if (refusal !== undefined) return finish({ ok: false, refusal })
     const write = { run, bytes, isWhole, stream, keys, mutated: undefined, finish }
     const mustWait =
-      this.#isExclusive ||
-      this.#pausedWrites.length > 0 ||
-      this.#deps.mustWaitForMemory(this.#queuedBytes + bytes)
+      this.#pausedWrites.length > 0 || this.#deps.mustWaitForMemory(this.#queuedBytes + bytes)
     if (!mustWait) return this.#submit(write)
     this.#queuedBytes += bytes
     this.#pausedWrites.push(write)
@@ -246,7 +211,6 @@ export class LocalWrites {
   #createCommitQueueEntry(write: LocalWrite): CommitWork {
     let result: StepResult | undefined
     this.#queuedBytes += write.bytes
-    this.#queuedWriteCount++
     return {
       bytes: write.bytes,
       needsSync: true,
@@ -255,7 +219,6 @@ export class LocalWrites {
       },
       done: (committed) => {
         this.#queuedBytes -= write.bytes
-        this.#queuedWriteCount--
         if (result !== 'locked') this.#finishOrContinueWrite(write, committed ? result : undefined)
       },
     }
@@ -267,7 +230,7 @@ export class LocalWrites {
    */
   #runInTransaction(write: LocalWrite, change: Change): StepResult {
     if (this.#locks.queueIfLocked(write)) return 'locked'
-    const { hash, settings } = this.#engine.options
+    const { hash, settings, sizes } = this.#engine.options
     const { wall } = this.#engine.now()
     const host = {
       change,
@@ -280,7 +243,7 @@ export class LocalWrites {
       fixedPrefixes: this.#fixedPrefixes,
       isWhole: write.isWhole,
       isReadOnly: this.#isReadOnly,
-      shardsPerItemMax: this.#shardsPerItemMax,
+      shardsPerItemMax: sizes.shardsPerItem,
     }
     const { lastDot } = change.watermarks
     const step = runCommandStep(host, write.run)

@@ -33,7 +33,6 @@ export interface DiskUser {
   isNamed: boolean
   /** Undefined while the store is being opened again. */
   store(): Store | undefined
-  /** @internal */
   replica(): Pick<Replica, 'bytes' | 'size' | 'memory' | 'diskBytes' | 'compactLog'>
   /** A compaction has failed, so the store takes no commit until it is opened again. */
   onCompactionFailed(): void

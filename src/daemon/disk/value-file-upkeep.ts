@@ -23,7 +23,6 @@ const ROUND = { share: 1 / 8, bytesMin: 16 * MiB }
 const PAUSE_FACTOR = 2
 
 export interface UpkeepHost {
-  /** @internal */
   replicas(): Iterable<Pick<Replica, 'diskBytes' | 'compactLog'>>
   /** Whether the stores and the file take more than twice the live data. */
   isAboveTarget(): boolean

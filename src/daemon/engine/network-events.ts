@@ -21,9 +21,7 @@ export interface NetworkEventsHost {
   isGossipEnabled: boolean
   /** Called when a peer connects. */
   onPeerConnected(peer: PeerId): void
-  /**
-   * For Pub/Sub. Absent until the sockets for Redis clients are open, and if none serves the map.
-   */
+  /** For Pub/Sub. Absent until the sockets for Redis clients are open, and if none serves the map. */
   redis(): PubsubPort | undefined
   fatal(error: HearsayError): void
 }
@@ -69,7 +67,6 @@ export function createTransportHandlers(host: NetworkEventsHost): TransportHandl
 /**
  * Pub/Sub follows the relay rule, as writes do. A list of subscriptions is repeated, but no
  * anti-entropy brings a message that a dead relay has lost, so that is worth more copies.
- * @internal
  */
 export function routePubsub(
   view: Pick<CoreDriver['view'], 'needsForwarding' | 'relayTargets'>,

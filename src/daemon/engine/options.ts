@@ -8,7 +8,7 @@ import { VERSION } from '../../version.ts'
 import type { Cluster } from './cluster.ts'
 
 export type EngineConfig = CoreSettings &
-  Pick<DaemonConfig, 'name' | 'first' | 'upgrade' | 'bootstrapExpect'> & {
+  Pick<DaemonConfig, 'name' | 'first' | 'bootstrapExpect'> & {
     connections: Pick<DaemonConfig['connections'], 'max' | 'metered'>
   }
 
@@ -19,7 +19,7 @@ export interface EngineEnvironment {
   random: Random
 }
 
-type Membership = Required<Pick<EngineOptions, 'hasPeers' | 'members' | 'census' | 'isFormatFinal'>>
+type Membership = Required<Pick<EngineOptions, 'hasPeers' | 'members' | 'census'>>
 
 /** The options of `default` on a member. */
 export function memberEngineOptions(
@@ -63,7 +63,6 @@ function commonEngineOptions(
     release: VERSION,
     hasPeers: true,
     first: config.first,
-    formatMax: config.upgrade?.format === 1 ? 1 : 2,
     searches: true,
     expectsFleet: config.bootstrapExpect !== undefined,
     peersMax: config.connections.max,

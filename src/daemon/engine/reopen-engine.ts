@@ -14,7 +14,6 @@ import { Engine } from '../../core/engine/engine.ts'
 import { Loader } from '../../core/map/records/loader.ts'
 import { mergeBatches } from '../../core/map/records/raw-batch.ts'
 import type { RawBatch, RawRecord } from '../../core/map/records/raw-batch.ts'
-import { storeFormatOf } from '../../core/map/records/record-layout.ts'
 import type { ReplicaMeta } from '../../core/map/records/record-layout.ts'
 import { encodeReplica } from '../../core/map/records/records.ts'
 import type { Replica } from '../../core/map/replica.ts'
@@ -50,7 +49,7 @@ export async function reopenEngine(
   const { replica } = memory
   let { meta } = memory
   const commit = (batch: RawBatch): Promise<void> =>
-    data.withDataFormatRecorded(storeFormatOf(meta), () => data.store.commit(batch, { sync: true }))
+    data.withDataFormatRecorded(() => data.store.commit(batch, { sync: true }))
   const damage = loader.check()
   const isIntact = damage.length === 0 && map !== undefined
   if (
@@ -68,8 +67,6 @@ export async function reopenEngine(
     await rewriteStore(data, memory, options)
   }
   await data.store.releaseMemory()
-  // As at a start: a switch of the format counts only if `meta` has it.
-  if (!replica.hasFormat2) replica.format = 1
   return new Engine(options, replica, meta, readSystemClocks())
 }
 

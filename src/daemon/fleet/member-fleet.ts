@@ -13,13 +13,9 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 import { LEAVES_MAX } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { hasDeparted } from '../../core/members/member-entry.ts'
-import type { MemberEntry } from '../../core/members/member-entry.ts'
-import { HearsayError } from '../../errors.ts'
 import { parseToMultiaddr } from '../../net/address/address-text.ts'
 import type { MemberImpairment } from '../../net/channels/messages.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
-import { formatPeerArgument } from '../../text/roster.ts'
-import { formatTruncatedList } from '../../text/some-of.ts'
 import { runEverySecond } from '../../util/every-second.ts'
 import type { Fleet, FleetHost } from './fleet.ts'
 import { listLeaves, summariseLeafProblems } from '../leaf-monitoring/leaf-list.ts'
@@ -86,7 +82,6 @@ export class MemberFleet implements Fleet {
       restoredMaps: () => this.maps.findRestoredMapsNotInRoster(),
       leavesSeen: () => this.#leafPresence(),
       applied: () => maps.reconcileWithRoster(),
-      assertMapsOffered: () => this.#assertAllMembersSupportMaps(),
     })
   }
 
@@ -166,32 +161,6 @@ export class MemberFleet implements Fleet {
     return this.membership.roster?.leafNodesWithAccessTo(map) ?? []
   }
 
-  /** The listed members that have not offered maps, each with its record if one has arrived. */
-  #membersWithoutMapSupport(): (NamedPeer & { record: MemberEntry['record'] | undefined })[] {
-    const records = new Map(
-      this.membership.memberListEntries().map(({ record }) => [record.peer, record]),
-    )
-    return (this.membership.roster?.listedMembers() ?? []).flatMap(({ peer, name }) => {
-      const record = records.get(peer)
-      const { holdsMaps = false, format = 1, isGone = false } = record ?? {}
-      return isGone || (holdsMaps && format >= 2) ? [] : [{ peer, name, record }]
-    })
-  }
-
-  /**
-   * An older member would neither hold the maps nor serve the leaves (L3 leaf-prerequisites).
-   * Throws NEEDS_UPGRADE.
-   */
-  #assertAllMembersSupportMaps(): void {
-    const older = this.#membersWithoutMapSupport()
-    if (older.length === 0) return
-    const names = formatTruncatedList(older.map(({ name }) => name))
-    throw new HearsayError(
-      'NEEDS_UPGRADE',
-      `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names}. If they have just joined, try again. Otherwise upgrade and start them, or remove each that will not return: "hearsay remove --revoke ${formatPeerArgument(older[0]!)}"`,
-    )
-  }
-
   startPeerSearch(): void {
     const { bootstrap, bootstrapExpect } = this.#config
     const searched = (): void => this.#default.driver.handle({ type: 'searched' })
@@ -210,7 +179,7 @@ export class MemberFleet implements Fleet {
   }
 
   statusFields(map: string): Partial<Status> & Pick<Status, 'members'> {
-    const members = this.membership.summariseMembers(this.#default.driver.map.hasKinds)
+    const members = this.membership.summariseMembers()
     const formation = this.#fleetFormationProgress()
     const roster = this.membership.roster?.summary()
     const peerWithRoster = this.membership.roster?.peerWithRoster()
@@ -237,9 +206,6 @@ export class MemberFleet implements Fleet {
       problems: summariseLeafProblems(this.#listLeaves(holders).leaves),
       connected: this.#transport.connectedLeaves().length,
       connectedMax: this.#config.connections.leaves ?? LEAVES_MAX,
-      olderMembers: this.#membersWithoutMapSupport().flatMap(({ record, ...member }) =>
-        record ? [member] : [],
-      ),
     }
   }
 

@@ -60,7 +60,7 @@ export async function buildStatus(sources: StatusSources): Promise<Omit<Status, 
     garbage: core.garbage,
     tombstones: core.tombstones,
     ...(largeCounters.length > 0 && { largeCounters }),
-    format: core.format,
+    format: { active: 2, offered: 2, heldBy: [] },
     digest: {
       context: toHex(digest.contextHash),
       fingerprint: toHex(digest.fingerprint),

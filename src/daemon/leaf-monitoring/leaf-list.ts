@@ -1,4 +1,5 @@
 /** The leaves of the fleet as an operator sees them: the roster joined with the records. */
+import { isOutdated } from '../../api/releases.ts'
 import type { Leaf, LeafFilter, LeafList, LeafProblem, LeavesStatus } from '../../api/daemon.ts'
 import { LEAF_PROBLEMS } from '../../api/problems.ts'
 import type { Member } from '../../api/membership.ts'
@@ -124,6 +125,7 @@ function findLeafProblems(
 ): LeafProblem[] {
   const { clone, clockOffsetMs = 0, arrivedExpired, problems: reported = [] } = record ?? {}
   const problems: LeafProblem[] = []
+  if (isOutdated(record?.release)) problems.push({ kind: 'outdated', detail: record.release })
   if (clone !== undefined && now - clone.at < CLONE_SHOWN_MS)
     problems.push({
       kind: 'cloned',

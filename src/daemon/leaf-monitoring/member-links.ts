@@ -11,7 +11,7 @@ interface MemberLink {
   send(bytes: Uint8Array): boolean
   /** The revision of the records up to which it has been sent all; undefined before the first message. */
   sentUpTo: number | undefined
-  /** Whether it has sent a message. A member of 0.4.0 never does. */
+  /** Whether it has sent a message. */
   isResponsive: boolean
 }
 

@@ -26,7 +26,7 @@ export const LeafRecord = z.object({
   address: text.optional(),
   run: z.object({ id: text, startedAt: z.number() }).optional(),
   release: text.optional(),
-  /** The label of the admin key that it obeys. Members up to 0.6.0 drop it. */
+  /** The label of the admin key that it obeys. */
   admin: text.optional(),
   clockOffsetMs: z.number().optional(),
   backlog: z.object({ up: count, down: count }).optional(),

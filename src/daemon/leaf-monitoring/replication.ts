@@ -1,4 +1,4 @@
-/** What the engines of a member know of its connected leaves. This also covers leaves of 0.4.0. */
+/** What the engines of a member know of its connected leaves. */
 import { leavesWithExpiredArrivals } from '../../api/map-health.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'

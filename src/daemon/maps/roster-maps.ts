@@ -71,8 +71,6 @@ export class RosterMaps implements MapSource {
   followRoster(maps: HostedMaps): void {
     this.#maps = maps
     this.#parts.roster.onChange(() => {
-      // The first leaf or map makes the format final (L3 leaf-prerequisites).
-      maps.default.driver.handle({ type: 'tick' })
       this.refreshMemberLists()
       void maps.reconcileWithRoster()
     })

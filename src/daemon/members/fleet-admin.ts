@@ -109,9 +109,9 @@ export class FleetAdmin implements Membership, MapMembership {
     return this.#parts.members.all()
   }
 
-  summariseMembers(hasNonStringTypes: boolean): MemberSummary {
+  summariseMembers(): MemberSummary {
     this.refreshMembers()
-    return this.#parts.members.summarise(hasNonStringTypes)
+    return this.#parts.members.summarise()
   }
 
   forget(peer: PeerId, { fleet = false }: { fleet?: boolean } = {}): void {

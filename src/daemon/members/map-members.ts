@@ -66,7 +66,6 @@ export class MapMembers implements MapMembership {
       entries: [...this.list.entries()],
       linked: new Map(linked.map((member) => [member.peer, member])),
       notes: new Map(),
-      lost: new Set(),
       failures: [],
       book: new Map(),
       allows: () => true,

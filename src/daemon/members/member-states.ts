@@ -1,11 +1,9 @@
 /**
  * How each member is shown: a pure function of the member list and of what this daemon sees itself.
- *
- * A member is *missing* if the list has no path to it. But daemons up to 0.2.0 keep no list, and report only their own
- * neighbours. While one of them runs, another may be out of sight behind it. That one is missing only if there is a sign:
- * a neighbour has lost it, or it was dialled and did not answer.
+ * A member is *missing* if the list has no path to it.
  */
 import { isMemberUnreachable } from '../../api/membership.ts'
+import { isOutdated } from '../../api/releases.ts'
 import type { MemberEntry } from '../../core/members/member-entry.ts'
 import type { Now } from '../../core/base/now.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
@@ -33,8 +31,6 @@ export interface MemberSources {
   entries: readonly MemberEntry[]
   notes: ReadonlyMap<PeerId, LocalNotes>
   linked: ReadonlyMap<PeerId, LinkedMember>
-  /** Daemons that are lost according to those that are linked here. */
-  lost: ReadonlySet<PeerId>
   failures: readonly Failure[]
   book: ReadonlyMap<PeerId, BookEntry>
   allows(peer: PeerId): boolean
@@ -48,9 +44,6 @@ export function buildMemberList(sources: MemberSources): Member[] {
   const { self, linked, book, addresses } = sources
   const entries = new Map(sources.entries.map((entry) => [entry.record.peer, entry]))
   const failures = failuresByPeer(sources)
-  const hasLegacyMember = sources.entries.some(
-    ({ record, isReachable }) => isReachable && record.isProxy,
-  )
   const ids = new Set([...linked.keys(), ...entries.keys(), ...book.keys()])
   const shown = [...ids].filter((peer) => {
     const entry = entries.get(peer)
@@ -63,7 +56,6 @@ export function buildMemberList(sources: MemberSources): Member[] {
       buildMemberStatus(peer, sources, {
         entry: entries.get(peer),
         failure: failures.get(peer),
-        hasLegacyMember,
       }),
     ),
     ...neverConnectedMembers(sources, new Set([...shown, ...departedPeers(sources)])),
@@ -100,15 +92,13 @@ export function nameAndReleaseOf(
 /** Entries of each list in a status. */
 const NAMED_MAX = 100
 
-/** `hasNonStringTypes`: the map has counters, hashes or sets. */
 export function summariseMembers(
   members: readonly Member[],
-  hasNonStringTypes: boolean,
   silent: readonly Member[] = [],
 ): MemberSummary {
   const missing = members.filter(isMemberUnreachable)
   const known = members.filter(({ state }) => state !== 'replaced')
-  const tooOld = hasNonStringTypes ? known.filter(predatesVersionReporting).slice(0, NAMED_MAX) : []
+  const tooOld = known.filter(({ release }) => isOutdated(release)).slice(0, NAMED_MAX)
   return {
     known: known.length,
     missing: missing.length,
@@ -118,11 +108,6 @@ export function summariseMembers(
   }
 }
 
-/** Whether the member runs 0.1.0. Every later release reports its version with its name. */
-function predatesVersionReporting({ name, release }: Member): boolean {
-  return name !== undefined && release === undefined
-}
-
 const displayName = ({ name, peer, addresses }: Member): string =>
   name ?? peer ?? addresses[0] ?? ''
 
@@ -130,7 +115,6 @@ interface ReachabilityEvidence {
   /** Absent for a peer of which only the address is known. */
   entry: MemberEntry | undefined
   failure: Failure | undefined
-  hasLegacyMember: boolean
 }
 
 function buildMemberStatus(
@@ -161,13 +145,12 @@ function buildMemberStatus(
     ...member,
     ...(lastSeen === undefined ? {} : { lastSeen }),
     ...(theirDots === undefined ? {} : { behind: Math.max(0, dots - theirDots) }),
-    ...classifyUnreachableMember(evidence, sources.lost.has(peer), sources.now.mono),
+    ...classifyUnreachableMember(evidence, sources.now.mono),
   }
 }
 
 function classifyUnreachableMember(
-  { entry, failure, hasLegacyMember }: ReachabilityEvidence,
-  isLost: boolean,
+  { entry, failure }: ReachabilityEvidence,
   mono: number,
 ): Pick<Member, 'state' | 'reason' | 'cause' | 'stalled' | 'replacedBy'> {
   const replacedBy = entry?.record.replacedBy
@@ -182,8 +165,7 @@ function classifyUnreachableMember(
     if (failure.kind !== 'unreachable') return { ...why, state: 'refused' }
     if (isRerouted) return { ...why, state: 'away' }
   }
-  const mayBeUnseen = entry === undefined || (entry.record.isProxy && hasLegacyMember)
-  return { state: isRerouted && (isLost || !mayBeUnseen) ? 'away' : 'known' }
+  return { state: isRerouted && entry !== undefined ? 'away' : 'known' }
 }
 
 /** The latest failure of each peer. A failure at a configured address belongs to the daemon that answered there before. */

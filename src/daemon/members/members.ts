@@ -10,7 +10,7 @@ import { isCutSet } from '../../core/members/spanning-tree.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { NamedPeer } from '../../api/roster.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
-import type { MemberView, PeerNameAndRelease } from '../../net/member-view.ts'
+import type { MemberView } from '../../net/member-view.ts'
 import type { Log } from '../../log.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { CacheFile } from '../../store/state-file.ts'
@@ -135,11 +135,6 @@ export class Members implements MemberView {
     await this.#file.flush()
   }
 
-  getNameAndRelease(peer: PeerId): PeerNameAndRelease {
-    const entry = this.list.get(peer)
-    return entry === undefined ? {} : nameAndReleaseOf(entry)
-  }
-
   isReachable(peer: PeerId): boolean {
     return this.list.get(peer)?.isReachable === true
   }
@@ -192,7 +187,6 @@ export class Members implements MemberView {
       entries: [...this.list.entries()],
       notes: this.#notes,
       linked: new Map(host.linked().map((member) => [member.peer, member])),
-      lost: transport.livenessOfOldReleasePeers().lost,
       failures: transport.dialFailures(),
       book: new Map(transport.addressBookEntries().map((entry) => [entry.peer, entry])),
       allows: (peer) => host.allows(peer),
@@ -207,7 +201,6 @@ export class Members implements MemberView {
     const host = this.#host
     if (host === undefined) return
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
-    this.list.reportLegacy(host.transport.livenessOfOldReleasePeers().running)
     this.#recordPeerDetails(host, linked)
     if ([...linked.keys()].some((peer) => this.list.get(peer))) this.forgetUnknown()
     this.#retireReplaced(linked)
@@ -237,11 +230,11 @@ export class Members implements MemberView {
     return this.#derived
   }
 
-  summarise(hasNonStringTypes: boolean): MemberSummary {
+  summarise(): MemberSummary {
     const members = this.all()
     const listed = new Set(members.map(({ peer }) => peer))
     const silent = this.longAbsentMembers().filter(({ peer }) => !listed.has(peer))
-    const summary = summariseMembers(members, hasNonStringTypes, silent)
+    const summary = summariseMembers(members, silent)
     return this.#awaitsFleet ? { ...summary, unknown: true } : summary
   }
 

@@ -1,8 +1,12 @@
 /** A backup has no member list. But a daemon whose data came from a fleet has a fleet, until it meets a member or is told otherwise. */
-import { peerHashOfActor } from '../../core/dots/dot.ts'
 import { toBinaryString } from '../../core/dots/bytes.ts'
 import type { Hash } from '../../core/items/item.ts'
-import { CONTEXT_RECORD, decodeMeta, META_RECORD } from '../../core/map/records/record-layout.ts'
+import {
+  CONTEXT_RECORD,
+  decodeMeta,
+  historyOfFormat1,
+  META_RECORD,
+} from '../../core/map/records/record-layout.ts'
 import { readMarker } from '../../store/markers.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { Store, StoreRecord } from '../../store/store.ts'
@@ -10,11 +14,10 @@ import type { Store, StoreRecord } from '../../store/store.ts'
 export async function awaitsRestoredFleet(data: StoreDirectory, hash: Hash): Promise<boolean> {
   if ((await readMarker(data.path, 'awaits-fleet')) === undefined) return false
   const [record] = await recordsOfType(data.store, META_RECORD)
-  const format2 = record && decodeMeta(record.value, hash)?.meta.format2
-  if (format2 !== undefined) return format2.hadFleet
-  // Format 1 does not note it, but shows whether several daemons have written.
+  const history = record && decodeMeta(record.value, hash)?.meta.history
+  if (history !== undefined) return history.hadFleet
   const context = await recordsOfType(data.store, CONTEXT_RECORD)
-  return new Set(context.map(({ key }) => peerHashOfActor(toBinaryString(key.slice(1))))).size > 1
+  return historyOfFormat1(context.map(({ key }) => toBinaryString(key.slice(1)))).hadFleet
 }
 
 /** Damage is left to the loading of the map. */

@@ -121,7 +121,7 @@ export class LeafNodeFleet implements Fleet {
 
   statusFields(): Partial<Status> & Pick<Status, 'members'> {
     const roster = this.#parts.roster.summary()
-    const members = summariseMembers(this.#members(), false)
+    const members = summariseMembers(this.#members())
     return { members, leaf: this.#linkStatus(), ...(roster && { roster }) }
   }
 

@@ -38,10 +38,6 @@ export class MemoryMap {
   readonly #view = committedView(this.#replica, 0)
   readonly #writer = { actor: 'import'.padEnd(16), head: 0 }
 
-  constructor() {
-    this.#replica.format = 2
-  }
-
   /** Throws a `Failure` where the command itself finds the fault. */
   write(command: WriteCommand, words: readonly Uint8Array[]): WriteRejection | undefined {
     const write = command.prepare(new Arguments(words, 0), noop)

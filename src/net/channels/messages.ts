@@ -17,7 +17,7 @@
  * | 9    | pubsub  | as gossip, with Pub/Sub messages; only between members                            |
  *
  * Kinds 5 to 8 have channel 0. Only a report also passes between members. Other kinds are ignored, so a later release can add
- * some. 0.4.0 knows the kinds up to 6, and of a status only the first flag, which it takes for `cut-off`.
+ * some.
  */
 import * as varint from 'uint8-varint'
 import type { MapRole } from '../../api/maps.ts'

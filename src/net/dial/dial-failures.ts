@@ -119,14 +119,6 @@ export class DialFailures {
       if (one === peer) this.#peerByAddress.delete(address)
   }
 
-  /**
-   * Whether a failure is recorded for the peer. Right after its link has ended, this means that one side ended it on
-   * purpose.
-   */
-  hasFailure(peer: PeerId): boolean {
-    return this.#failures.has(peer)
-  }
-
   failures(): Failure[] {
     return [...this.#failures.values()]
   }

@@ -3,7 +3,7 @@
  * not depend on it.
  *
  * When a link is up, and later periodically, each side writes a length-prefixed JSON object (`ExchangeMessage`) on a stream of
- * PEERS_PROTOCOL. A new stream costs some twenty packets, so it stays open for the next message, unless the peer reads only one.
+ * PEERS_PROTOCOL. A new stream costs some twenty packets, so it stays open for the next message.
  * There is no answer. The content is only a hint: it goes into the address book as a
  * hint, and the peer at such an address must still be admitted and have the right peer id. A malformed message is dropped.
  * Unknown fields come from a later version, and are ignored.
@@ -13,9 +13,9 @@
  * daemons lack it. And a peer with too many links says so before it ends this one, so that the receiver connects to others
  * for a while.
  *
- * Two daemons with member lists know from those who is running. They send each other only addresses that are new, and nothing
+ * Daemons know from their member lists who is running. They send each other only addresses that are new, and nothing
  * if nothing has changed. If each told each neighbour of a new member, one join would cost the square of the fleet. So most
- * news waits, and goes to a few peers at a time (`selectRecipients`). `legacy-peers.ts` has what older releases need beyond that.
+ * news waits, and goes to a few peers at a time (`selectRecipients`).
  */
 import { isDeepStrictEqual } from 'node:util'
 import { decode, encode } from 'it-length-prefixed'
@@ -30,9 +30,6 @@ import {
   isSameMachine,
   isDialable,
 } from '../address/addresses.ts'
-import type { PeerNameAndRelease, MemberView } from '../member-view.ts'
-import { LegacyPeerLiveness, LOST_MAX } from './legacy-peers.ts'
-import type { Report } from './legacy-peers.ts'
 import { shuffled } from '../policy/neighbourhood.ts'
 import { read, send } from '../libp2p/streams.ts'
 import type { PeerId } from '../transport.ts'
@@ -47,8 +44,6 @@ const ADDRESS_LENGTH_MAX = 200
 const PEER_ID_LENGTH_MAX = 128
 const LABEL_LENGTH_MAX = 64
 const LABELS_MAX = 16
-/** Longest name and version; longer ones are truncated. */
-const WORD_LENGTH_MAX = 100
 /** The deadline for sending or reading one message. */
 const DEADLINE_MS = 10_000
 /** How long the message of a peer without a link is kept: longer than it takes to open one. */
@@ -59,8 +54,6 @@ const UNHURRIED_RECIPIENTS = 2
 /** A change of the number of links by less than this share can wait. */
 const LINK_COUNT_TOLERANCE = 1 / 4
 
-const Lost = z.array(z.string().max(PEER_ID_LENGTH_MAX)).max(LOST_MAX).optional()
-
 const ExchangeMessage = z.object({
   links: z.number().int().nonnegative(),
   accepts: z.array(z.string().max(LABEL_LENGTH_MAX)).max(LABELS_MAX),
@@ -70,17 +63,11 @@ const ExchangeMessage = z.object({
       z.object({
         peer: z.string().max(PEER_ID_LENGTH_MAX),
         addresses: z.array(z.string().max(ADDRESS_LENGTH_MAX)).max(ADVERTISED_ADDRESSES_MAX),
-        name: z.string().max(WORD_LENGTH_MAX).optional(),
-        release: z.string().max(WORD_LENGTH_MAX).optional(),
       }),
     )
     .max(PEERS_MAX),
-  /** Peers whose links with the sender were lost, and those that its neighbours have lost. Absent from 0.1.0. */
-  lost: Lost,
-  lostElsewhere: Lost,
-  /** The sender keeps a member list. Absent up to 0.2.0. */
+  /** Both are always true, for the previous release. */
   memberList: z.boolean().optional(),
-  /** The sender reads a stream to its end, and may write more messages on this one. Absent up to 0.5.0. */
   keepsStream: z.boolean().optional(),
 })
 
@@ -103,8 +90,6 @@ export interface ExchangeDeps {
   /** Labels of the secrets that are accepted here. */
   accepts: () => string[]
   allows: (peer: PeerId) => boolean
-  nameAndRelease: (peer: PeerId) => PeerNameAndRelease
-  members?: MemberView | undefined
   /** The book has new information about these peers. */
   learned: (peers: PeerId[]) => void
   /** A peer will end its link with this one, because it has enough. */
@@ -112,24 +97,15 @@ export interface ExchangeDeps {
 }
 
 export class PeerExchange {
-  readonly legacy: LegacyPeerLiveness
   readonly #deps: ExchangeDeps
   /** The latest message of each linked peer. */
-  readonly #reports = new Map<PeerId, ExchangeMessage & Report>()
+  readonly #reports = new Map<PeerId, ExchangeMessage & { at: number }>()
   readonly #sent = new Map<PeerId, Sent>()
   /** The open streams on which no message is being written. */
   readonly #idleStreams = new Map<PeerId, Stream>()
-  /** Whether a peer without a member list has reported. Such peers need every message at once. */
-  #hasMetLegacyPeer = false
 
   constructor(deps: ExchangeDeps) {
     this.#deps = deps
-    this.legacy = new LegacyPeerLiveness({
-      self: deps.self,
-      reports: () => [...this.#reports.values()],
-      isInBook: (peer) => deps.book.get(peer) !== undefined,
-      isReachable: (peer) => deps.members?.isReachable(peer) === true,
-    })
   }
 
   linkCountOf(peer: PeerId): number | undefined {
@@ -141,23 +117,16 @@ export class PeerExchange {
     return this.#reports.get(peer)?.accepts
   }
 
-  linkUp(peer: PeerId): void {
-    this.legacy.forgetLinkLoss(peer)
-  }
-
-  /** `isLost`: neither side has ended the link on purpose. */
-  linkDown(peer: PeerId, isLost: boolean): void {
+  linkDown(peer: PeerId): void {
     this.#reports.delete(peer)
     this.#sent.delete(peer)
     this.#idleStreams.get(peer)?.abort(new Error('the link is down'))
     this.#idleStreams.delete(peer)
-    if (isLost) this.legacy.recordLinkLoss(peer)
   }
 
   /** The peers for the next round of messages: all whose news cannot wait, and a few of the others. */
   selectRecipients(): PeerId[] {
     const neighbours = this.#deps.neighbours()
-    if (this.#hasMetLegacyPeer) return neighbours
     const fields = this.#fields(neighbours)
     const [urgent, unhurried]: [PeerId[], PeerId[]] = [[], []]
     for (const peer of neighbours) {
@@ -173,7 +142,7 @@ export class PeerExchange {
    */
   #isUrgent(peer: PeerId, { links, accepts, peers }: ExchangeMessage): boolean {
     const [report, before] = [this.#reports.get(peer), this.#sent.get(peer)?.fields]
-    if (report?.isDelta !== true || before === undefined) return true
+    if (report === undefined || before === undefined) return true
     if (accepts.join() !== before.accepts.join()) return true
     if (Math.abs(links - before.links) >= Math.max(1, before.links * LINK_COUNT_TOLERANCE))
       return true
@@ -217,8 +186,8 @@ export class PeerExchange {
         : await connection.newStream(PEERS_PROTOCOL, { signal })
     try {
       await send(stream, encode.single(bytes, { maxDataLength: EXCHANGE_BYTES_MAX }), DEADLINE_MS)
-      const isKept = this.#reports.get(peer)?.keepsStream === true && message.leaving !== true
-      if (isKept && !this.#idleStreams.has(peer)) this.#idleStreams.set(peer, stream)
+      if (message.leaving !== true && !this.#idleStreams.has(peer))
+        this.#idleStreams.set(peer, stream)
       else await stream.close({ signal })
     } catch (error) {
       stream.abort(error instanceof Error ? error : new Error(String(error)))
@@ -230,12 +199,12 @@ export class PeerExchange {
     return {
       links: neighbours.length,
       accepts: this.#deps.accepts(),
-      ...this.legacy.unreachablePeersToAdvertise(neighbours),
-      ...(this.#deps.members === undefined ? {} : { memberList: true, keepsStream: true }),
+      memberList: true,
+      keepsStream: true,
     }
   }
 
-  /** Undefined if the peer takes only changes, and there are none. */
+  /** Undefined if nothing has changed. */
   #nextMessageTo(
     peer: PeerId,
     neighbours: PeerId[],
@@ -244,12 +213,11 @@ export class PeerExchange {
     const connection = this.#deps.connectionTo(peer)
     if (connection === undefined) return undefined
     const sent = this.#sent.get(peer)
-    const isDelta = this.#reports.get(peer)?.isDelta === true
     const isNews = (one: ExchangeMessage['peers'][number]): boolean =>
       one.addresses.length > 0 && sent?.addresses.get(one.peer) !== joinSortedAddresses(one)
     const all = this.#peersToAdvertise(peer, neighbours, connection)
-    const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
-    if (isDelta && peers.length === 0 && isDeepStrictEqual(sent?.fields, fields)) return undefined
+    const peers = all.filter(isNews).slice(0, PEERS_MAX)
+    if (peers.length === 0 && isDeepStrictEqual(sent?.fields, fields)) return undefined
     return { ...fields, peers }
   }
 
@@ -261,16 +229,13 @@ export class PeerExchange {
     }
   }
 
-  /**
-   * In a large fleet each message has another part of the peers. A peer that cannot be dialled is named as well, because it
-   * is there.
-   */
+  /** In a large fleet each message has another part of the peers. */
   #peersToAdvertise(
     peer: PeerId,
     neighbours: PeerId[],
     connection: Connection,
   ): ExchangeMessage['peers'] {
-    const { nameAndRelease: about, allows, book } = this.#deps
+    const { allows, book } = this.#deps
     const local = isSameMachine(String(connection.remoteAddr))
     const list = neighbours
       .filter((other) => other !== peer && allows(other))
@@ -280,7 +245,6 @@ export class PeerExchange {
           .filter((address) => local || !isLoopback(address))
           .filter((address) => address.length <= ADDRESS_LENGTH_MAX)
           .slice(0, ADVERTISED_ADDRESSES_MAX),
-        ...truncateNameAndRelease(about(other)),
       }))
     return shuffled(list, Math.random)
   }
@@ -292,9 +256,7 @@ export class PeerExchange {
     try {
       for await (const bytes of decode(source, { maxDataLength: EXCHANGE_BYTES_MAX })) {
         clearTimeout(timer)
-        const message = decodeExchangeMessage(bytes.subarray())
-        this.#take(message, from)
-        if (message.keepsStream !== true) break
+        this.#take(decodeExchangeMessage(bytes.subarray()), from)
       }
     } finally {
       clearTimeout(timer)
@@ -303,13 +265,8 @@ export class PeerExchange {
   }
 
   #take(message: ExchangeMessage, from: PeerId): void {
-    const isDelta = message.memberList === true && this.#deps.members !== undefined
-    this.#hasMetLegacyPeer ||= !isDelta
-    // The first message may arrive before the link is up on this side. What it says about others can be used anyway, and a
-    // peer that sends only changes does not repeat it.
-    if (isDelta || this.#deps.connectionTo(from) !== undefined) {
-      this.#reports.set(from, { ...message, isDelta, at: performance.now() })
-    }
+    // The first message may arrive before the link is up on this side, and the peer does not repeat it.
+    this.#reports.set(from, { ...message, at: performance.now() })
     const news: PeerId[] = []
     for (const { peer, addresses } of message.peers) {
       const usable = addresses.filter(isDialable).map(addressWithoutPeerId)
@@ -318,22 +275,12 @@ export class PeerExchange {
         news.push(peer)
     }
     if (news.length > 0) this.#deps.learned(news)
-    if (message.leaving !== true) return
-    // The link may have ended before this was read.
-    this.legacy.forgetLinkLoss(from)
-    this.#deps.leaving(from)
+    if (message.leaving === true) this.#deps.leaving(from)
   }
 }
 
 function joinSortedAddresses({ addresses }: ExchangeMessage['peers'][number]): string {
   return addresses.toSorted().join()
-}
-
-function truncateNameAndRelease({ name, release }: PeerNameAndRelease): PeerNameAndRelease {
-  return {
-    ...(name === undefined ? {} : { name: name.slice(0, WORD_LENGTH_MAX) }),
-    ...(release === undefined ? {} : { release: release.slice(0, WORD_LENGTH_MAX) }),
-  }
 }
 
 /** Throws SyntaxError or ZodError. */

@@ -1,7 +1,7 @@
 /**
  * Finds half-open connections, whose other end has disappeared, and closes them.
  *
- * A link with acknowledgements does that itself (`failure-detector.ts`), and only gets its checks from here. Any other
+ * A link that is up does that itself (`failure-detector.ts`), and only gets its checks from here. Any other
  * connection is pinged if nothing has arrived for a while. If nothing comes for as long again, it is closed. This ping needs
  * its own stream, some thirty packets. So none is sent while other messages arrive.
  *

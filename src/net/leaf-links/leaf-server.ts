@@ -209,8 +209,7 @@ export class LeafServer {
     newcomer: LeafConnection,
     isContested: Promise<boolean> | undefined,
   ): Promise<void> {
-    // A leaf of 0.4.0 names no process.
-    if (incumbent.run !== undefined || (await isContested)) await newcomer.awaitProcessInfo()
+    await newcomer.awaitProcessInfo()
     const [held, offered] = [incumbent.run, newcomer.run]
     const isSameProcess = held !== undefined && held.id === offered?.id
     if (isSameProcess || !(await isContested) || !incumbent.link.isUp || !newcomer.link.isUp) return

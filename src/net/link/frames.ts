@@ -15,7 +15,7 @@
  *     varint length of what follows | 4 | varint position | varint pingAfterMs | features, 1 byte, optional
  *
  * It acknowledges everything up to the position (`flow-control.ts`). Unless `pingAfterMs` is 0 it is also a ping, which is
- * acknowledged at once. Only the first acknowledgement of a link has features, and releases up to 0.4.0 ignore them.
+ * acknowledged at once. Only the first acknowledgement of a link has features.
  *
  * Feature bit 0 says that the sender accepts deflated pieces (`compression.ts`), which bit 3 of a header then marks. Feature bit 1
  * and header bit 4 do the same for zstd. All limits of pieces and messages apply to the inflated size.

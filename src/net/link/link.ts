@@ -4,10 +4,10 @@
  *
  * A link is `opening` until both streams are open, then `up`, and at last `down`. In between it may be `leaving`: its user
  * has ended it, but the peer still reads the last messages. Both streams are closed when either of them fails, when the
- * peer stops reading while a message is being sent, or when a frame breaks the rules. A new link is a new object.
+ * peer stops acknowledging, or when a frame breaks the rules. A new link is a new object.
  *
- * If both ends speak ACKED_LINK_PROTOCOL, frames are acknowledged. That gives flow control (`flow-control.ts`, and
- * `gossip-window.ts` for gossip) and cheap pings (`failure-detector.ts`). Versions up to 0.2.0 speak only LINK_PROTOCOL.
+ * Frames are acknowledged. That gives flow control (`flow-control.ts`, and
+ * `gossip-window.ts` for gossip) and cheap pings (`failure-detector.ts`).
  *
  * The first acknowledgement offers compression (`compression.ts`). A link uses it only if both ends have offered it.
  */
@@ -43,10 +43,12 @@ import type { Lane, TransportCounters } from '../transport.ts'
 import { GossipWindow, WAITING_BYTES_MAX } from './gossip-window.ts'
 import type { GossipPayload } from './gossip-window.ts'
 
-export const LINK_PROTOCOL = '/hearsay/1'
-export const ACKED_LINK_PROTOCOL = '/hearsay/link/2'
-/** The preferred one first. */
-export const LINK_PROTOCOLS = [ACKED_LINK_PROTOCOL, LINK_PROTOCOL]
+export const LINK_PROTOCOL = '/hearsay/link/2'
+
+/** Whether a peer that lists these protocols has only the link without acknowledgements. */
+export function isOutdatedLinkOffer(protocols: readonly string[]): boolean {
+  return protocols.includes('/hearsay/1') && !protocols.includes(LINK_PROTOCOL)
+}
 
 /** Streams of a link per connection and direction: one in use, and some that are being closed. */
 export const LINK_STREAMS_MAX = 4
@@ -86,8 +88,6 @@ export const MEMBER_LIMITS: Readonly<LinkLimits> = {
 export interface LinkTuning {
   /** How long it may take to open both streams. */
   linkSetupMs: number
-  /** How long a peer without acknowledgements may read nothing while there is something to send. */
-  sendStallMs: number
   /** If nothing arrives on a connection for this long, it is pinged. It is closed if nothing comes for as long again. */
   pingAfterMs: number
   /** Whether compression is offered to the peer. */
@@ -160,7 +160,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #isDead = false
   /** Whether gossip travels in the control lane, and not on the streams of gossipsub. */
   #carriesGossip = false
-  /** Flow control and failure detection; absent if the peer sends no acknowledgements. */
+  /** Flow control and failure detection; absent until the link is up. */
   #acks: Acks | undefined
   /** The calls of `ping` that wait, each for the acknowledgement of a position. */
   readonly #pings = new Set<{ position: number; settle(isAnswered: boolean): void }>()
@@ -212,13 +212,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     return this.#isDead ? performance.now() - this.#arrivals.receivedAt : 0
   }
 
-  /** Whether it finds out by itself that the peer is gone. `checkLiveness` must then be called regularly. */
-  get hasFailureDetector(): boolean {
-    return this.#acks !== undefined
-  }
-
   get #offeredCodecs(): readonly Codec[] {
-    return this.#acks !== undefined && this.#tuning.compression === true ? CODECS : []
+    return this.#tuning.compression === true ? CODECS : []
   }
 
   get hasInboundStream(): boolean {
@@ -232,8 +227,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
 
   async #openOutbound(this: Link): Promise<void> {
     const { signal, clear } = timeoutSignal(this.#tuning.linkSetupMs)
-    const protocols = this.#inbound?.protocol ?? LINK_PROTOCOLS
-    const stream = await this.connection.newStream(protocols, { signal }).finally(clear)
+    const stream = await this.connection.newStream(LINK_PROTOCOL, { signal }).finally(clear)
     if (this.#state === 'down') {
       stream.abort(new Error('the link is down'))
       return
@@ -251,13 +245,13 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#startIfBothStreamsOpen()
   }
 
-  /** Uses one open stream for both directions, with acknowledgements and gossip. The link is up when this returns. */
+  /** Uses one open stream for both directions, with gossip. The link is up when this returns. */
   openOnDuplexStream(stream: MessageStream): void {
     const isPaced = this.#limits.readBytesPerSecond !== undefined
     this.#outbound = this.#inbound = stream
     this.#carriesGossip = true
     this.#endOnClose(stream)
-    this.#start(read(stream, isPaced ? PACKET_COST_BYTES : 0), true)
+    this.#start(read(stream, isPaced ? PACKET_COST_BYTES : 0))
   }
 
   #endOnClose(stream: MessageStream): void {
@@ -273,16 +267,13 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #startIfBothStreamsOpen(): void {
     if (this.#state !== 'opening') return
     if (this.#outbound === undefined || this.#received === undefined) return
-    if (this.#outbound.protocol !== this.#inbound?.protocol) {
-      return this.end('the peer answered with another protocol')
-    }
-    this.#start(this.#received, this.#outbound.protocol === ACKED_LINK_PROTOCOL)
+    this.#start(this.#received)
   }
 
-  #start(received: ReturnType<typeof read>, isAcked: boolean): void {
+  #start(received: ReturnType<typeof read>): void {
     this.#cancelWait()
     this.#state = 'up'
-    if (isAcked) this.#initAckTracking()
+    this.#initAckTracking()
     this.#establishedAt = performance.now()
     this.#connectedAt = Date.now()
     this.#events.up()
@@ -325,11 +316,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   async #receive(source: ReturnType<typeof read>): Promise<void> {
-    const assembler = new FrameAssembler(
-      this.#acks && PIECE_BYTES_MIN,
-      this.#limits,
-      this.#offeredCodecs,
-    )
+    const assembler = new FrameAssembler(PIECE_BYTES_MIN, this.#limits, this.#offeredCodecs)
     this.#assembler = assembler
     const rate = this.#limits.readBytesPerSecond
     await pipe(
@@ -502,8 +489,6 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     const stream = this.#outbound
     if (stream === undefined) return
     const flow = this.#acks?.flow
-    // Gossip may saturate the link for long. The failure detector knows better whether the peer is there.
-    const stallMs = flow === undefined ? this.#tuning.sendStallMs : Infinity
     this.#writing = true
     while (this.#state !== 'down') {
       const now = performance.now()
@@ -511,7 +496,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       const chunk = this.#queue.takeFramesToSend(allowance, this.#compressor)
       if (chunk === undefined) break
       flow?.recordSent(chunk.frameBytes, now)
-      await send(stream, chunk.bytes, stallMs)
+      // Gossip may saturate the link for long. The failure detector knows better whether the peer is there.
+      await send(stream, chunk.bytes, Infinity)
       this.#counters.messagesSent += chunk.messages
       this.#counters.bytesSent += chunk.payloadBytes
       if (this.#carriesGossip && this.#state === 'up') this.#acks?.gossip.flushQueue()

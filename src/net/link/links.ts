@@ -11,7 +11,7 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import { DuplicateIdentity } from './duplicate-identity.ts'
 import { PING_PROTOCOL } from '../failure-detection/keep-alive.ts'
-import { Link, LINK_PROTOCOLS } from './link.ts'
+import { Link, LINK_PROTOCOL } from './link.ts'
 import type { LinkTuning } from './link.ts'
 import type { Log } from '../../log.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
@@ -37,7 +37,7 @@ const LEAVE_MS = 5_000
  * Streams that stay open until then. If a ping failed, whoever sent it would take the connection for dead and close it. A stream without
  * a protocol is still being opened, and may become a ping.
  */
-const KEPT_PROTOCOLS = new Set([...LINK_PROTOCOLS, PING_PROTOCOL, ''])
+const KEPT_PROTOCOLS = new Set([LINK_PROTOCOL, PING_PROTOCOL, ''])
 
 export interface LinksEvents {
   onLinkUp(peer: PeerId, connection: Connection): void
@@ -132,9 +132,7 @@ export class Links {
     const since = performance.now() - forMs
     return connections.filter((connection) => {
       const link = this.#peers.get(connection.remotePeer.toString())?.link
-      return (
-        link?.connection !== connection || (!link.hasFailureDetector && link.lastReceivedAt < since)
-      )
+      return link?.connection !== connection || (link.state !== 'up' && link.lastReceivedAt < since)
     })
   }
 
@@ -214,7 +212,7 @@ export class Links {
   /** Moves the link to the connection of a peer that has reconnected, as soon as the old one has failed a ping. */
   async #yieldIfSilent(state: PeerState, connection: Connection): Promise<void> {
     const { link } = state
-    if (link?.hasFailureDetector !== true || !this.#isRedial(connection, link.connection)) return
+    if (link?.state !== 'up' || !this.#isRedial(connection, link.connection)) return
     const { roundTripMs, unansweredSince = Infinity } = link.sampleProgress()
     const timeoutMs = answerTimeoutMs(roundTripMs)
     const isOverdue = performance.now() - unansweredSince > timeoutMs

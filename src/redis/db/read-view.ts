@@ -97,7 +97,6 @@ export function transactionView(txn: WriteTransaction): IndexedView {
 
 class TransactionReadView implements IndexedView {
   readonly wall: number
-  readonly format: MapView['format']
   readonly committed: Replica
   readonly budget: ReadView['budget']
   readonly #txn: WriteTransaction
@@ -105,7 +104,6 @@ class TransactionReadView implements IndexedView {
 
   constructor(txn: WriteTransaction) {
     this.wall = txn.wall
-    this.format = txn.format
     this.committed = txn.committed
     this.budget = txn.budget
     this.#txn = txn

@@ -48,7 +48,7 @@ const Request = z.object({
   ticket: TicketId,
   /** The joining daemon accepts the roster of a later admin key than the ticket's. Releases up to 0.6.0 omit this. */
   adopts: z.boolean().optional(),
-  /** The daemon offers a compressed exchange. Releases up to 0.8.0 omit this, in the answer too. */
+  /** The daemon offers a compressed exchange. Only releases that are refused omit this. */
   compresses: z.boolean().optional(),
 })
 const Known = z.object({ isKnown: z.boolean() })
@@ -126,10 +126,12 @@ export function createJoinEncrypter(
     )
     const peer = secured.remotePeer.toString()
     const channel = new StreamChannel(secured.connection, options?.signal)
-    const welcome = await inviter.redeem({ ticket, peer }).catch((error: unknown) => {
-      if (!(error instanceof HearsayError)) throw error
-      channel.send({ refusal: error.message, isTransient: !FINAL_CODES.includes(error.code) })
-    })
+    const welcome = await inviter
+      .redeem({ ticket, peer, isOutdated: !compresses })
+      .catch((error: unknown) => {
+        if (!(error instanceof HearsayError)) throw error
+        channel.send({ refusal: error.message, isTransient: !FINAL_CODES.includes(error.code) })
+      })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
       // The handshake's deadline is lifted, because the peer is admitted now and a large roster may take long to send.

@@ -262,6 +262,8 @@ const ticketRefusedError = (what: string): HearsayError => new HearsayError('TIC
 const NEW_TICKET_ADVICE = 'Ask for a new one: "hearsay fleet invite NAME"'
 
 export interface JoinRequest {
+  /** Whether the device runs a release that this one does not talk to. */
+  isOutdated?: boolean
   ticket: string
   peer: PeerId
 }

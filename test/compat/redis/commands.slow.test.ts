@@ -416,8 +416,7 @@ describe('hearsay and redis-server', function () {
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     for (const { subject, draw, batches, batchMax } of DRAWS) {
       it(`give the same replies to random commands on ${subject} (seed ${seed})`, async () => {
-        const isOld = draw === drawCommand && seed % 4 >= 2
-        const { socket } = await world.start({}, { format: isOld ? 1 : 2 })
+        const { socket } = await world.start()
         const [theirs, ours] = [world.client(redis!), world.client(socket)]
         const random = new Seeded(seed)
         const listeners = [world.client(redis!), world.client(socket)]

@@ -52,21 +52,25 @@ export function settledValues(text: string): string[] {
   return values(settled.map((line) => JSON.stringify(line)).join('\n'))
 }
 
-function settle(line: Line): Line | undefined {
-  const [, kind, ttl, story] = /^(counter|hash|set), TTL (\w+): (.*)/.exec(line.key) ?? []
-  if (story === undefined) return line
+/** What depends on the order of the merge, by the story in the name of a key: its deadline, and the elements that may return. */
+export function openPartsOf(key: string): { hasOpenDeadline: boolean; mayReturn: string[] } {
+  const [, kind, ttl, story = ''] = /^(counter|hash|set), TTL (\w+): (.*)/.exec(key) ?? []
   const changes = story.split(' ')
   // The delete has taken the key's TTL. Format 1 did not show the later expiry of the write's own items, which now shows.
-  if (ttl !== 'none' && [...new Set(changes)].sort().join() === 'delete,write')
-    for (const sibling of line.siblings) delete sibling.expiresAt
-  if (kind === 'counter') return line
-
+  const hasOpenDeadline = ttl !== 'none' && [...new Set(changes)].sort().join() === 'delete,write'
   // A daemon copies its elements when it learns of a later TTL. If it has not heard of their removal yet, they return.
   const removes = kind === 'hash' ? /delete|recreate|write/ : /delete|recreate/
   const isRace = changes.some(
     (one, at) => !/write|delete/.test(one) && removes.test(changes.toSpliced(at, 1).join()),
   )
   const mayReturn = isRace ? ['shared', 'last', ...(changes.length === 3 ? ['b'] : [])] : []
+  return { hasOpenDeadline, mayReturn }
+}
+
+function settle(line: Line): Line | undefined {
+  const { hasOpenDeadline, mayReturn } = openPartsOf(line.key)
+  if (hasOpenDeadline) for (const sibling of line.siblings) delete sibling.expiresAt
+  if (line.fields === undefined && line.members === undefined) return line
   // Two daemons can also copy the same element.
   const fields = new Set(
     line.fields

@@ -19,6 +19,7 @@ const REMOVED = [
   'commands: fleet remove',
   'commands: forget',
   'commands: ready --wait',
+  'settings: upgrade.format',
   'http: Roster.leaves[].tooOld',
   'http: RosterMade.leaves[].tooOld',
   'http: RosterMember.tooOld',

@@ -2,12 +2,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
-import { bytes, converged, linked, until, useFleet } from '../../harness/daemons.ts'
+import { bytes, converged, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { hearsay } from '../../harness/in-process.ts'
-
-const HELD = { upgrade: { format: 1 } }
-const AUTO = { upgrade: { format: 'auto' } }
 
 const fileOf = ({ data }: TestDaemon): string => readFileSync(path.join(data, 'format'), 'utf8')
 
@@ -23,36 +20,6 @@ async function switched(...daemons: TestDaemon[]): Promise<void> {
 
 describe('storage format upgrades:', () => {
   const fleet = useFleet()
-
-  it('a member pinned to data format 1 blocks the upgrade, and cannot join an upgraded fleet until unpinned', async () => {
-    const a = await fleet().start({ name: 'a' })
-    const expiresAt = Date.now() + 3_600_000
-    await a.client.put(bytes('early'), bytes('a'), { expiresAt })
-    await switched(a)
-    const bootstrap = [a.address]
-    const b = await fleet().start({ name: 'b', settings: { bootstrap, ...HELD } })
-    await converged([a, b])
-    assert.equal((await b.client.getAll(bytes('early'))).entry?.siblings[0]?.expiresAt, expiresAt)
-    await until('a to name b', async () =>
-      /format +1, held back by b\n/.test((await hearsay(a, 'status')).out),
-    )
-    assert.deepEqual([a, b].map(fileOf), ['hearsay-data 1\n', 'hearsay-data 1\n'])
-
-    await b.restart(AUTO)
-    await switched(a, b)
-
-    const late = await fleet().start({ name: 'late', settings: { bootstrap, ...HELD } })
-    await late.client.put(bytes('late'), bytes('l'))
-    for (const one of [a, late]) {
-      const why = /a has switched to format 2, and late offers only format 1/
-      await until(`${one.name} to say why`, () => why.test(one.log))
-    }
-    await late.restart(AUTO)
-    await linked([a, late])
-    await converged([a, b, late])
-    await switched(late)
-    assert.equal((await b.client.get(bytes('late'))).found, true)
-  })
 
   it('a delete of an expired key that is not yet purged is a no-op', async () => {
     const a = await fleet().start({ settings: { expiry: { purgeInterval: '1h' } } })

@@ -109,10 +109,7 @@ describe('daemons', () => {
     for (const one of [today, next]) {
       await until(`${one.name} to say why`, () => one.logged('UNKNOWN_VERSION').length > 0)
     }
-    assert.match(
-      today.logged('UNKNOWN_VERSION')[0]!,
-      /next has switched to format 3, and today offers only format 2/,
-    )
+    assert.match(today.logged('UNKNOWN_VERSION')[0]!, /next needs format 3, which today lacks/)
     await today.client.put(bytes('k'), bytes('v'))
     assert.equal((await next.client.get(bytes('k'))).found, false)
   })

@@ -165,31 +165,11 @@ export const EXCUSES = {
     limit: 'the-order-of-old-data-is-unknown',
     mutant: 'O10 unverified',
   },
-  'order-off': {
-    checkers: ['confirmations'],
-    covers: 'one confirmation, while a member runs an older release',
-    limit: 'order-is-off-beside-an-old-member',
-    mutant: 'O10 unverified',
-  },
-  'early-dead-dots': {
-    checkers: [...VERDICTS, 'commits'],
-    covers:
-      'one value whose dot an older release has taken for dead without its replacement, until that arrives',
-    limit: 'a-key-is-missing-beside-an-old-member',
-    mutant: 'R3 actors',
-  },
-  'older-paged-pull': {
-    checkers: ['commits'],
-    covers:
-      'the predecessors of one value that a node has pulled in pages, over a link with an older release',
-    limit: 'an-old-value-returns',
-    mutant: 'R3 replaced',
-  },
 
   // Members.
 
   'silent-member': {
-    checkers: ['alarms', 'format switch'],
+    checkers: ['alarms'],
     covers:
       'one member that one node has never listed, was told to forget, or has not heard for `members.forgetAfter`',
     limit: 'nobody-waits-for-an-unknown-or-long-silent-member',
@@ -315,12 +295,6 @@ export const EXCUSES = {
     covers: 'one write that garbage collection may have taken',
     limit: 'a-key-returns-in-part',
     mutant: 'E8 hold',
-  },
-  'format-1': {
-    checkers: ['alarms', 'Redis replies', 'counts and watchers', 'recovery'],
-    covers: 'one key that was written in format 1, and garbage collection in that format',
-    limit: 'format-1-loses-writes-to-keys-with-a-ttl',
-    mutant: 'E14',
   },
 
   // Merges of concurrent commands.

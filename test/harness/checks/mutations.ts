@@ -5,7 +5,6 @@
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
 import type { Now } from '../../../src/core/base/now.ts'
 import type { CoreSettings } from '../../../src/core/contract/settings.ts'
-import type { Change } from '../../../src/core/map/change.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import type { Dot, Item } from '../../../src/core/items/item.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
@@ -41,8 +40,6 @@ export class Mutations implements Observer {
   readonly #fleet: Host
   readonly #byActor = new Map<ActorId, Mutation[]>()
   readonly #lostInMemory = new Set<Mutation>()
-  /** The values whose dots an older release has taken for dead without a replacement. */
-  readonly #takenEarly = new Set<Mutation>()
   /** The nodes whose damaged store is being loaded. */
   readonly #damaged = new Set<SimNode>()
   /** The values whose dots a damaged store has lost, although it has kept a successor (R8). */
@@ -116,15 +113,6 @@ export class Mutations implements Observer {
     }
   }
 
-  tookDeadDotsEarly(change: Change): void {
-    const isSeen = ({ actor, counter }: Dot): boolean => change.covers(actor, counter)
-    for (const one of this.all) {
-      if (!change.secondHandRemovals.covers(one.actor, one.counter)) continue
-      if (one.item !== undefined && !withSuccessors(one).slice(1).some(isSeen))
-        this.#takenEarly.add(one)
-    }
-  }
-
   damaged(node: SimNode): void {
     this.#damaged.add(node)
   }
@@ -191,12 +179,7 @@ export class Mutations implements Observer {
 
   /** The same for an item that is missing: the cause may also have struck what replaced it. */
   excusesOfMissing(mutation: Mutation): Excuses {
-    const chain = withSuccessors(mutation)
-    return { ...this.excusesOf(...chain), 'early-dead-dots': this.wasTakenEarly(chain) }
-  }
-
-  wasTakenEarly(some: readonly Mutation[]): boolean {
-    return some.some((one) => this.#takenEarly.has(one))
+    return this.excusesOf(...withSuccessors(mutation))
   }
 
   /** Why a replica may hold an item that another one has removed. */

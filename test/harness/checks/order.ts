@@ -58,7 +58,6 @@ export class OrderOracle implements Observer {
   /** The mutations that a node has named in `ORDER_BROKEN`, and those that it covered at `ORDER_PRESUMED`. */
   readonly #writtenOff = new Set<Mutation>()
   readonly #presumed = new Set<Mutation>()
-  #hasHadOlderMember = false
 
   constructor(fleet: SimCluster) {
     this.#fleet = fleet
@@ -77,7 +76,6 @@ export class OrderOracle implements Observer {
 
   started(node: SimNode): void {
     const { context } = node.live.replica
-    this.#hasHadOlderMember ||= node.isOlder
     // Runs that were lost with a disk do not count again when peers send their writes back (O3).
     const runs = this.#runsOf.get(node) ?? []
     const isLost = (run: ActorId): boolean => context.get(run).length === 0
@@ -264,9 +262,6 @@ export class OrderOracle implements Observer {
     if (question === undefined) return
     // A message passes when writes pass, so only `kept` promises its order.
     if (question.type === 'follow' && replica.watermarks.verdict !== 'kept') return
-    const isOrderOff =
-      this.#fleet.nodes.some(({ isOlder }) => isOlder) ||
-      (this.#hasHadOlderMember && replica.watermarks.isOrderingOff)
     const checkDot = (dot: Dot): void => {
       const fail = (mutation: Mutation, excuses: Excuses): void =>
         check(audit.excuses(excuses), 'confirmation', () => {
@@ -275,11 +270,9 @@ export class OrderOracle implements Observer {
       const writes = mutations.of(dot.actor).slice(1, dot.counter + 1)
       for (const mutation of writes) {
         if (!covers(node, mutation)) {
-          const isEarlier = mutation.counter < dot.counter
-          fail(mutation, { 'order-off': isOrderOff && isEarlier, ...this.#excusesOf(mutation) })
+          fail(mutation, this.#excusesOf(mutation))
         }
-        for (const [, excuses] of this.#leftBy(node, mutation))
-          fail(mutation, { 'order-off': isOrderOff, ...excuses })
+        for (const [, excuses] of this.#leftBy(node, mutation)) fail(mutation, excuses)
       }
       for (const mutation of mutations.missingFrom(node, replica, writes))
         fail(mutation, mutations.excusesOfMissing(mutation))

@@ -133,7 +133,6 @@ export class Removals {
     const isLost = (one: Dot): boolean => this.#known.forgotten.has(dotToLookupKey(one))
     const excuses = {
       'bad-memory': chain.some(isLost),
-      'early-dead-dots': mutations.wasTakenEarly(chain),
     }
     check(audit.excusesFor('commits', excuses), 'survivors', () => {
       return `${node.id} has ${short(dot)} of ${mutation.item!.key} removed, and nothing of what replaced it has come (R5)`

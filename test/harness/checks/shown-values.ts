@@ -6,13 +6,10 @@
  */
 import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/contract/events.ts'
-import { decodeItem, KIND_COUNTER } from '../../../src/core/items/item.ts'
+import { KIND_COUNTER } from '../../../src/core/items/item.ts'
 import type { Dot } from '../../../src/core/items/item.ts'
-import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
-import { CHUNK, itemLists } from '../faulty-peer.ts'
 import { short } from '../fleet-text.ts'
 import type { Observer, SimCluster, SimNode } from '../fleet.ts'
-import { quickHash } from '../quick-hash.ts'
 import { readBatch } from './batch-account.ts'
 import type { BatchAccount } from './batch-account.ts'
 import { check } from './check-failure.ts'
@@ -27,8 +24,6 @@ class NodeHistory {
   readonly latestOfPeer = new Map<string, Mutation>()
   /** When the node has removed each value. */
   readonly removedAt = new Map<Mutation, number>()
-  /** The values that came in a chunk of a paged pull, without the contexts of their keys. */
-  readonly pulledWithoutContext = new Set<Mutation>()
   commit: BatchAccount | undefined
   lostDataAt = -Infinity
 }
@@ -66,8 +61,6 @@ export class ShownValues implements Observer {
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
     const history = this.#histories.get(node)
     if (history === undefined) return
-    if (event.type === 'message' && this.#mayPullInParts(node, event.peer))
-      for (const one of this.#valuesOfChunk(event.bytes)) history.pulledWithoutContext.add(one)
     if (event.type === 'committed' && history.commit !== undefined) {
       const { commit } = history
       history.commit = undefined
@@ -75,23 +68,6 @@ export class ShownValues implements Observer {
     }
     for (const effect of effects)
       if (effect.type === 'commit') history.commit = readBatch(effect.batch, 0)
-  }
-
-  /** An older release serves each page of actors as a part, which removes no value of the other pages. */
-  #mayPullInParts(node: SimNode, peer: string): boolean {
-    const { nodes, mutations, sizes } = this.#fleet
-    return (
-      nodes.some((one) => one.isOlder && (one === node || one.id === peer)) &&
-      [...mutations.actors].length > sizes.actorsPerPull
-    )
-  }
-
-  #valuesOfChunk(bytes: Uint8Array): Mutation[] {
-    const message = bytes[0] === CHUNK ? decodeLinkMessage(bytes) : 'unknown'
-    if (typeof message === 'string') return []
-    return itemLists(message)
-      .flatMap(({ items }) => items.flatMap((one) => decodeItem(one, quickHash) ?? []))
-      .flatMap((item) => this.#fleet.mutations.get(item) ?? [])
   }
 
   #checkCommit(node: SimNode, history: NodeHistory, { items, deletes }: BatchAccount): void {
@@ -123,7 +99,6 @@ export class ShownValues implements Observer {
       ...mutations.excusesOfReturn(shown),
       ...(node.broken && { 'bad-memory': true }),
       'reader-retains': mayBeRetained(node, shown.item!),
-      'older-paged-pull': history.pulledWithoutContext.has(later),
       'after-resync': node.role === 'reader' && node.mayHaveResynced,
     })
     check(isExcused, 'no old value', () => {

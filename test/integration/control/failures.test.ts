@@ -31,7 +31,6 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'NOT_A_NUMBER',
     'INVALID_VALUE',
     'FIXED_TTL',
-    'NEEDS_UPGRADE',
     'OUT_OF_RANGE',
     'NOT_CONVERGED',
     'ALLOW_LIST_NOT_IN_FORCE',

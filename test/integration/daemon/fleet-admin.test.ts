@@ -106,7 +106,6 @@ describe('a daemon with one connected peer', () => {
       forget: (peer) => peer === 'c',
       acceptedSecretIds: () => ['old', 'new'],
       secretIdsAcceptedBy: () => ['old'],
-      livenessOfOldReleasePeers: () => ({ running: new Map(), lost: new Set() }),
       dialFailures: () => [],
       bootstrapEndpoints: () => [],
     }

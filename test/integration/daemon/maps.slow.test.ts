@@ -171,13 +171,4 @@ describe('a cluster with several maps (keyspaces)', () => {
     await fleet.admin.createMap({ name: 'other' })
     assert.equal(textOf(orders, 'k'), 'acknowledged')
   })
-
-  it('rejects new maps and leaf nodes while a member needs an upgrade (L3)', async () => {
-    await fleet.found()
-    const old = await fleet.join({ name: 'old' }, { upgrade: { format: 1 } })
-    await until('they are linked', () => old.peers().length === 1)
-    const refused = { code: 'NEEDS_UPGRADE', message: /old/ }
-    await assert.rejects(fleet.admin.createMap({ name: 'orders' }), refused)
-    await assert.rejects(fleet.admin.invite({ name: 'shop', leaf: true }), refused)
-  })
 })

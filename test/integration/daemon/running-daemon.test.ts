@@ -72,7 +72,6 @@ describe('a running daemon', () => {
       publishPubsub: (bytes) => void pubsubPayloads.push(Buffer.from(bytes).toString()),
       addressBookEntries: () => [],
       dialFailures: () => [],
-      livenessOfOldReleasePeers: () => ({ running: new Map(), lost: new Set() }),
       bootstrapEndpoints: () => [],
       acceptedSecretIds: () => [],
       wasTried: () => false,

@@ -166,7 +166,6 @@ describe('the status of an unhealthy daemon', () => {
     tombstones: { items: 3, bytes: 900 },
     largeCounters: [],
     garbage: { items: 1, bytes: 600, waitsFor: [{ peer: 'p', name: 'away' }] },
-    format: { active: 2, offered: 2, heldBy: [] },
     digest: {
       contextHash: '\x0c',
       fingerprint: '\x0f',
@@ -270,7 +269,6 @@ describe('the status of an unhealthy daemon', () => {
       itemsExpired: 2,
       tombstones: { items: 3, bytes: 900 },
       garbage: { items: 1, bytes: 600, waitsFor: [{ peer: 'p', name: 'away' }] },
-      format: { active: 2, offered: 2, heldBy: [] },
       digest: { context: '0c', fingerprint: '0f', dots: 3, items: 4 },
       context: core.context,
       clock: core.clock,

@@ -107,7 +107,6 @@ describeEachMap('an import', (served) => {
 
   for (const [code, advice] of [
     ['KEY_TOO_LARGE', 'correct the line and import'],
-    ['NEEDS_UPGRADE', 'let the fleet switch to format 2 and import'],
     ['MEMORY_FULL', 'make room in the memory of the daemon and import'],
     ['OVERLOADED', 'wait until the daemon is less busy and import'],
     ['STOPPING', 'start the daemon and import'],

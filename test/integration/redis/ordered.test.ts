@@ -118,30 +118,3 @@ describe('sorted sets, lists and float counters:', () => {
     assert.deepEqual([...pairs].sort(), ['ab', 'ac', 'ba', 'bc', 'ca', 'cb'])
   })
 })
-
-describe('a cluster on the old data format 1', () => {
-  const redis = MemoryRedis.forEachTest(1)
-
-  for (const [command, line, replies] of [
-    ['ZADD', 'SET a 1; ZADD z 1 m; GET a', /^\+OK; -ERR sorted sets need format 2, but .*; "1"$/],
-    ['RPUSH', 'RPUSH l 1; LRANGE l 0 -1', /^-ERR lists need format 2, but .*; \*\[\]$/],
-    ['INCRBYFLOAT', 'INCRBYFLOAT n 1; GET n', /^-ERR float counters need format 2.*; \$-1$/],
-    ['ZUNIONSTORE', 'SADD s m; ZUNIONSTORE s 1 s; SCARD s', /-ERR sorted sets need .*; :1$/],
-    ['EXEC', 'MULTI; SET a 1; LPUSH l 1; EXEC; GET a', /QUEUED; -ERR lists need .*; \$-1$/],
-    [
-      'EVAL',
-      "EVAL redis.call('set','a',1);redis.pcall('lpush','l',1) 0; GET a",
-      /^-ERR lists need .*; \$-1$/,
-    ],
-  ] as const) {
-    it(`rejects ${command} if it would create a data type that needs format 2, and writes nothing`, async () => {
-      assert.match(await redis.client().say(line), replies)
-      redis.log.take('warn', new RegExp(`command ${command}: .* need format 2, but `))
-      const counted = redis.serverState.refusals.countsByCommand.map((one) => [
-        one.command,
-        one.count,
-      ])
-      assert.deepEqual(counted, [[command, 1]])
-    })
-  }
-})

@@ -26,17 +26,16 @@ export class GarbageChecker {
 
   /** Absent members hold back only what they can know, and a majority waits only for `expiry.hold`. */
   checkWithAbsentMembers(): void {
-    const { commands, peers, scenario } = this.#sim
+    const { commands, peers } = this.#sim
     const fleet = this.#fleet
     const node = peers[0]!
-    if (scenario.world.workload === 'leases') fleet.pass(LEASE_MS_MAX)
+    if (this.#sim.scenario.world.workload === 'leases') fleet.pass(LEASE_MS_MAX)
     if (commands.keys.length === 0) return
     commands.agree()
     const deadlines = commands.keys.map((key) => fleet.view(node, key).deadline)
     this.#wait(Math.max(0, ...deadlines.filter(Number.isFinite)) - fleet.now(node).wall)
     const isAbsent = (one: SimNode): boolean => one.gone && !fleet.roster.removed.has(one)
     if (!fleet.nodes.some(isAbsent)) return
-    if (fleet.audit.excusesFor('recovery', { 'format-1': node.live.replica.format === 1 })) return
     commands.send(node, 'SET early * PX 1000')
     fleet.pass(
       4 *
@@ -59,7 +58,7 @@ export class GarbageChecker {
 
   /** Garbage collection is silent, and takes a dot for each item. Items with an expiry of their own are purged without one. */
   checkExpired(): void {
-    const { causes, commands, peers, scenario } = this.#sim
+    const { causes, commands, peers } = this.#sim
     const { replica } = peers[0]!.live
     // With gaps, a record without values is kept by its timestamp, which a fast clock may have set (E11).
     if (replica.context.gapCount > 0 && causes.hadWrongClock) this.#wait(this.#datedAheadMs())
@@ -72,7 +71,6 @@ export class GarbageChecker {
       commands.isExact &&
       !this.#fleet.audit.excusesFor('recovery', {
         'after-amnesia': causes.hasAmnesia,
-        'format-1': scenario.world.format !== 'format 2',
         'aged-tombstones': this.#fleet.time >= 5 * DAY_MS,
       })
     commands.watchers.isQuiet = isQuiet

@@ -112,8 +112,6 @@ export class KeyOracle {
   mayBeForced = false
   /** Whether increments that a reset has removed may return. */
   mayUndoResets = false
-  /** Whether the node under check may have a command of this key in part, or without an earlier one, in format 1. */
-  mayMisdate = false
   readonly #key: string
   readonly #audit: Audit
   readonly #writes: Write[] = []
@@ -318,7 +316,6 @@ export class KeyOracle {
   /** Returns the writes that the view is known to show. */
   #check(who: string, wall: number, view: View, verdicts: Verdict[]): Set<Write> {
     const at = (): string => `${who} at ${timeText(wall)} has ${this.#key} = ${viewText(view)}`
-    const mayMisdate = (): boolean => this.#audit.excuses({ 'format-1': this.mayMisdate })
     const shown: Verdict[] = []
     for (const [subkey, text] of view.subkeys) {
       const ofSubkey = verdicts.filter(
@@ -328,7 +325,6 @@ export class KeyOracle {
     }
     for (const { write, ban, mayReturn } of shown) {
       if (mayReturn !== undefined) this.#audit.excuses(mayReturn)
-      if (ban?.[0] === 'outlived' && mayMisdate()) continue
       check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
     }
     const isFixed = shown.some(({ write }) => write.isFixed)
@@ -362,16 +358,8 @@ export class KeyOracle {
     if (view.subkeys.size > 0) {
       const least = Math.max(wall + 1, ...[...live, ...shown].map(({ earliest }) => earliest))
       const most = Math.max(...verdicts.map(({ ban, latest }) => (ban === undefined ? latest : 0)))
-      check(
-        view.deadline >= least || mayMisdate(),
-        'TTL too short',
-        () => `${at()}, not ${untilText(least)}`,
-      )
-      check(
-        view.deadline <= most || mayMisdate(),
-        'TTL too long',
-        () => `${at()}, not ${untilText(most)}`,
-      )
+      check(view.deadline >= least, 'TTL too short', () => `${at()}, not ${untilText(least)}`)
+      check(view.deadline <= most, 'TTL too long', () => `${at()}, not ${untilText(most)}`)
     }
     return new Set(shown.map(({ write }) => write))
   }
@@ -430,8 +418,8 @@ function checkAsRedis(
     mayOutlast,
   }: Record<'hasSeveral' | 'mayUncover' | 'mayOutlast', boolean>,
 ): Effect {
-  const { words, wall, format, before, answer, after } = exchange
-  const [effect, expected] = modelDoes(words, before, wall, format)
+  const { words, wall, before, answer, after } = exchange
+  const [effect, expected] = modelDoes(words, before, wall)
   const view = viewAfter(before, effect, typeFor(words) ?? 'string')
   const isUncovered =
     mayUncover &&

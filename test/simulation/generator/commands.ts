@@ -191,12 +191,10 @@ export function drawCommands(random: Seeded, world: World, timeline: Timeline): 
   const requests = random.int(8, 30)
   for (let i = 0, at = 0; i < requests; i++, at += random.int(0, random.pick(pauses))) {
     const application = random.pick(world.applications)
-    // Late in an upgrade, half of the requests are for keys that format 1 has not touched.
-    const isNew = world.format === 'upgrade' && i > requests / 2 && random.chance(0.5)
     const node = random.int(0, world.nodes - 1)
     const request = random
       .pick(APPLICATIONS[application]!)
-      .replaceAll(/\bK\b/g, isNew ? `${application}2` : application)
+      .replaceAll(/\bK\b/g, application)
       .replaceAll(/\bF\b/g, random.pick(['a', 'b', 'c']))
       .replaceAll(/\bT\b/g, String(random.int(1, random.pick(ttls)) * 1_000))
     for (const [index, line] of request.split(', ').entries()) {

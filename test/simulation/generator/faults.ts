@@ -27,9 +27,6 @@ export function drawFaults(random: Seeded, world: World, timeline: Timeline): vo
   for (let node = members - world.joiners; node < members; node++) {
     timeline.add(joinAt + random.int(0, 50), { do: 'join', node })
   }
-  for (let node = 0; world.format === 'upgrade' && node < members; node++) {
-    timeline.add(Math.floor(draw.at() / 2), { do: 'upgrade', node })
-  }
 }
 
 class Draw {

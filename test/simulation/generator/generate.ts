@@ -1,5 +1,5 @@
 /**
- * Generates the scenario of a seed. Topology, roles, format, settings, workloads and faults each
+ * Generates the scenario of a seed. Topology, roles, settings, workloads and faults each
  * come from a random stream of their own, so they are independent, except where `world.ts` rules a
  * combination out. Most worlds are small and have few faults: those find the most in a given time.
  */

@@ -1,4 +1,4 @@
-/** Draws a world: its fleet, format, workloads, settings, and which kinds of faults it has. */
+/** Draws a world: its fleet, workloads, settings, and which kinds of faults it has. */
 import { SIZES } from '../../../src/core/contract/repair-sizes.ts'
 import { ORDER_WAIT_MS } from '../../../src/core/contract/settings.ts'
 import type { CoreSettings } from '../../../src/core/contract/settings.ts'
@@ -70,7 +70,6 @@ const NOT_IN_HEAVY: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'full map',
   'small new member',
   'absence',
-  'older release',
 ])
 
 /** These have little effect without a catch-up, so they are more likely beside one. */
@@ -111,10 +110,7 @@ export function drawWorld(seed: number): World {
     ...(has('short logs') && { logBytes: random.pick([0, 1_000, 4_000]) }),
     skewMs: has('skew') ? random.pick([2_000, 60_000, 600_000]) : 0,
     closedActors: drawClosedActors(random, isHeavy),
-    ...(fleet.format === 'format 2' &&
-      !isHeavy &&
-      !has(...FAULTS_WITHOUT_PODS) &&
-      drawDepartedPods(stream('pods'))),
+    ...(!isHeavy && !has(...FAULTS_WITHOUT_PODS) && drawDepartedPods(stream('pods'))),
     endMs: isHeavy ? 10_000 : random.pick(durations),
   }
 }
@@ -139,7 +135,7 @@ function drawSpills(random: Seeded): Pick<World, 'spillChance'> {
   return random.chance(0.35) ? { spillChance: random.pick([0.02, 0.3, 1]) } : {}
 }
 
-type FleetPart = Pick<World, 'nodes' | 'writers' | 'readers' | 'topology' | 'format'>
+type FleetPart = Pick<World, 'nodes' | 'writers' | 'readers' | 'topology'>
 type WorkloadPart = Pick<World, 'workload' | 'applications'>
 
 function drawFleet(random: Seeded, isHeavy: boolean): FleetPart {
@@ -147,14 +143,10 @@ function drawFleet(random: Seeded, isHeavy: boolean): FleetPart {
     ? random.int(30, 36)
     : random.pick([1, 2, 2, 2, 2, 3, 3, 3, 3, 3, 4, 4, 5, random.int(5, 8)])
   const topology = isHeavy ? 'sparse' : random.chance(0.5) ? 'full' : random.pick(TOPOLOGIES)
-  const format = random.chance(0.75) ? 'format 2' : random.pick(['format 1', 'upgrade'] as const)
-  // Leaves and named maps exist only in format 2 (L3).
-  if (format !== 'format 2') return { nodes, topology, format, readers: 0 }
   const readers = random.chance(0.35) ? random.int(1, 2) : 0
   return {
     nodes,
     topology,
-    format,
     readers,
     ...(random.chance(0.35) && { writers: random.int(0, nodes - 1) }),
   }
@@ -194,12 +186,11 @@ function isPossible(kind: FaultKind, world: FleetPart & WorkloadPart): boolean {
     'leaf moves': leaves > 0,
     resync: world.readers > 0,
     'reader loses items': world.readers > 0,
-    'older release': members > 1 && isDefault && leaves === 0 && world.topology === 'full',
     'extension in partition': hasApplications && world.nodes > 1,
     'full with a fast clock': hasApplications,
     'online in turn': world.nodes > 1,
-    // An upgrade would not wait for that member, and nobody edits the list of a named map.
-    'member forgotten': members > 1 && isDefault && world.format === 'format 2',
+    // Nobody edits the list of a named map.
+    'member forgotten': members > 1 && isDefault,
     [POISON]: world.workload !== undefined && !hasApplications,
     // A single peer may remove a hundredth of the keys, and one for each missed mutation (R13).
     [FORGETS]: members > 1 && !hasApplications && world.workload !== 'imports',

@@ -105,7 +105,6 @@ export const ALARMS: Regression[] = [
       4_107_451,
       {
         nodes: 3,
-        format: 'format 1',
         endMs: 51_101,
         sizes: { ...SIZES, chunkBytes: 1_000, chunkRanges: 1, actorsInline: 1, actorsPerPull: 1 },
         faults: { gossipLoss: 0.5 },
@@ -243,8 +242,7 @@ export const ALARMS: Regression[] = [
   ],
   [
     'a first daemon with an empty store is not alone because the others have long been silent',
-    formedScenario(740002268, { nodes: 2, format: 'upgrade', endMs: 24_061 }, [
-      [40, 81, { do: 'upgrade', node: 0 }],
+    formedScenario(740002268, { nodes: 2, endMs: 24_061 }, [
       [29, 150, write(1, lease(2, 30, 941))],
       [36, 202, { do: 'copyDisk', node: 0 }],
       [38, 202, { do: 'copyDisk', node: 1 }],
@@ -272,56 +270,6 @@ export const ALARMS: Regression[] = [
       [4, 9_000, { do: 'session', session: 0, node: 0, isAtLimit: true }],
       [5, 20_000, { do: 'session', session: 0, node: 0, isAtLimit: true }],
     ]),
-  ],
-  [
-    'a member beside an older release counts the deletes that it has missed before a restart (R13)',
-    formedScenario(
-      760001138,
-      {
-        nodes: 3,
-        joiners: 2,
-        format: 'format 1',
-        kinds: ['older release'],
-        logBytes: 0,
-        repair: { removalsMax: 10, removalHold: 30_000 },
-        endMs: 120_000,
-      },
-      [
-        [32, 0, { do: 'restartInPull', chunks: 4, isClean: false, downMs: 1 }],
-        [34, 6_293, { do: 'join', node: 2 }],
-        [15, 10_585, write(2, ...puts(10_000, 30, 4))],
-        [16, 12_585, { do: 'restart', node: 0, downMs: 6_000 }],
-        [17, 13_585, write(2, ...puts(10_000, 30, 0).map(({ key }) => remove(key)))],
-        [18, 14_585, write(2, ...puts(10_030, 5, 8_000))],
-        [23, 14_835, write(2, ...puts(10_055, 5, 8_000))],
-        [25, 15_585, { do: 'throttle', node: 0, bandwidth: 823 }],
-      ],
-    ),
-  ],
-  [
-    'a member beside an older release still counts the deletes that an equal peer has missed too (R13)',
-    formedScenario(
-      832002737,
-      {
-        nodes: 8,
-        format: 'upgrade',
-        kinds: ['older release'],
-        faults: { linkDelay: [1, 20], gossipDelay: [1, 5], commitTime: [0, 2] },
-        repair: { removalsMax: 3, removalHold: 60_000 },
-        inlineBytes: 30,
-        endMs: 31_169,
-      },
-      [
-        [1, 156, write(4, put(1, 4))],
-        [21, 169, write(1, ...puts(10_000, 30, 4))],
-        [3, 184, write(0, put(2, 17_000))],
-        [16, 260, { do: 'only', online: [0, 5] }],
-        [42, 592, { do: 'upgrade', node: 6 }],
-        [22, 2_169, { do: 'partition', side: [6], ms: 6_000 }],
-        [23, 3_169, write(1, ...removes(10_000, 30))],
-        [30, 4_669, { do: 'restart', node: 1, downMs: 1 }],
-      ],
-    ),
   ],
   [
     'a peer with a fast clock may pass on a deleted item that has expired there (R12)',
@@ -415,7 +363,6 @@ export const ALARMS: Regression[] = [
       780011242,
       {
         nodes: 1,
-        format: 'upgrade',
         applications: ['balance', 'window'],
         workload: 'leases',
         kinds: ['full with a fast clock', 'full disk', 'pause'],
@@ -426,7 +373,6 @@ export const ALARMS: Regression[] = [
         expiry: { grace: 2000, hold: 15000, fixedPrefixes: ['sensor'] },
       },
       [
-        [107, 12, { do: 'upgrade', node: 0 }],
         [
           6,
           4004,
@@ -491,17 +437,5 @@ export const ALARMS: Regression[] = [
         [39, 292, write(0, remove(7), put(11, 8))],
       ],
     ),
-  ],
-  [
-    'a hash of format 1 is not counted after its last field, which was written beside an extension',
-    formedScenario(9100088, { format: 'upgrade', applications: ['profile'], endMs: 20_000 }, [
-      [8, 696, command(1, 'HINCRBY profile b *')],
-      [9, 708, command(1, 'PEXPIRE profile 1000 NX')],
-      [11, 863, command(0, 'HSET profile c *; PEXPIRE profile 3000')],
-      [13, 867, command(0, 'HDEL profile c')],
-      [14, 867, command(1, 'HSET profile a *')],
-      [15, 1_048, command(1, 'HDEL profile b')],
-      [16, 2_000, command(1, 'SET other *')],
-    ]),
   ],
 ]

@@ -168,30 +168,6 @@ export const DISKS_AND_CLOCKS: Regression[] = [
     ]),
   ],
   [
-    'a full daemon with half of a PERSIST in format 1 does not delete the elements (K10)',
-    formedScenario(
-      9_501_342,
-      {
-        nodes: 2,
-        format: 'upgrade',
-        endMs: 15_805,
-        faults: { gossipDelay: [1, 3_000] },
-        repair: { interval: 30_000 },
-        expiry: { grace: 2_000, hold: 15_000, fixedPrefixes: ['sensor'] },
-      },
-      [
-        [3, 2_288, { do: 'command', node: 0, line: 'SET sensor * PX 4000' }],
-        [5, 5_494, { do: 'command', node: 0, line: 'SADD presence a; PEXPIRE presence 8000' }],
-        [12, 5_502, { do: 'copyDisk', node: 0 }],
-        [6, 5_830, { do: 'command', node: 1, line: 'PERSIST presence' }],
-        [13, 5_940, { do: 'restoreDisk', node: 0, copy: 12, downMs: 500 }],
-        [15, 6_570, { do: 'crash', node: 1, downMs: 5_521 }],
-        [18, 7_880, { do: 'command', node: 0, line: 'PEXPIRE presence 2000' }],
-        [21, 7_880, { do: 'limitMemory', node: 0, bytes: 600 }],
-      ],
-    ),
-  ],
-  [
     'a recreated key gives no TTL to its old incarnation, whose cancelled counter was rewritten after a suspend (E1)',
     formedScenario(
       9_607_211,

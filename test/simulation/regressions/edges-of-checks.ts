@@ -57,24 +57,6 @@ export const EDGES_OF_CHECKS: Regression[] = [
     ),
   ],
   [
-    'PEXPIRE in format 1 keeps the winner of two values with one timestamp',
-    formedScenario(
-      810_002_696,
-      {
-        format: 'format 1',
-        endMs: 480_712,
-        logBytes: Infinity,
-        repair: { removalsMax: 3 },
-        expiry: { hold: 15_000, fixedPrefixes: ['sensor'] },
-      },
-      [
-        [3, 697, { do: 'command', node: 0, line: 'SET sensor *' }],
-        [4, 697, { do: 'command', node: 1, line: 'SET sensor *' }],
-        [15, 708, { do: 'command', node: 1, line: 'PEXPIRE sensor 2000' }],
-      ],
-    ),
-  ],
-  [
     'a resync forgets the dots of overwritten values, and a session sees nothing older',
     formedScenario(
       810_001_345,
@@ -146,7 +128,7 @@ export const EDGES_OF_CHECKS: Regression[] = [
     ),
   ],
   [
-    'half of a DEL of format 1 arrives in a first sync',
+    'half of a DEL arrives in a first sync',
     formedScenario(
       820_001_846,
       {
@@ -195,7 +177,6 @@ export const EDGES_OF_CHECKS: Regression[] = [
     formedScenario(
       820_005_211,
       {
-        format: 'format 1',
         forgetAfterMs: 10_000,
         endMs: 120_000,
         logBytes: Infinity,
@@ -243,34 +224,6 @@ export const EDGES_OF_CHECKS: Regression[] = [
       [24, 8_774, { do: 'move', node: 4, member: 2 }],
       [23, 18_795, { do: 'churn', node: 0, counters: 60 }],
     ]),
-  ],
-  [
-    'the last member returns to order once one of an older release that has left is removed',
-    formedScenario(
-      1,
-      { format: 'format 1', kinds: ['older release'], workload: 'batches', endMs: 40_000 },
-      [[0, 100, { do: 'leave', node: 0 }]],
-    ),
-  ],
-  [
-    'members show the same TTL once the switch to format 2 has reached the last of them',
-    formedScenario(
-      847_003_582,
-      {
-        nodes: 3,
-        topology: 'chain',
-        format: 'upgrade',
-        endMs: 4_744,
-        faults: { linkDelay: [1, 1_000] },
-      },
-      [
-        [18, 310, { do: 'upgrade', node: 2 }],
-        [17, 924, { do: 'upgrade', node: 1 }],
-        [4, 1_182, { do: 'command', node: 1, line: 'SET cache *' }],
-        [16, 2_375, { do: 'upgrade', node: 0 }],
-        [12, 4_740, { do: 'command', node: 0, line: 'SET cache * PX 3000' }],
-      ],
-    ),
   ],
   [
     'a reader whose link breaks during a resync is equal after the next one (L8)',
@@ -366,33 +319,11 @@ export const EDGES_OF_CHECKS: Regression[] = [
     ]),
   ],
   [
-    'a paged pull from an older release can leave a replaced value, which a delete uncovers',
-    formedScenario(
-      47_886_891,
-      {
-        nodes: 5,
-        format: 'upgrade',
-        kinds: ['older release'],
-        endMs: 5_000,
-        faults: { linkDelay: [1, 5], bandwidth: 50_000 },
-        sizes: { ...SIZES, actorsInline: 1, actorsPerPull: 1 },
-      },
-      [
-        [140, 525, write(3, put(12, 20_000), put(5, 20_000))],
-        [142, 935, write(1, put(12, 8))],
-        [50, 1_021, write(1, put(5, 8), put(1, 20_000))],
-        [144, 1_379, write(4, put(5, 8), put(12, 8))],
-        [58, 2_271, write(2, remove(12))],
-      ],
-    ),
-  ],
-  [
-    'a member whose clock stood still for days keeps order, and shows a deleted counter of format 1',
+    'a member whose clock stood still for days keeps order, and shows a deleted counter',
     formedScenario(
       47_889_072,
       {
         nodes: 3,
-        format: 'format 1',
         logBytes: 0,
         skewMs: 600_000,
         faults: { gossipLoss: 1 },
@@ -409,7 +340,7 @@ export const EDGES_OF_CHECKS: Regression[] = [
   ],
   [
     'a key that was dated by a clock that ran fast during a suspend is freed once that date has passed',
-    formedScenario(401_569_884, { nodes: 3, format: 'format 1', endMs: 100_000 }, [
+    formedScenario(401_569_884, { nodes: 3, endMs: 100_000 }, [
       [48, 5_076, { do: 'clockRate', node: 0, rate: 30, ms: 36_013 }],
       [50, 16_282, { do: 'suspendAll', ms: 2 * DAY_MS }],
       [18, 66_619, { do: 'command', node: 0, line: 'HSET profile c *; PEXPIRE profile 174000' }],
@@ -418,7 +349,7 @@ export const EDGES_OF_CHECKS: Regression[] = [
   ],
   [
     'a daemon that says `kept` holds an overwritten TTL, whose removal only a damaged store had',
-    formedScenario(42_598_290, { nodes: 3, hidden: 2, endMs: 180_000, kinds: ['older release'] }, [
+    formedScenario(42_598_290, { nodes: 3, hidden: 2, endMs: 180_000, pullsInParts: true }, [
       [15, 0, { do: 'partition', side: [1, 0], ms: 180_000 }],
       [22, 10, { do: 'restartAll', downMs: 500 }],
       [6, 6_643, { do: 'command', node: 1, line: 'ZINCRBY leaderboard *.25 c' }],

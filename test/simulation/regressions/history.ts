@@ -38,7 +38,6 @@ export function scenario(
     seed,
     world: {
       ...CALM_WORLD,
-      format: 'format 1',
       isLegacy: true,
       isFormed: false,
       workload: 'uniform',
@@ -58,7 +57,7 @@ export function scenario(
   }
 }
 
-/** A fleet that has formed in data format 2, with member lists. */
+/** A fleet that has formed, with member lists. */
 export function formedScenario(
   seed: number,
   {

@@ -6,13 +6,12 @@ import type { Regression } from './history.ts'
 
 export const REMOVALS: Regression[] = [
   [
-    'beside an older release, a value from key reconciliation covers the one that it has replaced (R3)',
+    'a value from key reconciliation covers the one that it has replaced (R3)',
     formedScenario(
       7600940,
       {
         nodes: 5,
-        format: 'format 1',
-        kinds: ['older release'],
+        pullsInParts: true,
         endMs: 10_000,
         faults: { linkDelay: [1, 60], gossipDelay: [1, 20], commitTime: [0, 0] },
       },
@@ -45,7 +44,6 @@ export const REMOVALS: Regression[] = [
       7403162,
       {
         nodes: 3,
-        format: 'upgrade',
         applications: ['quota'],
         endMs: 31_280,
         sizes: { ...SIZES, summaryBytes: 1 },
@@ -60,12 +58,12 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'beside an older release, key reconciliation brings no value that is later than the pull (R3)',
+    'key reconciliation brings no value that is later than the pull (R3)',
     formedScenario(
       7206363,
       {
         nodes: 3,
-        kinds: ['older release'],
+        pullsInParts: true,
         endMs: 10_000,
         faults: { linkDelay: [1, 20], gossipDelay: [1, 400], commitTime: [0, 5] },
       },
@@ -221,7 +219,6 @@ export const REMOVALS: Regression[] = [
     formedScenario(
       780_001_049,
       {
-        format: 'upgrade',
         isFormed: false,
         sizes: {
           ...SIZES,
@@ -242,7 +239,6 @@ export const REMOVALS: Regression[] = [
       },
       [
         [2, 3, write(1, put(1, 15_000))],
-        [30, 3, { do: 'upgrade', node: 1 }],
         [13, 11, write(1, { op: 'put', key: 1, bytes: 30, ttl: 0, blind: true })],
         [14, 293, write(1, ...puts(10_000, 30, 4))],
         [16, 3_293, write(1, ...removes(10_000, 30))],

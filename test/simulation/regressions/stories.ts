@@ -79,41 +79,11 @@ export const STORIES: readonly Story[] = [
     nodes: 1,
     steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
   },
-  {
-    name: 'two nodes that concurrently convert an old-format counter do not double it',
-    nodes: 2,
-    isOld: true,
-    steps:
-      '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000 | 0: PEXPIRE k 500000 | 1: PEXPIRE k 400000 | pass 500 | expect k 1',
-  },
   ...['SADD k c', 'HSET k c 1', 'INCRBY k 1', 'SET k 1 KEEPTTL'].map((command): Story => ({
-    name: `${command} does not inherit the TTL of a set of format 1 that concurrent removals have emptied`,
+    name: `${command} does not inherit the TTL of a set that concurrent removals have emptied`,
     nodes: 2,
-    isOld: true,
-    world: { format: 'format 1' },
     steps: `0: SADD k a; SADD k b; PEXPIRE k 60000 | pass 500 | 0: SREM k a | 1: SREM k b | pass 500 | 0: ${command} | pass 500`,
   })),
-  {
-    name: 'a member that returns with an expired TTL of format 1 does not delete the key that was created again meanwhile',
-    nodes: 2,
-    isOld: true,
-    steps:
-      '0: INCRBY k 1; PEXPIRE k 1000 | pass 500 | stop 0 | pass 60000 | 1: SET k 7 PX 9000000 | pass 100 | start 0 | pass 60000 | expect k 7',
-  },
-  {
-    name: 'DBSIZE ends a hash of format 1 with its last visible field, not with a hidden one',
-    nodes: 2,
-    isOld: true,
-    world: { format: 'format 1' },
-    steps:
-      'split 0 | 0: HSET k c 1; PEXPIRE k 1000 | pass 3 | 1: HINCRBY k c 4 | pass 100 | heal | pass 1400 | 0: HINCRBY k b 16 | pass 12 | 0: PEXPIRE k 2000 NX | pass 500 | clock 1 -20000 | pass 60000',
-  },
-  {
-    name: 'the upgrade to data format 2 survives a power loss',
-    seed: 14,
-    nodes: 2,
-    steps: 'leave 1 | crash 0',
-  },
   {
     name: 'a counter incremented by 2^30 reads back exactly that value',
     nodes: 1,
@@ -169,13 +139,6 @@ export const STORIES: readonly Story[] = [
       '1: INCRBY k 1; PEXPIRE k 2000 | pass 500 | split 0 | 1: PERSIST k; INCRBY k 4 | pass 3000 | 0: DEL k | pass 100 | heal | expect k 4',
   },
   {
-    name: 'a deleted old-format counter does not return when the recreated counter expires',
-    nodes: 2,
-    isOld: true,
-    steps:
-      '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000 | split 0 | 1: PERSIST k | 0: DEL k; INCRBY k 4; PEXPIRE k 2000 | pass 3000 | heal | expect k nil',
-  },
-  {
     name: 'a node that missed a shortened TTL cannot revive the garbage-collected key with PEXPIRE',
     nodes: 3,
     isStar: true,
@@ -199,12 +162,6 @@ export const STORIES: readonly Story[] = [
     nodes: 2,
     steps:
       'crash 0 | start 0 | 0: INCRBY k 1; PEXPIRE k 200000 | pass 190000 | expect k 1 | pass 10000 | expect k nil',
-  },
-  {
-    name: 'an offline member delays the upgrade of the data format',
-    nodes: 3,
-    isOld: true,
-    steps: 'crash 2 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000',
   },
   {
     name: 'garbage collection keeps the TTL of a just-deleted hash, because a concurrent HSET may still need that TTL',
@@ -340,9 +297,8 @@ export const STORIES: readonly Story[] = [
       'split 4 1 | 2: SET k 1 | 4: SET k 4 PX 2000 | pass 5595 | heal | pass 380 | 2: PEXPIRE k 0',
   },
   {
-    name: 'DBSIZE is correct when a clock correction makes an old-format set member visible again',
+    name: 'DBSIZE is correct when a clock correction makes a set member visible again',
     nodes: 2,
-    isOld: true,
     steps:
       '1: SADD k a; PEXPIRE k 8000 | pass 13 | clock 1 3600000 | 1: SADD k c | pass 60 | 1: SREM k c',
   },
@@ -377,14 +333,6 @@ export const STORIES: readonly Story[] = [
     name: 'the elements of two RPUSHes in the same millisecond do not interleave',
     nodes: 2,
     steps: '0: RPUSH k # # # | 1: RPUSH k # # # | pass 500',
-  },
-  {
-    name: "in data format 1, one of a key's concurrent values may expire before the TTL that the key reports",
-    seed: 4894,
-    nodes: 3,
-    isOld: true,
-    steps:
-      '1: INCRBY quota * | pass 1526 | 0: SET quota * PX 18000 | pass 48 | 0: INCRBY quota * | pass 395 | 2: SET quota * PX 1000 | 0: PEXPIRE quota 5000 LT',
   },
   {
     name: 'an expired counter and its tombstone are garbage-collected together while a partitioned member still increments the counter',

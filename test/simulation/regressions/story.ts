@@ -16,7 +16,6 @@
  * | `line N BYTES`                     | the bandwidth of a node, each second                          |
  * | `crash N`, `stop N`, `start N`     | a stop is clean                                               |
  * | `nologs N`, `wipe N`               | it restarts without its logs; with an empty disk              |
- * | `upgrade N`                        | a restart that offers format 2                                |
  * | `leave N`, `forget N`              | it never returns; an operator removes it                      |
  * | `move L M`                         | a leaf moves to member M; with `-` it is offline              |
  * | `ignore N 0 1`                     | the nodes 0 and 1 stop expecting N, which may return          |
@@ -43,7 +42,7 @@ export interface Story extends Partial<FleetShape> {
 }
 
 export function scenarioOf(story: Story): Scenario {
-  const { seed = 1, nodes, readers = 0, writers, isOld, isStar, hold = DAY_MS } = story
+  const { seed = 1, nodes, readers = 0, writers, isStar, hold = DAY_MS } = story
   const timeline = new Timeline()
   const clocks = new Map<number, number>()
   for (const step of story.steps.split(' | ')) {
@@ -58,7 +57,6 @@ export function scenarioOf(story: Story): Scenario {
     readers,
     ...(writers !== undefined && { writers }),
     topology: isStar === true ? 'star' : 'full',
-    format: isOld === true ? 'upgrade' : 'format 2',
     settings: {
       ...settings,
       repair: { ...settings.repair, ...story.repair },
@@ -98,7 +96,6 @@ function actionOf(name: string, words: string[], clocks: Map<number, number>): A
 
     wipe: { do: 'wipeDisk', node, downMs: 5_000 },
     nologs: { do: 'loseLogs', node },
-    upgrade: { do: 'upgrade', node },
     leave: { do: 'leave', node },
     forget: { do: 'remove', node },
     move: { do: 'move', node, ...(!Number.isNaN(value) && { member: value }) },

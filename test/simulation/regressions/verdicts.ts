@@ -191,7 +191,6 @@ export const VERDICTS: readonly Story[] = [
   {
     name: 'anti-entropy replicates a delete even if the sender has a fast clock and considers the key expired (O9)',
     nodes: 2,
-    isOld: true,
     world: { logBytes: 0 },
     steps:
       '0: SET k 1 PX 600000 | pass 500 | split 0 | 0: DEL k | pass 50 | put 0 1 1 4 | pass 50 | stop 0 | clock 0 86400000 | start 0 | heal | pass 20000',

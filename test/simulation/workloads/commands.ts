@@ -9,14 +9,12 @@ import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { isVisible } from '../../../src/core/data-types/read/reading.ts'
 import { isExpiryRecordSubkey, userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
-import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { firstOf } from '../../harness/checks/audit.ts'
 import type { Excuses } from '../../harness/checks/audit.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { isLost } from '../../harness/checks/holdings.ts'
-import { covers } from '../../harness/checks/mutations.ts'
 import type { Mutation } from '../../harness/checks/mutations.ts'
 import { SETTINGS } from '../../harness/fleet-options.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
@@ -26,13 +24,11 @@ import type { Exchange } from '../../harness/redis-fleet.ts'
 import { elementsText, typeFor } from '../../harness/redis-model.ts'
 import type { Words } from '../../harness/redis-model.ts'
 import type { Causes } from '../causes.ts'
-import { changeOf, race } from '../checkers/format1-races.ts'
-import type { Change } from '../checkers/format1-races.ts'
 import { checkCounts, keysIn } from '../checkers/counts.ts'
 import { KeyOracle, viewText } from '../checkers/key-oracle.ts'
 import type { Member, Reader } from '../checkers/key-oracle.ts'
-import { Knowledge, surelyKnows, mayKnow } from '../checkers/knowledge.ts'
-import type { FirstDot, Known, Stamp } from '../checkers/knowledge.ts'
+import { Knowledge, mayKnow } from '../checkers/knowledge.ts'
+import type { FirstDot, Stamp } from '../checkers/knowledge.ts'
 import { Watchers } from '../checkers/watchers.ts'
 
 /** Powers of four in a counter. */
@@ -53,21 +49,8 @@ interface Key {
   isForgotten: boolean
   /** A command has run on a node whose wrong clock hid a tombstone of this key. */
   hasMissedReset: boolean
-  hasFormat1Increment: boolean
-  /** It was set to a number with a fraction, to which an increment in format 1 is not added (K12). */
-  hasFraction: boolean
-  /** It was touched before the last node switched to format 2. */
-  isOld: boolean
   /** The earliest deadline that it has had. */
   firstDeadline: number
-  /** A command in format 2 has left it with a TTL. */
-  hasFormat2Ttl: boolean
-  /** The commands that had an effect. */
-  changes: Change[]
-  /** The pairs of them that race in format 1. */
-  races: Stamp[][]
-  /** The latest command of each node. */
-  latest: Map<SimNode, { stamp: Stamp; exchange: Exchange }>
 }
 
 /** Commands that have run, and wait for their commit. */
@@ -75,8 +58,6 @@ interface Running {
   exchanges: Exchange[]
   batch: number
   first: FirstDot
-  /** The context of the node when they ran, unless it was out of order. */
-  applied: CausalContextSnapshot | undefined
   /** A copy of the disk has the batch, so it may return after a crash. */
   isCopied?: boolean
 }
@@ -98,7 +79,6 @@ export class CommandClients implements Observer {
   readonly #lostDataAt = new Map<SimNode, number>()
   /** The latest time that any clock has shown. */
   #latestWall = 0
-  #hasSwitched = false
   #commands = 0
 
   constructor(fleet: RedisFleet, causes: Causes) {
@@ -139,7 +119,6 @@ export class CommandClients implements Observer {
       'clock-past-reset':
         key.hasMissedReset || (this.#hadClockPastRetention && key.mutations.some(freesTombstone)),
       'unknown-outcome': key.isInDoubt,
-      'format-1': key.hasFormat1Increment && key.hasFraction,
     }
   }
 
@@ -202,10 +181,9 @@ export class CommandClients implements Observer {
     this.#busy.set(node, undefined)
     this.#fleet.send(node, filled, (exchanges) => {
       const actor = node.live.actor!
-      const { context, watermarks } = node.live.replica
+      const { context } = node.live.replica
       const first = { actor, counter: intervals.maxCounter(context.get(actor)) + 1 }
-      const applied = watermarks.isOrderGuaranteed ? context.snapshot() : undefined
-      this.#busy.set(node, { exchanges, batch: node.disk.batches + 1, first, applied })
+      this.#busy.set(node, { exchanges, batch: node.disk.batches + 1, first })
     })
   }
 
@@ -220,17 +198,13 @@ export class CommandClients implements Observer {
       key.values.set(member, used + 1)
       // Scores go up and down, or the greatest would always be the latest.
       const power = member === '' ? used : (8 * used + member.charCodeAt(0)) % SCORES_MAX
-      // In format 1, a string with a fraction hides concurrent increments (K12).
-      const fraction = key.isOld && words[0]!.endsWith('SET') ? '' : word.slice(1)
-      return `${4n ** BigInt(power)}${fraction}`
+      return `${4n ** BigInt(power)}${word.slice(1)}`
     })
   }
 
   #key(name: string): Key {
     let key = this.#keys.get(name)
     if (key === undefined) {
-      this.#hasSwitched ||= this.#fleet.hasSwitched
-      const isOld = !this.#hasSwitched
       const oracle = new KeyOracle(name, this.#fleet.audit)
       key = {
         oracle,
@@ -241,14 +215,7 @@ export class CommandClients implements Observer {
         isInDoubt: false,
         isForgotten: false,
         hasMissedReset: false,
-        hasFormat1Increment: false,
-        hasFraction: false,
-        isOld,
         firstDeadline: Infinity,
-        hasFormat2Ttl: false,
-        changes: [],
-        races: [],
-        latest: new Map(),
       }
       this.#keys.set(name, key)
     }
@@ -289,9 +256,9 @@ export class CommandClients implements Observer {
     const { wall } = this.#fleet.now(node)
     if (hasChanged && !this.#busy.has(node)) checkCounts(replica, keysIn(replica), wall)
     if (!isCommit && !hasChanged) return
-    const keys = [...this.#keys].flatMap(([name, { isOld }]) => (isOld ? [] : [name]))
-    audit.excusesFor('counts and watchers', { 'format-1': keys.length < this.#keys.size })
-    audit.judge('counts and watchers', () => this.watchers.check(node, keys, effects, isCommit))
+    audit.judge('counts and watchers', () =>
+      this.watchers.check(node, this.keys, effects, isCommit),
+    )
   }
 
   started(node: SimNode): void {
@@ -347,7 +314,6 @@ export class CommandClients implements Observer {
         keys.some(({ oracle }) => oracle.mayBeForced) ||
         leaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
         ((hasExpired || isDeleted) && roster.removed.size + forgetting.size > 0),
-      'format-1': hasExpired && keys.some(({ isOld }) => isOld),
       'unknown-outcome': keys.some(({ isInDoubt }) => isInDoubt),
       'after-amnesia': (hasExpired || isDeleted) && hasAmnesia,
       'wrong-clock': hasExpired && hadWrongClock,
@@ -355,10 +321,7 @@ export class CommandClients implements Observer {
   }
 
   /** The commands of the node's client are durable, and the client has their answers. */
-  #acknowledged(node: SimNode, { exchanges, first, applied }: Running): void {
-    const last = this.#fleet.mutations.of(first.actor).at(-1) ?? first
-    const hadApplied = ({ actor, counter }: FirstDot): boolean =>
-      applied?.covers(actor, counter) === true
+  #acknowledged(node: SimNode, { exchanges, first }: Running): void {
     this.allowCollection()
     const forgotten = this.#knowledge.forgottenBy(node)
     for (const key of this.#keys.values())
@@ -371,42 +334,19 @@ export class CommandClients implements Observer {
       )
       const key = this.#key(words[1]!)
       key.hasMissedReset ||= this.#hidesTombstone(node, key)
-      key.isOld ||= exchange.format === 1
-      key.hasFormat1Increment ||= /INCR|DECR/.test(words.join()) && exchange.format === 1
-      key.hasFraction ||= words[0]!.endsWith('SET') && words.some((word) => word.includes('.'))
       const stamp = this.#knowledge.stamp(node, first)
-      key.oracle.mayMisdate = inFlightInFormat1(key, stamp.knew, hadApplied).length > 0
-      const change = changeOf(stamp, last, exchange)
-      if (change !== undefined) {
-        for (const earlier of key.changes)
-          if (race(earlier, change, hadApplied)) key.races.push([earlier.stamp, stamp])
-        key.changes.push(change)
-      }
       if (after.deadline !== Infinity) {
         key.firstDeadline = Math.min(key.firstDeadline, after.deadline)
-        key.hasFormat2Ttl ||= exchange.format === 2
         this.lastDeadline = Math.max(this.lastDeadline, after.deadline)
       }
       key.stamps.push(stamp)
-      key.latest.set(node, { stamp, exchange })
       const { audit } = this.#fleet
       if (audit.skips('Redis replies', this.#waiversOf(key))) continue
-      if (audit.skips('Redis replies', { 'format-1': this.#mayShowRace(node, key) })) continue
       audit.judge('Redis replies', () => key.oracle.acknowledged(node.id, stamp, label, exchange))
     }
   }
 
   // The oracle.
-
-  /** Whoever has heard of a command that the oracle has left out for this, has also heard of the race. */
-  #mayShowRace(node: SimNode, key: Key): boolean {
-    const { isOld, firstDeadline, races } = key
-    if (!isOld || firstDeadline === Infinity) return false
-    // Each node purges by its own clock.
-    if (this.#causes.hadWrongClock && firstDeadline <= this.#latestWall) return true
-    const known = this.#knowledge.of(node)
-    return races.some((pair) => pair.every((one) => mayKnow(known, one)))
-  }
 
   #reader(node: SimNode): Reader {
     return { name: node.id, known: this.#knowledge.of(node), wall: this.#fleet.now(node).wall }
@@ -460,12 +400,8 @@ export class CommandClients implements Observer {
       if (known.includes(node)) this.#knowledge.compare(node, known)
       const reader = this.#reader(node)
       for (const [name, key] of this.#keys) {
-        const inFlight = inFlightInFormat1(key, reader.known, (dot) => hasApplied(node, dot))
         if (audit.skips('Redis replies', this.#waiversOf(key))) continue
         if (audit.skips('Redis replies', { 'after-amnesia': !known.includes(node) })) continue
-        const mayRace = this.#mayShowRace(node, key) || inFlight.some(({ rewrites }) => rewrites)
-        if (audit.skips('Redis replies', { 'format-1': mayRace })) continue
-        key.oracle.mayMisdate = inFlight.length > 0
         const read = (): void => key.oracle.read(reader, this.#fleet.view(node, name))
         audit.judge('Redis replies', read, {
           'reader-diverged': this.#hasLostWriteOf(node, key),
@@ -502,49 +438,7 @@ export class CommandClients implements Observer {
       const views = new Set(fleet.running.map((node) => viewText(fleet.view(node, key))))
       check(views.size === 1, 'convergence', () => `${key} is ${[...views].join(', and ')}`)
     }
-    for (const [name, key] of this.#keys)
-      if (this.#mayShowRace(fleet.running[0]!, key)) this.#checkPersisted(name, key)
   }
-
-  /** What format 1 promises despite races: a PERSIST that no later command saw keeps its subkeys (K10). */
-  #checkPersisted(name: string, { latest, stamps, hasFormat2Ttl }: Key): void {
-    // An expiry record covers every item of format 1, also those of a concurrent PERSIST (E14).
-    if (this.#fleet.audit.excusesFor('Redis replies', { 'format-1': hasFormat2Ttl })) return
-    const [node] = this.#fleet.running as [SimNode]
-    for (const { stamp, exchange } of latest.values()) {
-      const { words, answer, after } = exchange
-      if (words[0] !== 'PERSIST' || answer !== '1' || exchange.format !== 1 || after.type !== 'set')
-        continue
-      if (
-        !surelyKnows(this.#knowledge.of(node), stamp) ||
-        stamps.some(({ knew }) => mayKnow(knew, stamp))
-      )
-        continue
-      const view = this.#fleet.view(node, name)
-      const isKept = [...after.subkeys.keys()].every((subkey) => view.subkeys.has(subkey))
-      check(
-        isKept,
-        'lost',
-        () => `${name} is ${viewText(view)}, but was persisted as ${viewText(after)}`,
-      )
-    }
-  }
-}
-
-/** The commands of which a node may have seen a part, or a consequence, without having all that they wrote. */
-function inFlightInFormat1(
-  key: Key,
-  known: Known,
-  isApplied: (dot: FirstDot) => boolean,
-): Change[] {
-  if (!key.isOld || key.firstDeadline === Infinity) return []
-  return key.changes.filter(
-    ({ stamp, last }) => !surelyKnows(known, stamp) && mayKnow(known, stamp) && !isApplied(last),
-  )
-}
-
-function hasApplied(node: SimNode, dot: FirstDot): boolean {
-  return node.live.replica.watermarks.isOrderGuaranteed && covers(node, dot)
 }
 
 function freesTombstone({ isFreeing, supersedes }: Mutation): boolean {

@@ -120,7 +120,7 @@ function memberTarget(): Target {
       if (record === undefined) return false
       const list = new MemberList(listOptions('b'), [], now)
       list.merge(record, { knownMs: 0, silentMs: 0 }, now)
-      list.settle({ synced: [record.peer], legacy: new Map() }, now)
+      list.settle({ synced: [record.peer], listless: new Map() }, now)
       return true
     },
   }
@@ -158,7 +158,6 @@ class LinkUse {
     isMetered: false,
     isBeingSentToNeighbour: () => false,
     isFullySynced: () => true,
-    mayLackReplacements: () => false,
     onPullOpened: () => undefined,
     violation: () => this.#violations++,
   })

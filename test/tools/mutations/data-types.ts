@@ -6,25 +6,11 @@ const world = 'counting'
 export const KIND_MUTATIONS: readonly Mutation[] = [
   {
     name: 'K1',
-    what: 'a put does not say what it had seen',
-    world,
-    file: 'data-types/format1/writing.js',
-    find: `    const minus = mergeCounterStates(visible.map(counterStateOfItem)).plus;
-    const counts = { plus: NO_SHARDS, minus };
-    const hasTtl`,
-    replace: `    const minus = new Map();
-    const counts = { plus: NO_SHARDS, minus };
-    const hasTtl`,
-  },
-  {
-    name: 'K1 delete',
     what: 'a delete leaves no trace',
     world,
-    file: 'data-types/format1/writing.js',
-    find: `    if (minus.size === 0)
-        return void txn.replaceItems(internalKey, items);`,
-    replace: `    if (minus.size >= 0)
-        return void txn.replaceItems(internalKey, items);`,
+    file: 'data-types/write/item-writes.js',
+    find: `const gone = replaceWithTombstones(txn, key, internalKey, items);`,
+    replace: `const gone = items;`,
   },
   {
     name: 'K2',
@@ -119,58 +105,16 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K8',
     what: 'to add a member that is there writes nothing',
     world,
-    file: 'data-types/format1/writing.js',
-    find: `    txn.replaceItems(subkey, siblingsOfLiveKeyIncarnations(txn, subkey), { expiry });`,
-    replace: `    if (isNew)
-        txn.replaceItems(subkey, siblingsOfLiveKeyIncarnations(txn, subkey), { expiry });`,
+    file: 'data-types/write/item-writes.js',
+    find: `    putElement(txn, target, kind, value);`,
+    replace: `    if (isNew || value !== undefined) putElement(txn, target, kind, value);`,
   },
   {
     name: 'K9',
-    what: 'subkeys whose writers did not know of the end of their key stay',
-    world,
-    file: 'data-types/format1/expiry-writes.js',
-    find: `(isVisible(item, wall) && !isInKeyIncarnations(item, incarnationIds))`,
-    replace: `false`,
-  },
-  {
-    name: 'K9 removed',
-    what: 'a write to an expired key removes what the key has left',
-    world,
-    file: 'data-types/format1/expiry-writes.js',
-    find: `if (ended.length > INCARNATIONS_MAX)`,
-    replace: `if (txn.wall > 0)`,
-  },
-  {
-    name: 'K9 begins',
-    what: 'a new life does not say that it has no end',
-    world,
-    file: 'data-types/format1/expiry-writes.js',
-    find: `writeKeyTtl(txn, key, { until: 0, live: [], ended: [...incarnations] });`,
-    replace: `writeKeyTtl(txn, key, { live: [], ended: [...incarnations] }, Math.max(...incarnations));`,
-  },
-  {
-    name: 'K9 longest',
     what: 'of two ends that did not know of each other the one counts that was written last',
-    world,
-    file: 'data-types/format1/expiry.js',
+    file: 'data-types/old-ttl/layout.js',
     find: `if (latest === undefined || (until || Infinity) > (latest.until || Infinity))`,
     replace: `if (latest === undefined)`,
-  },
-  {
-    name: 'K9 subkeys',
-    what: 'a key gets an end, and its subkeys get none that is later',
-    world,
-    file: 'data-types/format1/writing.js',
-    find: `(old) => until !== 0 && mayKeep(old)`,
-    replace: `() => until !== 0`,
-  },
-  {
-    name: 'K10',
-    what: 'to remove the end of a key writes only those subkeys again that have one',
-    world,
-    file: 'data-types/format1/writing.js',
-    find: `(old) => until !== 0 && mayKeep(old)`,
-    replace: `(old) => (until === 0 ? old === 0 : mayKeep(old))`,
   },
   {
     name: 'K11',

@@ -5,21 +5,21 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E1',
     what: 'SET joins the incarnation that it replaces',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `const lifetime = until === 'keep'`,
     replace: `const lifetime = until === 'keep' || until === 0`,
   },
   {
     name: 'E1 join',
     what: 'a write to a key that exists begins an incarnation',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `return best.incarnation === OWN_INCARNATION ? newKeyLifetime(0) : best;`,
     replace: `return { ...best, incarnation: OWN_INCARNATION };`,
   },
   {
     name: 'E1 latest',
     what: 'a write joins the incarnation that expires first',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `: deadline > best.deadline;`,
     replace: `: best.deadline === 0 || deadline < best.deadline;`,
   },
@@ -40,7 +40,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E2',
     what: 'EXPIRE writes the string again',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `        const upgradeTtl = makeTtlUpgradeCommand(key, deadline, start.wall);`,
     replace: `        const upgradeTtl = makeTtlUpgradeCommand(key, deadline, start.wall);
         for (const item of start.siblings(key)) if (item.incarnation !== undefined && !item.hasCounts && createUnexpiredFilter(start, key, start.wall)(item))
@@ -49,14 +49,14 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E2 all',
     what: 'EXPIRE is only for one of the visible incarnations',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `: expiryTimesByIncarnation(start, key, start.wall).keys())`,
     replace: `: [chooseKeyLifetime(start, key, true).incarnation])`,
   },
   {
     name: 'E2 replace',
     what: 'a record does not replace those that it saw',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `txn.replaceItems(name, txn.siblings(name), {`,
     replace: `txn.replaceItems(name, [], {`,
   },
@@ -77,7 +77,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E4',
     what: 'DEL leaves a key alone that has expired',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `    const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined;`,
     replace: `    const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined;
     if (!wasThere) return false;`,
@@ -85,14 +85,14 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E4 set',
     what: 'SET leaves a string alone that has expired',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `observed ?? txn.siblings(key));`,
     replace: `observed ?? unexpiredItems(txn, key, key));`,
   },
   {
     name: 'E4 member',
     what: 'HDEL and SREM leave alone what has expired',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `    removeItems(txn, key, subkey);
     return wasThere;`,
     replace: `    if (wasThere) removeItems(txn, key, subkey);
@@ -284,7 +284,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E11 delete',
     what: 'a full daemon refuses to delete a counter',
-    file: 'data-types/write/memory-budget.js',
+    file: 'data-types/write/transaction-memory.js',
     find: `Math.min(0, growth)`,
     replace: `growth`,
   },
@@ -312,10 +312,11 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E13',
-    what: 'a daemon switches without waiting for absent members',
-    file: 'links/format-switch.js',
-    find: `members === undefined || this.#membersBlockingUpgrade().length > 0`,
-    replace: `members === undefined`,
+    what: 'a peer of an old release is accepted',
+    test: 'peers/version-check',
+    file: 'peers/version-check.js',
+    find: `if (isOutdated(release))`,
+    replace: `if (false)`,
   },
   {
     name: 'E14',
@@ -327,7 +328,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E14 convert',
     what: 'EXPIRE does not convert a key with an old TTL',
-    file: 'data-types/write/format2.js',
+    file: 'data-types/write/item-writes.js',
     find: `        upgradeTtl(txn);`,
     replace: `        ;`,
   },

@@ -175,8 +175,8 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O10 unverified',
     what: 'an unverified replica confirms a write by its dot',
     file: 'map/watermarks/watermarks.js',
-    find: `!isVerified && !this.isOrderingOff &&`,
-    replace: `false &&`,
+    find: `!isVerified && peerHashOfActor(actor) !== peerHashOfActor(lastRun)`,
+    replace: `false`,
   },
   {
     name: 'O10 confirmation',
@@ -221,14 +221,6 @@ const MUTATIONS: readonly Mutation[] = [
     find: `if (!mayHideAnotherType(change, state.items))`,
     replace: `if (true)`,
     test: 'order/retyped-keys',
-  },
-  {
-    name: 'O11',
-    features: ['older release'],
-    what: 'order is not off beside an older release',
-    file: 'order/write-order-monitor.js',
-    find: `replica.watermarks.isOrderingOff = older.size > 0;`,
-    replace: ``,
   },
 ]
 

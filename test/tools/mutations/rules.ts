@@ -187,7 +187,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R5 asks',
-    test: 'anti-entropy/older-peer',
+    test: 'anti-entropy/withheld-removals',
     what: 'a pull removes what nothing shows to be removed but a context',
     file: 'anti-entropy/pull/pull-phase.js',
     find: `checkMassDeletionGuard: () => 'ask',`,
@@ -195,7 +195,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R5 shown',
-    test: 'anti-entropy/older-peer',
+    test: 'anti-entropy/withheld-removals',
     what: 'a key is emptied on the word of a peer that catches up, and shows what is removed here',
     file: 'anti-entropy/apply-key-state.js',
     find: `result.needsPeerQuery = wouldEmptyKey && `,
@@ -289,7 +289,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R11',
     features: ['jump of ten years'],
     what: 'an item from the far future is refused',
-    file: 'map/item.js',
+    file: 'items/item.js',
     find: `        fields.ms <= MS_MAX &&`,
     replace: `        fields.ms <= 1_750_000_000_000 &&`,
   },

@@ -225,7 +225,6 @@ describe('config:', () => {
         drainTimeout: ['1s', '0s', 0],
         'members.leaveOnStop': ['false', 'true', true],
         'members.forgetAfter': ['1d', '1m', 60_000],
-        'upgrade.format': ['auto', '1', 1],
         'log.level': ['warn', 'debug', 'debug'],
         'log.pretty': ['true', 'false', false],
         'repair.interval': ['1s', '2s', 2000],

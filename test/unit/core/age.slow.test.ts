@@ -9,7 +9,6 @@ import type { Dot } from '../../../src/core/items/item.ts'
 import { PackedItems } from '../../../src/core/map/packed-items.ts'
 import { encodeReplica } from '../../../src/core/map/records/records.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
-import { emptyMemberFields, makeRecord } from '../../../src/core/members/record.ts'
 import { hash, START_WALL_MS } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/fleet.ts'
 import { DAY_MS, History } from '../../harness/history.ts'
@@ -106,11 +105,11 @@ describe('a counter of many departed daemons', () => {
     })
   }
 
-  for (const release of ['this release', 'an older release']) {
-    it(`takes ${release} a first sync that grows linearly`, () => {
+  for (const mode of ['in pages', 'in parts']) {
+    it(`takes a first sync ${mode} that grows linearly`, () => {
       for (const pods of [500, 4_200]) {
         const fleet = fleetWith(afterPods(pods), {}, 1)
-        for (const node of fleet.nodes) node.pullsInParts = release === 'an older release'
+        for (const node of fleet.nodes) node.pullsInParts = mode === 'in parts'
         const sent = countBytes(fleet, () => {
           fleet.form()
           fleet.agree()
@@ -332,19 +331,6 @@ describe('a counter of a daemon that starts often (K23)', () => {
         run(fleet, node, 'INCR visits')
       }
     }
-
-    it('stays one item until the last member of an older release has gone', () => {
-      const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS })
-      const [device] = fleet.nodes as [SimNode]
-      fleet.form()
-      const older = makeRecord({ ...emptyMemberFields('older'), version: 1, format: 2 }, hash)
-      fleet.roster.lists.of(device).merge(older, { knownMs: 0, silentMs: 0 }, fleet.now(device))
-      restartAndCount(fleet, device, 12)
-      assert.equal(device.live.replica.size, 1)
-      fleet.roster.lists.of(device).retire('older', fleet.now(device))
-      restartAndCount(fleet, device, 1)
-      assert.deepEqual([device.live.replica.size, visitsIn(device.live.replica)], [2, 13])
-    })
 
     it('is split on a leaf that counts before it has a link', () => {
       const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 1, hold: DAY_MS })

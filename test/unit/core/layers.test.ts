@@ -22,14 +22,6 @@ describe('layering of the core:', () => {
     assert.deepEqual(matchesIn(isReplication, OF_DATA_TYPES), [])
   })
 
-  it('code for the legacy data format is imported only through format1/index.ts, except by ttl-subkey.ts', () => {
-    const internals = /format1\/(?!index\.ts)[\w-]+\.ts(?=')/g
-    assert.deepEqual(
-      matchesIn(() => true, internals),
-      ['data-types/keys/ttl-subkey.ts: format1/expiry.ts'],
-    )
-  })
-
   it("only policy.ts reads the replica's role", () => {
     const ownRole = /(?<!event)\.role\b|\{[^{}\n]*\brole\b[^{}\n]*\} =/g
     assert.deepEqual(

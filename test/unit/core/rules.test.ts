@@ -171,8 +171,16 @@ describe('protocol rule', () => {
     const expiry = START_WALL_MS + 60_000
     const purgedAfter = 60_000 + skew + grace
 
+    /** Writes strings as data format 1 did: each item has an expiry of its own. */
+    function putOldTtl(fleet: SimCluster, node: SimNode, expiry: number, keys = [KEY]): void {
+      fleet.command(node, (txn) => {
+        for (const key of keys)
+          txn.replaceItems(key, txn.siblings(key), { value: Uint8Array.of(1), expiry })
+      })
+    }
+
     it('a replica accepts an already expired item, and purges it after the allowed clock skew plus a grace period', () => {
-      const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
       fleet.pass(200_000)
@@ -197,9 +205,9 @@ describe('protocol rule', () => {
     })
 
     it('a replica purges an expired item only after the allowed clock skew plus a grace period has passed', () => {
-      const fleet = new SimCluster({ seed: 1, nodes: 3, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 3 })
       fleet.startAll()
-      fleet.write(fleet.nodes[0]!, put(1, { expiry }))
+      putOldTtl(fleet, fleet.nodes[0]!, expiry)
       fleet.pass(purgedAfter - 1)
       for (const node of fleet.nodes) assert.equal(node.live.replica.size, 1)
       fleet.pass(purgeInterval + 100)
@@ -207,17 +215,12 @@ describe('protocol rule', () => {
     })
 
     it('a replica purges many items in bounded batches', () => {
-      const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2 })
       fleet.startAll()
       const keys = 3_000 * SCALE
-      const writes = Array.from({ length: keys }, (_, i): LocalMutation => ({
-        op: 'put',
-        key: binary(`key${i}`),
-        value: Uint8Array.of(1),
-        expiry,
-      }))
+      const names = Array.from({ length: keys }, (_, i) => `key${i}`)
       for (let at = 0; at < keys; at += 1000) {
-        fleet.write(fleet.nodes[0]!, writes.slice(at, at + 1000))
+        putOldTtl(fleet, fleet.nodes[0]!, expiry, names.slice(at, at + 1000))
         fleet.pass(10)
       }
       assert.ok(agree(fleet))
@@ -237,11 +240,11 @@ describe('protocol rule', () => {
 
     for (const nodes of [1, 2, 3]) {
       it(`after a clock jump, a replica purges nothing until it trusts its clock again (fleet of ${nodes})`, () => {
-        const fleet = new SimCluster({ seed: 1, nodes, format: 1 })
+        const fleet = new SimCluster({ seed: 1, nodes })
         fleet.startAll()
         const [node] = fleet.nodes
         fleet.pass(700_000)
-        fleet.write(node!, put(1, { expiry: START_WALL_MS + fleet.time + 86_400_000 }))
+        putOldTtl(fleet, node!, START_WALL_MS + fleet.time + 86_400_000)
         fleet.pass(1_000)
         assert.equal(node!.live.clock(fleet.now(node!)).doubt, false)
         node!.wallAhead += 2 * 86_400_000
@@ -262,13 +265,13 @@ describe('protocol rule', () => {
     }
 
     it('an isolated replica keeps purging until a restart leaves its clock unverified (seeds 346022, 348686, 501442, 502459)', () => {
-      const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2 })
       fleet.startAll()
       const [node, leaves] = fleet.nodes
       fleet.pass(1_000)
       fleet.crash(leaves!)
       const purgesAnItem = (): boolean => {
-        fleet.write(node!, put(1, { expiry: START_WALL_MS + fleet.time + 1_000 }))
+        putOldTtl(fleet, node!, START_WALL_MS + fleet.time + 1_000)
         fleet.pass(1_000 + skew + grace + 2 * purgeInterval)
         return node!.live.replica.size === 0
       }
@@ -279,10 +282,10 @@ describe('protocol rule', () => {
     })
 
     it('the majority purges on time although one clock runs ahead', () => {
-      const fleet = new SimCluster({ seed: 1, nodes: 3, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 3 })
       fleet.nodes[2]!.wallAhead = 10 * 86_400_000
       fleet.startAll()
-      fleet.write(fleet.nodes[0]!, put(1, { expiry }))
+      putOldTtl(fleet, fleet.nodes[0]!, expiry)
       fleet.pass(purgedAfter - 1_000)
       for (const node of fleet.nodes) assert.equal(node.live.replica.size, 1)
       fleet.pass(purgeInterval + 60_000)
@@ -291,10 +294,10 @@ describe('protocol rule', () => {
     })
 
     it('no repair starts when one replica purges an item earlier than another', () => {
-      const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       fleet.startAll()
-      fleet.write(a!, put(1, { expiry }))
+      putOldTtl(fleet, a!, expiry)
       fleet.pass(purgedAfter - 10_000)
       // The clock of one is nearly as far behind as is allowed.
       b!.wallAhead = -(skew - 1_000)

@@ -131,7 +131,6 @@ describe('health monitoring', () => {
       'a doubted clock that a peer contradicts',
       { upMs: 1, clock: { doubt: true }, ...withPeer({ clockOffsetMs: HOUR_MS }) },
     ],
-    ['an order that has just been turned off', { order: { ...well.order!, state: 'off' } }],
   ]
   for (const [what, changes] of EARLIER) {
     it(`reports ${what} in "doctor", and raises no alert`, () => {

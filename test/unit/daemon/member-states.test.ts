@@ -63,7 +63,6 @@ function look(entries: MemberEntry[], changes: Partial<MemberSources> = {}): Mem
     entries: [entry(id('self'), { name: 'me', release: '1.0.0' }, REACHABLE), ...entries],
     notes: new Map([[X, { dots: 90 }]]),
     linked: new Map(),
-    lost: new Set(),
     failures: [],
     book: new Map(),
     allows: () => true,
@@ -139,16 +138,6 @@ describe('a cluster member', () => {
     assert.equal(look([x()], { failures: [failure(49)] })[0]?.reason, undefined)
   })
 
-  it('on an old release is presumed reachable through other old members until a connection fails', () => {
-    const old = x({}, { isProxy: true })
-    const both = [old, entry(Y, { name: 'y', isProxy: true }, REACHABLE)]
-    assert.equal(stateOfX([old]), 'away')
-    assert.equal(stateOfX(both), 'known')
-    assert.equal(stateOfX(both, { failures: [failure(51, { kind: 'pruned' })] }), 'known')
-    assert.equal(stateOfX(both, { failures: [failure(51)] }), 'away')
-    assert.equal(stateOfX(both, { lost: new Set([X]) }), 'away')
-  })
-
   it('is "refused", with the reason, after a rejected connection', () => {
     const before = failure(50)
     const refused = failure(51, { kind: 'refused', reason: 'another map' })
@@ -185,7 +174,7 @@ describe('a cluster member', () => {
         replacedBy: Y,
       },
     )
-    assert.deepEqual(summariseMembers(later, false), { known: 2, missing: 0, named: [] })
+    assert.deepEqual(summariseMembers(later), { known: 2, missing: 0, named: [] })
     assert.equal(stateOfX([x(), successor(Y, { firstSeen: LAST_SEEN - 1 })]), 'away')
     assert.equal(stateOfX([x(), successor(Y, { isReachable: false })]), 'away')
     assert.equal(stateOfX([x(REACHABLE), successor(Y)]), 'known')
@@ -205,13 +194,13 @@ describe('a cluster member', () => {
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(9)]), 'replaced')
   })
 
-  it('is flagged as too old to support counters if it does not report its software version', () => {
-    const all = look([x(REACHABLE), entry(Y, { name: 'y', release: '0.2.0' }, REACHABLE)])
+  it('is flagged as too old if its last release is before the previous one', () => {
+    const all = look([x({}, { release: '0.8.0' }), entry(Y, { name: 'y', release: '0.10.0' })])
     assert.deepEqual(
-      summariseMembers(all, true).tooOld?.map(({ name }) => name),
+      summariseMembers(all).tooOld?.map(({ name }) => name),
       ['x'],
     )
-    assert.equal(summariseMembers(all, false).tooOld, undefined)
+    assert.equal(summariseMembers(all.filter(({ name }) => name !== 'x')).tooOld, undefined)
   })
 
   it('is "unreached" if its configured address never answered, unless a known member has that address', () => {
@@ -221,7 +210,7 @@ describe('a cluster member', () => {
     const why = { reason: unknown.reason, cause: 'unreachable' }
     const [nobody] = look([], none)
     assert.deepEqual(nobody, { addresses: [address], state: 'unreached', ...why })
-    assert.deepEqual(summariseMembers(look([], none), false), {
+    assert.deepEqual(summariseMembers(look([], none)), {
       known: 2,
       missing: 1,
       named: [nobody],

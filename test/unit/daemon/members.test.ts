@@ -1,6 +1,6 @@
 /** How a daemon persists its member list, and whose addresses it drops. The transport is a fake. */
 import assert from 'node:assert/strict'
-import files, { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import files, { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -10,7 +10,6 @@ import { Members } from '../../../src/daemon/members/members.ts'
 import type { MembersOptions } from '../../../src/daemon/members/members.ts'
 import { readSystemClocks } from '../../../src/daemon/base/now.ts'
 import type { FleetTransport } from '../../../src/net/fleet-transport.ts'
-import type { PeerNameAndRelease } from '../../../src/net/member-view.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { listOptions } from '../../harness/member-lists.ts'
 import { NOW, peer as linkedPeer } from '../../harness/status-fixture.ts'
@@ -27,7 +26,6 @@ describe('the persisted member list', () => {
   let log: CollectedLog
   let world: {
     linked: LinkedMember[]
-    reported: Map<string, PeerNameAndRelease>
     book: Set<string>
     atAddress: string | undefined
     removed?: string
@@ -36,7 +34,7 @@ describe('the persisted member list', () => {
   beforeEach(async () => {
     file = path.join(await mkdtemp(path.join(tmpdir(), 'hearsay-remembered-')), 'members.json')
     log = new CollectedLog()
-    world = { linked: [], reported: new Map(), book: new Set(), atAddress: 'b' }
+    world = { linked: [], book: new Set(), atAddress: 'b' }
   })
   afterEach(async () => {
     // A list that still runs may be writing its file.
@@ -63,7 +61,6 @@ describe('the persisted member list', () => {
       self: 'me',
       addresses: () => [],
       neighbours: () => world.linked,
-      livenessOfOldReleasePeers: () => ({ running: world.reported, lost: new Set(['old']) }),
       dialFailures: () => [],
       addressBookEntries: () =>
         [...world.book].map((peer) => ({ peer, addresses: [ADDRESS], lastSeen: 0 })),
@@ -86,11 +83,11 @@ describe('the persisted member list', () => {
     return members
   }
 
-  /** As the engine does, and the daemon every second. All neighbours are of an old release. */
+  /** As the engine does, and the daemon every second. No neighbour keeps a member list. */
   function look(members: Members): string[] {
     members.refresh()
-    const legacy = new Map(world.linked.map((one) => [one.peer, one]))
-    members.list.settle({ synced: [], legacy }, readSystemClocks())
+    const listless = new Map(world.linked.map((one) => [one.peer, one]))
+    members.list.settle({ synced: [], listless }, readSystemClocks())
     members.refresh()
     return members.all().map(({ peer, state }) => `${peer} ${state}`)
   }
@@ -101,7 +98,7 @@ describe('the persisted member list', () => {
     look(members)
     const built = mock.method(members, 'all')
     world.linked = []
-    members.list.settle({ synced: [], legacy: new Map() }, readSystemClocks())
+    members.list.settle({ synced: [], listless: new Map() }, readSystemClocks())
     time.tick(MINUTE_MS)
     members.refresh()
     assert.equal(built.mock.callCount(), 0)
@@ -112,16 +109,15 @@ describe('the persisted member list', () => {
 
   it('survives a restart, with the members and their configured addresses', async () => {
     const before = await start([ADDRESS])
+    world.linked = [{ ...linkedPeer, peer: 'c', name: 'edge-3', release: '0.2.1' }]
+    look(before)
     link({ name: 'edge-2', release: '0.2.0', dots: 7 })
-    world.reported.set('c', { name: 'edge-3', release: '0.2.1' })
     assert.deepEqual(look(before), ['b linked', 'c known', 'me self'])
-    assert.deepEqual(before.getNameAndRelease('c'), { name: 'edge-3', release: '0.2.1' })
-    assert.deepEqual(before.getNameAndRelease('nobody'), {})
     // What it learns last is kept, too.
     link({ name: 'edge-2', release: '0.2.0', dots: 8 })
     await before.stop()
     assert.deepEqual(before.all(), [])
-    Object.assign(world, { linked: [], reported: new Map() })
+    Object.assign(world, { linked: [] })
 
     const others = (members: Members): object[] => {
       time.tick(MINUTE_MS)
@@ -279,7 +275,7 @@ describe('the persisted member list', () => {
     it("if the saved list is lost, the member is restored from the cluster's roster", async () => {
       const members = await start([], { roster, keepsRoster: true })
       assert.deepEqual(
-        members.summarise(false).silent?.map(({ name }) => name),
+        members.summarise().silent?.map(({ name }) => name),
         ['b'],
       )
       members.forget('b', false)

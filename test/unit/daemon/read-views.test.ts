@@ -40,35 +40,33 @@ function viewsOf({ driver }: MemoryRedis): PointInTimeViews {
   })
 }
 
-for (const format of [1, 2] as const) {
-  describe(`a read view (snapshot for reads) in data format ${format}`, () => {
-    const redis = MemoryRedis.forEachTest(format)
+describe('a read view (snapshot for reads)', () => {
+  const redis = MemoryRedis.forEachTest()
 
-    it('stays a consistent snapshot under random commands and expiry, and does not affect other reads', async () => {
-      const [random, client, views] = [new Seeded(format), redis.client(), viewsOf(redis)]
-      const current = (): unknown =>
-        contents({
-          scan: (options) => [...new EntryReader().scan(redis.driver.map, options, Date.now())],
-          kinds: new CollectionReader(new EntryReader(), () => redis.driver.map),
-        })
-      for (let round = 0; round < 60; round++) {
-        const [expected, view] = [current(), views.open()]
-        for (let step = 0; step < 10; step++) {
-          const command = random
-            .pick(COMMANDS)
-            .replaceAll('K', () => random.pick(KEYS))
-            .replaceAll('#', () => String(random.int(1, 9)))
-          await client.say(command)
-          await redis.clock.tickAsync(random.pick([0, 0, 1_000]))
-          const now = current()
-          assert.deepEqual(contents(view), expected, `round ${round}, after ${command}`)
-          assert.deepEqual(current(), now)
-        }
-        view.close()
+  it('stays a consistent snapshot under random commands and expiry, and does not affect other reads', async () => {
+    const [random, client, views] = [new Seeded(2), redis.client(), viewsOf(redis)]
+    const current = (): unknown =>
+      contents({
+        scan: (options) => [...new EntryReader().scan(redis.driver.map, options, Date.now())],
+        kinds: new CollectionReader(new EntryReader(), () => redis.driver.map),
+      })
+    for (let round = 0; round < 60; round++) {
+      const [expected, view] = [current(), views.open()]
+      for (let step = 0; step < 10; step++) {
+        const command = random
+          .pick(COMMANDS)
+          .replaceAll('K', () => random.pick(KEYS))
+          .replaceAll('#', () => String(random.int(1, 9)))
+        await client.say(command)
+        await redis.clock.tickAsync(random.pick([0, 0, 1_000]))
+        const now = current()
+        assert.deepEqual(contents(view), expected, `round ${round}, after ${command}`)
+        assert.deepEqual(current(), now)
       }
-    })
+      view.close()
+    }
   })
-}
+})
 
 describe('a read view (snapshot for reads)', () => {
   const redis = MemoryRedis.forEachTest()

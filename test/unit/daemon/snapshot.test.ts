@@ -26,7 +26,7 @@ describe('a snapshot of the store', () => {
     assert.deepEqual(first, { records: disk.records() })
     assert.ok(last !== undefined && 'manifest' in last)
     const counts = { records: disk.records().length, items: 2, dots: 2, actors: 1 }
-    assert.deepEqual(last.manifest, { ...last.manifest, ...ORIGIN, ...counts, format: 1 })
+    assert.deepEqual(last.manifest, { ...last.manifest, ...ORIGIN, ...counts, format: 2 })
   })
 
   it('fails with STORE_DAMAGED if a record is missing', async () => {

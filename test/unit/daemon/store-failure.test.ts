@@ -1,5 +1,7 @@
 /** A daemon whose store failed once and was opened again, and a peer that knew it before. */
 import assert from 'node:assert/strict'
+import { syncBuiltinESMExports } from 'node:module'
+import timers from 'node:timers/promises'
 import { storedKeysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { REOPEN_MIN_MS } from '../../../src/daemon/engine/core-driver.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
@@ -68,7 +70,7 @@ class Failing implements DataDirectory {
     }
   }
 
-  withDataFormatRecorded<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  withDataFormatRecorded<T>(write: () => Promise<T>): Promise<T> {
     return write()
   }
 
@@ -157,14 +159,14 @@ describe('after a failed commit,', () => {
   it('a daemon can be stopped during the backoff, and makes a last attempt to open its store', async () => {
     const { driver, data } = await daemon('a', liveNetwork().transport('a'))
     await writeTo(driver, [{ op: 'put', key: binary('before') }])
-    const { setTimeout: real } = globalThis
+    const { setTimeout: real } = timers
     let pauses = 0
-    const never = (run: () => void, ms: number): NodeJS.Timeout => {
-      if (ms !== REOPEN_MIN_MS) return real(run, ms)
-      pauses++
-      return real(run, NEVER_MS).unref()
+    const never: typeof real = (ms, value, options) => {
+      if (ms === REOPEN_MIN_MS) pauses++
+      return real(ms === REOPEN_MIN_MS ? NEVER_MS : ms, value, options)
     }
-    globalThis.setTimeout = never as typeof setTimeout
+    timers.setTimeout = never
+    syncBuiltinESMExports()
     try {
       data.failNext = true
       await assert.rejects(writeTo(driver, [{ op: 'put', key: binary('lost') }]))
@@ -172,7 +174,8 @@ describe('after a failed commit,', () => {
       await within('the end of the daemon', driver.stop())
       assert.equal(driver.view.storeFailed, undefined, 'the store was not opened again')
     } finally {
-      globalThis.setTimeout = real
+      timers.setTimeout = real
+      syncBuiltinESMExports()
     }
   })
 

@@ -26,9 +26,9 @@ describe('the store writer', () => {
           return data.store
         },
         epoch: data.epoch,
-        withDataFormatRecorded: (format, write) => {
+        withDataFormatRecorded: (write) => {
           events.push('given')
-          return data.withDataFormatRecorded(format, write)
+          return data.withDataFormatRecorded(write)
         },
       },
       committed: () => void events.push('committed'),
@@ -41,7 +41,7 @@ describe('the store writer', () => {
       assert.equal(writer.commitStalledMs, undefined)
       data.disk.full = outcome === 'failed'
       const release = data.hold()
-      writer.commit(BATCH, true, 1)
+      writer.commit(BATCH, true)
       await time.pass(100)
       assert.equal(writer.commitStalledMs, 100)
       release()
@@ -55,18 +55,18 @@ describe('the store writer', () => {
       key: Uint8Array.of(key),
       value: Uint8Array.of(value),
     })
-    writer.commit({ puts: [put(1, 1), put(2, 1), put(3, 1)], deletes: [] }, false, 1)
-    writer.commit({ puts: [put(3, 2)], deletes: [Uint8Array.of(1), Uint8Array.of(2)] }, false, 1)
+    writer.commit({ puts: [put(1, 1), put(2, 1), put(3, 1)], deletes: [] }, false)
+    writer.commit({ puts: [put(3, 2)], deletes: [Uint8Array.of(1), Uint8Array.of(2)] }, false)
     await turns()
     assert.deepEqual([events, data.disk.batches], [['committed', 'committed'], 0])
-    writer.commit({ puts: [put(2, 3)], deletes: [] }, true, 1)
+    writer.commit({ puts: [put(2, 3)], deletes: [] }, true)
     await turns()
     assert.deepEqual([data.disk.records(), data.disk.durable], [[put(2, 3), put(3, 2)], 1])
   })
 
   it('writes every batch to disk at once while crash detection is unavailable', async () => {
     data.epoch.endsAtCrash = () => false
-    writer.commit(BATCH, false, 1)
+    writer.commit(BATCH, false)
     await turns()
     assert.deepEqual(events, ['given', 'committed'])
   })
@@ -77,10 +77,10 @@ describe('the store writer', () => {
       await new Promise((resolve) => setImmediate(resolve))
       events.push('replaced')
     }
-    writer.commit(BATCH, true, 1)
+    writer.commit(BATCH, true)
     void writer.withCommitsPaused(replace)
     void writer.withCommitsPaused(replace)
-    writer.commit(BATCH, true, 1)
+    writer.commit(BATCH, true)
     await turns()
     assert.equal(events.join(' '), 'given committed begun replaced begun replaced given committed')
   })

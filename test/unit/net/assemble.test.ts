@@ -140,7 +140,7 @@ describe('the peer-to-peer transport', () => {
   async function link(peer: string): Promise<MemoryConnection> {
     const line = connect(peer)
     await peerOpens(line)
-    emit('peer:identify', { peerId: peer, listenAddrs: [ADDRESS], connection: line })
+    emit('peer:identify', { peerId: peer, protocols: [], listenAddrs: [ADDRESS], connection: line })
     return line
   }
 
@@ -149,6 +149,7 @@ describe('the peer-to-peer transport', () => {
     far.send(
       encode.single(Buffer.from(JSON.stringify({ links: 9, accepts: [], peers: [], ...telling }))),
     )
+    void far.close()
     assert.equal(await stateOf(running.exchange.receive(near, line.remotePeer)), 'done')
   }
 
@@ -176,7 +177,6 @@ describe('the peer-to-peer transport', () => {
   it('sends its peer list to a new peer at once, and to the other peers after a one-second delay', async () => {
     await start({
       members: {
-        getNameAndRelease: () => ({ name: 'db' }),
         isReachable: () => false,
         isPermanentlyGone: () => false,
       },
@@ -187,27 +187,26 @@ describe('the peer-to-peer transport', () => {
     await time.pass(999)
     assert.deepEqual(reported(), [[]])
     await time.pass(5_000)
-    assert.deepEqual(reported(), [[], [{ peer: C, addresses: [ADDRESS], name: 'db' }]])
+    assert.deepEqual(reported(), [[], [{ peer: C, addresses: [ADDRESS] }]])
   })
 
-  it('redials a disconnected peer, and meanwhile tells its other peers that the link is down', async () => {
+  it('redials a disconnected peer', async () => {
     await start()
-    const [b, c] = [await link(B), await link(C)]
+    const c = await link(C)
     await time.pass(1_000)
     await c.close()
     await time.pass(1_000)
-    assert.deepEqual([dialled, exchangesOn(b).at(-1)?.lost], [[`${ADDRESS}/p2p/${C}`], [C]])
-    await link(C)
-    await time.pass(1_000)
-    assert.deepEqual(exchangesOn(b).at(-1)?.lost, [])
+    assert.deepEqual(dialled, [`${ADDRESS}/p2p/${C}`])
   })
 
   it('cancels a scheduled broadcast of its peer list after an immediate broadcast, and on shutdown', async () => {
     await start()
     const b = await link(B)
+    await link(C)
     running.exchangeSchedule.broadcastPeerList()
     await time.pass(5_000)
     assert.equal(exchangesOn(b).length, 2, 'one for the link, and the early one')
+    running.book.markSeen(C, ['/ip4/10.0.0.9/tcp/4001'])
     running.exchangeSchedule.broadcastPeerListSoon()
     running.exchangeSchedule.stop()
     await time.pass(5_000)
@@ -232,6 +231,8 @@ describe('the peer-to-peer transport', () => {
     const err = new Error('busy')
     const b = await link(B)
     b.negotiate = running.node.peerStore.all = () => Promise.reject(err)
+    // The next message has news, and needs a new stream.
+    running.exchange.linkDown(B)
     const upkeep = new TransportMaintenance(host, running)
     await time.pass(2_000)
     upkeep.stop()

@@ -15,7 +15,7 @@ import { useTimeAndChance } from './time-and-chance.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
-const TUNING = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs: 15_000 }
+const TUNING = { linkSetupMs: 20_000, pingAfterMs: 15_000 }
 
 /** JSON documents that deflate to less than a quarter. */
 function documents(bytes: number): Buffer {

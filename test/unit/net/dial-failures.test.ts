@@ -37,7 +37,7 @@ describe('the dial history', () => {
     assert.deepEqual(dialFailures.failures(), [])
     assert.ok(dialFailures.wasTried(`${ADDRESS}/p2p/${peer}`))
     dialFailures.recordFailure([ADDRESS], refusal)
-    assert.ok(dialFailures.hasFailure(peer))
+    assert.ok(dialFailures.failures().some((one) => one.peer === peer))
     dialFailures.forget(peer)
     assert.deepEqual(dialFailures.failures(), [])
     dialFailures.recordFailure([ADDRESS], refusal)
@@ -50,7 +50,9 @@ describe('the dial history', () => {
     for (let count = 0; count < 2048; count++) dialFailures.recordRefusal(`p${count}`, 'no')
     for (const peer of ['p0', 'new']) dialFailures.recordSurplusLinkClosed(peer)
     assert.deepEqual(
-      ['p0', 'p1', 'p2', 'new'].filter((peer) => dialFailures.hasFailure(peer)),
+      ['p0', 'p1', 'p2', 'new'].filter((peer) =>
+        dialFailures.failures().some((one) => one.peer === peer),
+      ),
       ['p0', 'p2', 'new'],
     )
   })
@@ -75,7 +77,7 @@ describe('the dial history', () => {
     dialFailures.forget('goes')
     assert.ok(dialFailures.wasTried(ADDRESS))
     dialFailures.recordFailure([ADDRESS], refusal)
-    assert.ok(dialFailures.hasFailure('stays'))
+    assert.ok(dialFailures.failures().some((one) => one.peer === 'stays'))
   })
 
   it('remembers no more than 2048 attempts', () => {

@@ -1,9 +1,7 @@
 /** What a transport reports about peers that are not connected: the reason, and whether others are connected to them. */
 import assert from 'node:assert/strict'
-import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
-import { isUp } from '../../integration/contract/transport.ts'
 import type { RosterPort } from '../../../src/net/roster-port.ts'
 import { StreamChannel } from '../../../src/roster/protocol/channel.ts'
 import { createJoinEncrypter } from '../../../src/roster/protocol/join-protocol.ts'
@@ -87,63 +85,5 @@ describe('the libp2p transport', () => {
     const [failure] = a.transport.dialFailures()
     assert.deepEqual([failure?.peer, failure?.kind], [b.self, 'refused'])
     assert.equal(failure?.reason, 'WRONG_CLUSTER: another map')
-  })
-
-  it('learns the ids and names of indirectly connected peers through peer exchange', async () => {
-    const tuning = { exchangePeers: true, linksWanted: 1 }
-    const getNameAndRelease = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
-    const members = { getNameAndRelease, isReachable: () => false, isPermanentlyGone: () => false }
-    const hub = await net.fleetPeer('hub', { tuning, members })
-    const a = await net.fleetPeer('a', { tuning, bootstrap: [hub.address] })
-    const b = await net.fleetPeer('b', {
-      tuning,
-      bootstrap: [hub.address],
-      allows: (peer) => peer === hub.self,
-    })
-    await linked(hub, a)
-    await linked(hub, b)
-    await until('a to hear of b', () => a.transport.livenessOfOldReleasePeers().running.has(b.self))
-    const { name, release } = a.transport.livenessOfOldReleasePeers().running.get(b.self)!
-    assert.deepEqual([name, release], ['n'.repeat(100), '9.9.9'])
-    assert.equal(a.transport.livenessOfOldReleasePeers().running.has(a.self), false)
-    await b.transport.close()
-    await until(
-      'nobody to tell of b',
-      () => !a.transport.livenessOfOldReleasePeers().running.has(b.self),
-    )
-    assert.ok(isUp(a, hub.self))
-  })
-
-  it('learns through peer exchange when an indirectly connected peer goes down and when that peer comes back', async () => {
-    const tuning = { exchangePeers: true, exchangeIntervalMs: 100 }
-    // A line: near, middle, far, last.
-    const names = ['near', 'middle', 'far', 'last']
-    const ids = await Promise.all(
-      names.map(async (name) => String(peerIdFromPrivateKey(await net.world.key(name)))),
-    )
-    const line: FleetPeer[] = []
-    const start = async (at: number): Promise<FleetPeer> => {
-      const allows = (peer: string): boolean => Math.abs(ids.indexOf(peer) - at) === 1
-      const bootstrap = line.slice(0, at).map(({ address }) => address)
-      line[at] = await net.fleetPeer(names[at]!, { tuning, allows, bootstrap: bootstrap.slice(-1) })
-      if (at > 0) await linked(line[at - 1]!, line[at])
-      return line[at]
-    }
-    for (const at of names.keys()) await start(at)
-    const [near, middle, , last] = line as [FleetPeer, FleetPeer, FleetPeer, FleetPeer]
-    const isLostFor = ({ transport }: FleetPeer): boolean =>
-      transport.livenessOfOldReleasePeers().lost.has(last.self) &&
-      !transport.livenessOfOldReleasePeers().running.has(last.self)
-    await until('middle to hear of it', () =>
-      middle.transport.livenessOfOldReleasePeers().running.has(last.self),
-    )
-    await last.transport.close()
-    await until('both to miss it', () => isLostFor(middle) && isLostFor(near))
-    await start(3)
-    await until('both to hear that it is back', () =>
-      [near, middle].every(
-        ({ transport }) => !transport.livenessOfOldReleasePeers().lost.has(last.self),
-      ),
-    )
   })
 })

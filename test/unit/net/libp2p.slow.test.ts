@@ -187,7 +187,7 @@ describe('libp2p transport:', () => {
     }
 
     it('cannot make the sender buffer more than the queue limit by not reading', async () => {
-      const a = await net.world.peer('a', { tuning: { sendStallMs: 1_000 } })
+      const a = await net.world.peer('a', { tuning: { pingAfterMs: 1_000 } })
       const raw = await net.rawPeer(await generateKeyPair('Ed25519'))
       const { back } = await raw.link(await raw.dial(a.address))
       back.pause()
@@ -207,7 +207,6 @@ describe('libp2p transport:', () => {
       const grown = liveBytes() - before
       assert.ok(grown < 3 * SEND_QUEUE_BYTES_MAX, `memory grew by ${grown} bytes`)
       await until('the end of the link', () => !isUp(a, raw.self))
-      assert.match(a.reasons[0] ?? '', /took nothing for 1 seconds/)
       // Every message is counted once: as refused, as lost with the connection, or as sent.
       const { messagesDropped, messagesSent } = a.transport.counters()
       assert.ok(messagesDropped >= refused)

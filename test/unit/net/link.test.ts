@@ -1,7 +1,7 @@
 /** One link: when it is up, what it counts, and the reason that it gives for each end. */
 import assert from 'node:assert/strict'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { encodeFrame, PIECE_BYTES } from '../../../src/net/link/frames.ts'
+import { encodeFrame } from '../../../src/net/link/frames.ts'
 import { Link, LINK_PROTOCOL } from '../../../src/net/link/link.ts'
 import { SEND_QUEUE_BYTES_MAX, createTransportCounters } from '../../../src/net/transport.ts'
 import type { TransportCounters } from '../../../src/net/transport.ts'
@@ -10,7 +10,7 @@ import { turns } from '../../harness/turns.ts'
 import { MemoryConnection, messagesOn } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 
-const TUNING = { linkSetupMs: 2_000, sendStallMs: 3_000, pingAfterMs: 15_000 }
+const TUNING = { linkSetupMs: 2_000, pingAfterMs: 15_000 }
 /** More than the window of a stream. */
 const LARGE = Buffer.alloc(600_000)
 const frame = (text: string): Uint8ArrayList => encodeFrame('control', true, Buffer.from(text))
@@ -63,7 +63,7 @@ describe('a link', () => {
         Promise.reject(Object.assign(new Error(), { name: 'UnsupportedProtocolError' }))
       link.open()
       await turns()
-      assert.deepEqual(events, ['down: the peer does not speak /hearsay/1'])
+      assert.deepEqual(events, ['down: the peer does not speak /hearsay/link/2'])
       time.assertNoTimers()
     })
 
@@ -118,16 +118,6 @@ describe('a link', () => {
 
     it('rejects a message if its queue is full', () => {
       assert.equal(link.send('bulk', Buffer.allocUnsafe(SEND_QUEUE_BYTES_MAX)), false)
-    })
-
-    it('queues messages while the peer does not read, and drops them on timeout', async () => {
-      ours.far.pause()
-      for (let count = 0; count < 20; count++) link.send('bulk', LARGE)
-      await time.pass(TUNING.sendStallMs - 1)
-      assert.ok(ours.near.writeBufferLength < 2 * PIECE_BYTES, 'the stream has more than one chunk')
-      await time.pass(1)
-      assert.deepEqual(events, ['down: the peer took nothing for 3 seconds'])
-      assert.deepEqual([counters.messagesSent, counters.messagesDropped], [0, 20])
     })
 
     it('resets both streams on end(), and delivers nothing more', async () => {

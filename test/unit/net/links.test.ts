@@ -250,7 +250,7 @@ describe('the link manager', () => {
       assert.deepEqual([line.fate, linkStreams(line)], ['the peer opened no link', 1])
     })
 
-    it('lists the connections that have received no data within a given time', async () => {
+    it('lists as silent only the connections that no link watches', async () => {
       const { line, theirs } = await net.link()
       const other = net.connect()
       theirs.far.send(encodeFrame('control', true, WHY))
@@ -260,7 +260,7 @@ describe('the link manager', () => {
           .silentConnections([line.connection, other.connection], forMs)
           .map((one) => one.remoteAddr)
       assert.deepEqual(silent(500), [other.remoteAddr])
-      assert.deepEqual(silent(499), [line.remoteAddr, other.remoteAddr])
+      assert.deepEqual(silent(0), [other.remoteAddr])
     })
   })
 

@@ -9,7 +9,7 @@ import type {
 } from '@libp2p/interface'
 import { yamux } from '@libp2p/yamux'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { FrameAssembler, splitFrames } from '../../../src/net/link/frames.ts'
+import { decodeAck, FrameAssembler, splitFrames } from '../../../src/net/link/frames.ts'
 import { PING_PROTOCOL } from '../../../src/net/failure-detection/keep-alive.ts'
 import { handshakeParametersOf } from '../../../src/net/admission/admission.ts'
 
@@ -168,6 +168,7 @@ function endsOf(protocol: string, near: Stream, far: Stream): Ends {
 /** The messages that the peer has received on the stream of a link. */
 export function messagesOn({ arrived }: Ends): Buffer[] {
   const assembler = new FrameAssembler()
-  const messages = [...splitFrames(arrived)].flatMap((frame) => assembler.push(frame) ?? [])
+  const frames = [...splitFrames(arrived)].filter((frame) => decodeAck(frame) === undefined)
+  const messages = frames.flatMap((frame) => assembler.push(frame) ?? [])
   return messages.map(({ bytes }) => Buffer.from(bytes))
 }

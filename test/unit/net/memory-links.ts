@@ -11,7 +11,7 @@ import type { Ends } from './memory-connection.ts'
 
 export const TUNING = {
   linkSetupMs: 4_000,
-  sendStallMs: 30_000,
+
   pingAfterMs: 15_000,
   settleMs: 1_000,
   reopenMs: 100,

@@ -6,11 +6,7 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { decode, encode } from 'it-length-prefixed'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { AddressBook, ADVERTISED_ADDRESSES_MAX } from '../../../src/net/address/address-book.ts'
-import {
-  decodeExchangeMessage,
-  PeerExchange,
-  PEERS_PROTOCOL,
-} from '../../../src/net/discovery/peer-exchange.ts'
+import { decodeExchangeMessage, PeerExchange } from '../../../src/net/discovery/peer-exchange.ts'
 import type { ExchangeDeps } from '../../../src/net/discovery/peer-exchange.ts'
 import { notingLog } from '../../integration/contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
@@ -56,7 +52,6 @@ describe('an outgoing peer-exchange message', () => {
       book,
       accepts: () => ['label'],
       allows: (peer) => peer !== excluded,
-      nameAndRelease: (peer) => ({ name: `name of ${peer}`, release: 'r'.repeat(300) }),
       learned: () => undefined,
       leaving: () => undefined,
     })
@@ -73,7 +68,7 @@ describe('an outgoing peer-exchange message', () => {
     const [a, b] = (await peerIds(2)) as [string, string]
     neighbours = ['local', 'remote', a, b]
     excluded = b
-    for (const peer of [a, b]) book.markSeen(peer, [NEAR, FAR])
+    for (const peer of neighbours) book.markSeen(peer, [NEAR, FAR])
     for (const to of ['local', 'remote']) await exchange.sendPeerListTo(to)
     const [near, far] = reported.map(({ peers }) => peers.find(({ peer }) => peer === a)!.addresses)
     assert.deepEqual(near!.sort(), [FAR, NEAR])
@@ -89,17 +84,10 @@ describe('an outgoing peer-exchange message', () => {
     neighbours = await peerIds(100)
     const addresses = Array.from({ length: 30 }, (_, at) => `/ip4/10.0.0.${at}/tcp/4001`)
     for (const peer of neighbours) book.markSeen(peer, [], addresses)
-    const lost = await peerIds(100)
-    for (const peer of lost) {
-      book.markSeen(peer, [FAR])
-      exchange.linkDown(peer, true)
-    }
     await exchange.sendPeerListTo('remote', true)
     const [telling] = reported
     assert.equal(telling!.peers.length, 32)
     assert.ok(telling!.peers.every((one) => one.addresses.length === ADVERTISED_ADDRESSES_MAX))
-    assert.ok(telling!.peers.every(({ release }) => release === 'r'.repeat(100)))
-    assert.equal(telling!.lost?.length, 32)
     assert.equal(telling!.leaving, true)
   })
 
@@ -110,28 +98,12 @@ describe('an outgoing peer-exchange message', () => {
     await exchange.sendPeerListTo('remote')
     assert.deepEqual(reported[0]?.peers[0]?.addresses, [longest])
   })
-
-  it('reports a peer as lost only if it disconnected unexpectedly, is still down, and is in the address book', async () => {
-    const [lost, back, parted, forgotten] = (await peerIds(4)) as [string, string, string, string]
-    for (const peer of [lost, back, parted, forgotten]) book.markSeen(peer, [FAR])
-    for (const peer of [lost, back, forgotten]) exchange.linkDown(peer, true)
-    exchange.linkDown(parted, false)
-    exchange.linkUp(back)
-    book.forget(forgotten)
-    await exchange.sendPeerListTo('remote')
-    assert.deepEqual(reported[0]!.lost, [lost])
-  })
 })
 
 describe('peer exchange in a fleet', () => {
   const SIZE = 24
   const ids = Array.from({ length: SIZE + 1 }, (_, index) => peerId(index))
   const newcomer = ids[SIZE]!
-  const members = {
-    getNameAndRelease: () => ({}),
-    isReachable: () => true,
-    isPermanentlyGone: () => false,
-  }
   let fleet: Map<string, { exchange: PeerExchange; book: AddressBook; links: Set<string> }>
   let streams: number
   let accepts: string[]
@@ -179,8 +151,6 @@ describe('peer exchange in a fleet', () => {
         book,
         accepts: () => accepts,
         allows: () => true,
-        nameAndRelease: () => ({}),
-        members,
         learned: () => undefined,
         leaving: () => undefined,
       })
@@ -269,7 +239,6 @@ describe('the peer-exchange protocol', () => {
       book,
       accepts: () => [],
       allows: (peer) => peer !== EXCLUDED,
-      nameAndRelease: () => ({}),
       learned: (learned) => events.push({ learned }),
       leaving: (leaving) => events.push({ leaving }),
     }
@@ -285,18 +254,10 @@ describe('the peer-exchange protocol', () => {
         Buffer.from(JSON.stringify({ links: 3, accepts: ['label'], peers: [], ...telling })),
       ),
     )
+    void far.close()
     assert.equal(await stateOf(exchange.receive(near, from)), 'done')
     assert.equal(far.remoteWriteStatus, 'closed')
     time.assertNoTimers()
-  }
-
-  async function lossesReported(): Promise<object> {
-    await stateOf(exchange.sendPeerListTo(A))
-    const { arrived, far } = line.opened(PEERS_PROTOCOL).at(-1)!
-    assert.equal(far.remoteWriteStatus, 'closed')
-    const [frame] = decode(arrived)
-    const { lost, lostElsewhere } = decodeExchangeMessage(frame!.subarray())
-    return { lost, lostElsewhere }
   }
 
   it('adds the dialable, allowed peers of a received message to the address book, and raises an event only for new peers', async () => {
@@ -320,8 +281,8 @@ describe('the peer-exchange protocol', () => {
       exchange.linkCountOf(peer),
       exchange.secretIdsAcceptedBy(peer),
     ]
-    for (const from of [A, B, X]) await hear(from, {})
-    exchange.linkDown(B, true)
+    for (const from of [A, B]) await hear(from, {})
+    exchange.linkDown(B)
     assert.deepEqual([A, B, X].map(known), [
       [3, ['label']],
       [undefined, undefined],
@@ -329,45 +290,14 @@ describe('the peer-exchange protocol', () => {
     ])
   })
 
-  it('merges what several senders report about one peer, and keeps the time of the newest report', async () => {
-    await hear(A, {})
-    await hear(B, { peers: [entry(X, { release: '1.0.0' }), entry(SELF), entry('no peer id')] })
-    await time.pass(1_000)
-    await hear(A, { peers: [entry(X, { name: 'db' })] })
-    assert.deepEqual(
-      [...exchange.legacy.livenessReportedByPeers().running],
-      [[X, { name: 'db', release: '1.0.0', at: performance.now() }]],
-    )
-  })
-
-  it('relays only first-hand reports that a peer is unreachable, and only if that peer is not known to be up', async () => {
-    await hear(A, { lost: [X, B], lostElsewhere: [Y] })
-    assert.deepEqual(exchange.legacy.livenessReportedByPeers().lost, new Set([X, B, Y]))
-    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
-    await hear(B, { peers: [entry(X)] })
-    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
-  })
-
-  it('reports a disconnected peer as unreachable until a newer message says that the peer is up', async () => {
-    await hear(B, { peers: [entry(X)] })
-    await time.pass(1)
-    exchange.linkDown(X, true)
-    assert.deepEqual(await lossesReported(), { lost: [X], lostElsewhere: [] })
-    await hear(B, { peers: [entry(X)] })
-    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
-  })
-
   it('processes the departure notice of a peer that has already disconnected', async () => {
     book.markSeen(X, [FAR])
-    exchange.linkDown(X, true)
+    exchange.linkDown(X)
     await hear(X, { leaving: true })
-    assert.deepEqual(
-      [events, await lossesReported()],
-      [[{ leaving: X }], { lost: [], lostElsewhere: [] }],
-    )
+    assert.deepEqual(events, [{ leaving: X }])
   })
 
-  it('sends only changed peer entries to a daemon that supports member lists, and all entries to an older release', async () => {
+  it('sends only changed peer entries', async () => {
     const reported: string[][] = []
     const stream = Object.assign(new EventTarget(), {
       writeStatus: 'writable',
@@ -384,12 +314,7 @@ describe('the peer-exchange protocol', () => {
       close: () => Promise.resolve(),
     }) as unknown as Stream
     line.newStream = () => Promise.resolve(stream)
-    const members = {
-      getNameAndRelease: () => ({}),
-      isReachable: () => true,
-      isPermanentlyGone: () => false,
-    }
-    exchange = new PeerExchange({ ...deps, neighbours: () => [A, B, X], members })
+    exchange = new PeerExchange({ ...deps, neighbours: () => [A, B, X] })
     for (const peer of [A, B, X]) book.markSeen(peer, [FAR])
     await hear(A, { memberList: true })
     await hear(B, {})
@@ -401,8 +326,6 @@ describe('the peer-exchange protocol', () => {
     assert.deepEqual(await sendTo(A), [])
     book.markSeen(X, ['/ip4/10.0.0.6/tcp/4001'])
     assert.deepEqual(await sendTo(A), [[X]])
-    for (let i = 0; i < 2; i++)
-      assert.deepEqual(await sendTo(B), [[A, X].sort()], 'an older release')
   })
 
   it('stops waiting for an incoming message after ten seconds', async () => {
@@ -420,7 +343,10 @@ describe('the peer-exchange protocol', () => {
       const { near, far } = await line.peerOpens()
       Object.assign(near, { [step]: fail })
       line.newStream = () => Promise.resolve(near)
-      assert.deepEqual([await stateOf(exchange.sendPeerListTo(A)), far.status], ['broken', 'reset'])
+      assert.deepEqual(
+        [await stateOf(exchange.sendPeerListTo(A, true)), far.status],
+        ['broken', 'reset'],
+      )
     })
   }
 })

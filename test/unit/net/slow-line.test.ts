@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Connection } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { encodeAck } from '../../../src/net/link/frames.ts'
-import { ACKED_LINK_PROTOCOL, Link } from '../../../src/net/link/link.ts'
+import { LINK_PROTOCOL, Link } from '../../../src/net/link/link.ts'
 import { LinkWatch } from '../../../src/net/policy/link-watch.ts'
 import { createTransportCounters } from '../../../src/net/transport.ts'
 import { turns } from '../../harness/turns.ts'
@@ -27,7 +27,7 @@ describe('a peer link on a simulated network', () => {
     const events = { near: [] as [string, number][], far: [] as [string, number][] }
     const end = (side: 'near' | 'far', connection: Connection, pingAfterMs: number): Link => {
       const note = (what: string): void => void events[side].push([what, performance.now() - begun])
-      const tuning = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs }
+      const tuning = { linkSetupMs: 20_000, pingAfterMs }
       const link = new Link(connection, tuning, createTransportCounters(), {
         up: () => undefined,
         message: ({ length }) => note(`${length} bytes`),
@@ -41,10 +41,10 @@ describe('a peer link on a simulated network', () => {
     const near = end('near', line.connection, PING_AFTER_MS)
     near.open()
     await turns()
-    const back = await line.peerOpens(ACKED_LINK_PROTOCOL)
+    const back = await line.peerOpens(LINK_PROTOCOL)
     const other = { newStream: () => Promise.resolve(back.far), abort: () => undefined }
     const far = end('far', other as unknown as Connection, farPingAfterMs)
-    far.accept(line.opened(ACKED_LINK_PROTOCOL)[0]!.far)
+    far.accept(line.opened(LINK_PROTOCOL)[0]!.far)
     line.throttle(bytesPerSecond, delayMs)
     far.open()
     near.accept(back.near)
@@ -59,7 +59,7 @@ describe('a peer link on a simulated network', () => {
     const ends = await line.peerOpens()
     line.throttle(64 * KBIT, 20)
     let [arrived, skipped] = [0, 0]
-    const tuning = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs: PING_AFTER_MS }
+    const tuning = { linkSetupMs: 20_000, pingAfterMs: PING_AFTER_MS }
     const [near] = [ends.near, ends.far].map((stream) => {
       const link = new Link(stream, tuning, createTransportCounters(), {
         up: () => undefined,

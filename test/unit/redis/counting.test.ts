@@ -1,57 +1,53 @@
 /** DBSIZE, and other commands that must not read every key or member. */
 import assert from 'node:assert/strict'
 import { Change } from '../../../src/core/map/change.ts'
-import { makeRegister } from '../../../src/core/items/item.ts'
+import { encodeSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
+import { encodeRemovedTtl } from '../../../src/core/data-types/old-ttl/layout.ts'
+import { KIND_COUNTER, makeItem, makeRegister } from '../../../src/core/items/item.ts'
 import { hash } from '../../harness/fleet.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 const each = (length: number, line: string): string =>
   Array.from({ length }, (_, i) => line.replaceAll('#', String(i))).join('; ')
 
-for (const format of [1, 2] as const) {
-  describe(`DBSIZE (data format ${format})`, () => {
-    const redis = MemoryRedis.forEachTest(format)
-    const say = (line: string): Promise<string> => redis.client().say(line)
+describe(`DBSIZE`, () => {
+  const redis = MemoryRedis.forEachTest()
+  const say = (line: string): Promise<string> => redis.client().say(line)
 
-    it('counts the unexpired keys of each database, as the clock moves either way', async () => {
-      const fill = 'SET a 1; SET b 1 PX 100; SADD s 1 2; PEXPIRE s 200; INCR n; DEL n; HSET h f 1'
-      await say(`${fill}; SELECT 3; ${fill}; SET c 1`)
-      const sizes = (): Promise<string> => say('DBSIZE; SELECT 3; DBSIZE; SELECT 4; DBSIZE')
-      assert.equal(await sizes(), ':4; +OK; :5; +OK; :0')
-      redis.clock.setSystemTime(Date.now() + 200)
-      assert.equal(await sizes(), ':2; +OK; :3; +OK; :0')
-      redis.clock.setSystemTime(Date.now() - 100)
-      assert.equal(await sizes(), ':3; +OK; :4; +OK; :0')
-      await say('SET b 2; PERSIST s; HDEL h f')
-      redis.clock.setSystemTime(Date.now() + 1000)
-      assert.equal(await sizes(), ':3; +OK; :3; +OK; :0')
-    })
-
-    it('sees earlier writes of the same transaction', async () => {
-      await say('SET a 1; SADD s 1')
-      const writes = ['SET b 1', 'SET b 2', 'DEL a', 'SREM s 1', 'HSET a f 1', 'DEL b']
-      const reply = await say(`MULTI; ${writes.join('; DBSIZE; ')}; DBSIZE; KEYS *; EXEC`)
-      assert.match(reply, /\*\[\+OK :3 \+OK :3 :1 :2 :1 :1 :1 :2 :1 :1 \*\["a"\]\]$/)
-    })
+  it('counts the unexpired keys of each database, as the clock moves either way', async () => {
+    const fill = 'SET a 1; SET b 1 PX 100; SADD s 1 2; PEXPIRE s 200; INCR n; DEL n; HSET h f 1'
+    await say(`${fill}; SELECT 3; ${fill}; SET c 1`)
+    const sizes = (): Promise<string> => say('DBSIZE; SELECT 3; DBSIZE; SELECT 4; DBSIZE')
+    assert.equal(await sizes(), ':4; +OK; :5; +OK; :0')
+    redis.clock.setSystemTime(Date.now() + 200)
+    assert.equal(await sizes(), ':2; +OK; :3; +OK; :0')
+    redis.clock.setSystemTime(Date.now() - 100)
+    assert.equal(await sizes(), ':3; +OK; :4; +OK; :0')
+    await say('SET b 2; PERSIST s; HDEL h f')
+    redis.clock.setSystemTime(Date.now() + 1000)
+    assert.equal(await sizes(), ':3; +OK; :3; +OK; :0')
   })
-}
+
+  it('sees earlier writes of the same transaction', async () => {
+    await say('SET a 1; SADD s 1')
+    const writes = ['SET b 1', 'SET b 2', 'DEL a', 'SREM s 1', 'HSET a f 1', 'DEL b']
+    const reply = await say(`MULTI; ${writes.join('; DBSIZE; ')}; DBSIZE; KEYS *; EXEC`)
+    assert.match(reply, /\*\[\+OK :3 \+OK :3 :1 :2 :1 :1 :1 :2 :1 :1 \*\["a"\]\]$/)
+  })
+})
 
 describe('DBSIZE beside a deleted TTL of data format 1', () => {
-  const redis = MemoryRedis.forEachTest(1)
+  const redis = MemoryRedis.forEachTest()
   const say = (line: string): Promise<string> => redis.client().say(line)
 
   it("does not count a peer's late string of the lifetime that has ended", async () => {
     const { map } = redis.driver
-    await say('SADD k a; PEXPIRE k 100')
-    const { expiry, ms } = [...map.fromKey('')].find(({ key }) => key.endsWith('\0t'))!
-    // The TTL has ended, but not the lifetime of its items.
-    redis.clock.setSystemTime(expiry - 1)
-    await say('SADD k b; DEL k')
-    const late = { actor: 'p'.repeat(16), counter: 1, key: 'k', ms, tick: 0, expiry }
+    const expiry = Date.now() + 100
+    const old = { actor: 'p'.repeat(16), ms: Date.now(), tick: 0, expiry }
+    const ttl = { key: encodeSubkey('k', 't'), value: encodeRemovedTtl([expiry]) }
     const change = new Change(map, Date.now())
-    // As a peer's write does, it replaces the hidden member.
-    for (const item of map.fromKey('')) if (!item.key.endsWith('\0t')) change.remove(item)
-    change.add(makeRegister({ ...late, value: new Uint8Array(1) }, hash))
+    change.add(makeItem(KIND_COUNTER, { ...old, ...ttl, counter: 1 }, hash))
+    change.add(makeRegister({ ...old, counter: 2, key: 'k', value: new Uint8Array(1) }, hash))
     change.apply()
     assert.equal(await say('EXISTS k; DBSIZE'), ':0; :0')
   })

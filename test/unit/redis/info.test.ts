@@ -1,5 +1,6 @@
 /** The numbers of INFO. Where a redis-server is installed, it gives the expected ones. */
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { Change } from '../../../src/core/map/change.ts'
 import { commandsOf, MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
@@ -48,13 +49,12 @@ describe('INFO', () => {
     const client = redis.client()
     const { watermarks } = redis.driver.map
     await client.say('SET a 0')
-    watermarks.isOrderingOff = true
     redis.holdDisk()
     await client.say('MULTI; SET a 1; INFO replication; EXEC')
-    watermarks.isOrderingOff = false
+    mock.getter(watermarks, 'verdict', () => 'catching-up')
     redis.releaseDisk()
-    assert.equal((await info(client, ''))['hearsay_order'], 'off')
-    assert.notEqual((await info(client))['hearsay_order'], 'off')
+    assert.equal((await info(client, ''))['hearsay_order'], 'kept')
+    assert.equal((await info(client))['hearsay_order'], 'catching-up')
   })
 
   it('reflects uncommitted writes in its write-ordering status (hearsay_order)', () => {

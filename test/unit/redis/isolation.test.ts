@@ -1,6 +1,5 @@
 /** Multi-commit commands with concurrent clients, expiry and store failures. */
 import assert from 'node:assert/strict'
-import { OperationBatch } from '../../../src/core/data-types/write/operation-batch.ts'
 import { STEP_MUTATIONS_MAX } from '../../../src/core/data-types/write/commit-work-limit.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
@@ -117,18 +116,4 @@ describe('a Redis command that writes thousands of elements', () => {
       assert.equal(await client.say('EXISTS x'), ':0')
     })
   }
-})
-
-describe('setting a TTL on a large set (data format 1)', () => {
-  const redis = MemoryRedis.forEachTest(1)
-
-  it('returns a dot, even if the key expires before the operation finishes', async () => {
-    await redis.client().say(`SADD x ${names('x')}`)
-    const write = { op: 'expire', key: Buffer.from('x'), expiresAt: Date.now() - 1 } as const
-    const operations = new OperationBatch([{ op: 'typed', key: 'x', write }])
-    const request = operations.toWriteRequest()
-    const [result] = operations.results(await redis.driver.submitCommand(request.run, request))
-    assert.notEqual(result!.dot, undefined)
-    assert.equal(await redis.client().say('EXISTS x'), ':0')
-  })
 })

@@ -30,7 +30,7 @@ const LIST = `RPUSH a ${words((at) => `m${at % 2 === 0 ? at : ''}`)}`
 /** What fills the keys `a` and `b`, and a command of several commits. */
 type Case = [fill: string, command: string]
 
-const OF_BOTH_FORMATS: Case[] = [
+const CASES: Case[] = [
   [`${set('a')}; ${set('b', 2_000, 3_000)}`, 'SUNIONSTORE a a b'],
   [`${set('a')}; ${set('b', 2_000, 3_000)}; EXPIRE a 100`, 'SUNIONSTORE a b a'],
   [`${set('a')}; ${set('b', 2_300, 2_500)}`, 'SINTERSTORE a a b'],
@@ -46,12 +46,6 @@ const OF_BOTH_FORMATS: Case[] = [
   [`${HASH}; SET b stays`, 'SET a text EX 100'],
   [`${HASH}; SET b old`, 'MSET a text b new'],
   [`${HASH}; SELECT 1; SET b stays; SELECT 0`, 'FLUSHDB'],
-]
-const OF_FORMAT_1: Case[] = [
-  [HASH, 'EXPIRE a 100'],
-  [`${HASH}; EXPIRE a 100`, 'PERSIST a'],
-]
-const OF_FORMAT_2: Case[] = [
   [zset('a'), 'ZUNIONSTORE a 1 a WEIGHTS 0.5'],
   [`${zset('a')}; EXPIRE a 100; ZINCRBY a 5 m7`, 'ZUNIONSTORE a 1 a WEIGHTS 2'],
   [`${zset('a')}; ${zset('b', 1_200, 3_000)}`, 'ZINTERSTORE a 2 a b'],
@@ -73,107 +67,100 @@ const OF_FORMAT_2: Case[] = [
 /** The values of each member, field, element and string of a key, of whatever type. */
 type Parts = Map<string, string[]>
 
-for (const [format, cases] of [
-  [1, [...OF_BOTH_FORMATS, ...OF_FORMAT_1]],
-  [2, [...OF_BOTH_FORMATS, ...OF_FORMAT_2]],
-] as const) {
-  describe(`multi-commit Redis commands (data format ${format}):`, () => {
-    const redis = MemoryRedis.forEachTest(format)
+describe(`multi-commit Redis commands:`, () => {
+  const redis = MemoryRedis.forEachTest()
 
-    function partsOf(keys: readonly string[]): Parts {
-      const view = createCommittedView(redis.driver.map)
-      const parts: Parts = new Map()
-      const add = (name: string, value: string): unknown =>
-        parts.set(name, [...(parts.get(name) ?? []), value])
-      for (const key of keys) {
-        const string = readMergedValue(view, key, key, Date.now())
-        if (string !== undefined) add('', toBinaryString(mergedValueBytes(string)))
-        for (const { kind, tag } of Object.values(COLLECTIONS)) {
-          for (const { field, value } of visibleElements(view, key, tag, Date.now())) {
-            const text = toBinaryString(mergedValueBytes(value))
-            add(kind === 'list' ? text : field, `${kind} ${text}`)
-          }
+  function partsOf(keys: readonly string[]): Parts {
+    const view = createCommittedView(redis.driver.map)
+    const parts: Parts = new Map()
+    const add = (name: string, value: string): unknown =>
+      parts.set(name, [...(parts.get(name) ?? []), value])
+    for (const key of keys) {
+      const string = readMergedValue(view, key, key, Date.now())
+      if (string !== undefined) add('', toBinaryString(mergedValueBytes(string)))
+      for (const { kind, tag } of Object.values(COLLECTIONS)) {
+        for (const { field, value } of visibleElements(view, key, tag, Date.now())) {
+          const text = toBinaryString(mergedValueBytes(value))
+          add(kind === 'list' ? text : field, `${kind} ${text}`)
         }
       }
-      return parts
     }
+    return parts
+  }
 
-    async function check(command: string): Promise<void> {
-      const groups = command.startsWith('RENAME')
-        ? [['a', 'b']]
-        : [['a'], ['b'], [`${databasePrefix(1)}b`]]
-      const client = redis.client()
-      const states = [groups.map(partsOf)]
-      redis.holdDisk()
-      client.send(command)
-      let replies: string[]
-      while ((replies = await client.received()).length === 0) {
-        states.push(groups.map(partsOf))
-        redis.releaseDisk()
-        redis.holdDisk()
-      }
+  async function check(command: string): Promise<void> {
+    const groups = command.startsWith('RENAME')
+      ? [['a', 'b']]
+      : [['a'], ['b'], [`${databasePrefix(1)}b`]]
+    const client = redis.client()
+    const states = [groups.map(partsOf)]
+    redis.holdDisk()
+    client.send(command)
+    let replies: string[]
+    while ((replies = await client.received()).length === 0) {
+      states.push(groups.map(partsOf))
       redis.releaseDisk()
-      assert.doesNotMatch(replies[0]!, /^-/)
-      assert.ok(states.length > 2, 'the command took one commit')
-      for (const [at, after] of groups.map(partsOf).entries()) {
-        const before = states[0]![at]!
-        const kept = [...before.keys()].filter((name) => after.has(name))
-        for (const [commit, state] of states.entries()) {
-          const isLost = (name: string): boolean =>
-            ![...before.get(name)!, ...after.get(name)!].some(
-              (value) => state[at]!.get(name)?.includes(value) === true,
-            )
-          assert.equal(kept.filter(isLost).length, 0, `parts lost after commit ${commit - 1}`)
-        }
+      redis.holdDisk()
+    }
+    redis.releaseDisk()
+    assert.doesNotMatch(replies[0]!, /^-/)
+    assert.ok(states.length > 2, 'the command took one commit')
+    for (const [at, after] of groups.map(partsOf).entries()) {
+      const before = states[0]![at]!
+      const kept = [...before.keys()].filter((name) => after.has(name))
+      for (const [commit, state] of states.entries()) {
+        const isLost = (name: string): boolean =>
+          ![...before.get(name)!, ...after.get(name)!].some(
+            (value) => state[at]!.get(name)?.includes(value) === true,
+          )
+        assert.equal(kept.filter(isLost).length, 0, `parts lost after commit ${commit - 1}`)
       }
     }
+  }
 
-    /** The result is that of the same command on a key that is no input. */
-    async function checkStore(command: string, makeTight: () => void): Promise<void> {
-      const client = redis.client()
-      const size = await client.say(command.replace(' a ', ' expected '))
-      makeTight()
-      await check(command)
-      assert.deepEqual(partsOf(['a']), partsOf(['expected']))
-      assert.ok(
-        isCollection(visibleKeyType(createCommittedView(redis.driver.map), 'a', Date.now())),
-      )
-      assert.equal(await client.say(`${command[0]}CARD a; TTL a`), `${size}; :-1`)
-    }
+  /** The result is that of the same command on a key that is no input. */
+  async function checkStore(command: string, makeTight: () => void): Promise<void> {
+    const client = redis.client()
+    const size = await client.say(command.replace(' a ', ' expected '))
+    makeTight()
+    await check(command)
+    assert.deepEqual(partsOf(['a']), partsOf(['expected']))
+    assert.ok(isCollection(visibleKeyType(createCommittedView(redis.driver.map), 'a', Date.now())))
+    assert.equal(await client.say(`${command[0]}CARD a; TTL a`), `${size}; :-1`)
+  }
 
-    for (const [fill, command] of cases) {
-      const isRepeated = cases.filter(([, other]) => other === command).length > 1
-      const setup = fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')
-      const suffix = isRepeated ? ` (setup: "${setup}")` : ''
-      const title = `a crash during "${command}" loses no data that the command should keep${suffix}`
-      if (!command.includes('STORE')) {
-        it(title, async () => {
-          await redis.client().say(fill)
-          await check(command)
-        })
-        continue
-      }
+  for (const [fill, command] of CASES) {
+    const isRepeated = CASES.filter(([, other]) => other === command).length > 1
+    const setup = fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')
+    const suffix = isRepeated ? ` (setup: "${setup}")` : ''
+    const title = `a crash during "${command}" loses no data that the command should keep${suffix}`
+    if (!command.includes('STORE')) {
       it(title, async () => {
         await redis.client().say(fill)
-        await checkStore(command, () => undefined)
+        await check(command)
       })
-      it(`with little free memory, ${title}`, async () => {
-        await redis.client().say(fill)
-        const { map } = redis.driver
-        await checkStore(command, () =>
-          map.memory.set({ writes: 1.6 * map.bytes, peers: 1.7 * map.bytes }),
-        )
-      })
+      continue
     }
-
-    it('SUNIONSTORE clears the TTL of a key that is both source and destination', async () => {
-      const client = redis.client()
-      await client.say(`${set('a')}; EXPIRE a 100; SUNIONSTORE a a`)
-      redis.clock.setSystemTime(Date.now() + 1_000_000)
-      assert.equal(await client.say('SCARD a'), ':2400')
+    it(title, async () => {
+      await redis.client().say(fill)
+      await checkStore(command, () => undefined)
     })
+    it(`with little free memory, ${title}`, async () => {
+      await redis.client().say(fill)
+      const { map } = redis.driver
+      await checkStore(command, () =>
+        map.memory.set({ writes: 1.6 * map.bytes, peers: 1.7 * map.bytes }),
+      )
+    })
+  }
+
+  it('SUNIONSTORE clears the TTL of a key that is both source and destination', async () => {
+    const client = redis.client()
+    await client.say(`${set('a')}; EXPIRE a 100; SUNIONSTORE a a`)
+    redis.clock.setSystemTime(Date.now() + 1_000_000)
+    assert.equal(await client.say('SCARD a'), ':2400')
   })
-}
+})
 
 describe('after a crash during a large Redis RENAME:', () => {
   const redis = MemoryRedis.forEachTest()

@@ -10,7 +10,7 @@ const ZADD = `ZADD big ${words(1_200, (at) => `${at} m${at}`)}`
 const RPUSH = `RPUSH big ${words(1_200, () => 'x')}`
 
 describe('a Redis command on a large collection', () => {
-  const redis = MemoryRedis.forEachTest(2, SETTINGS)
+  const redis = MemoryRedis.forEachTest(SETTINGS)
 
   for (const [fill, command] of [
     [`SADD big ${words(600)}; SADD live ${words(600)}`, 'RENAME big live'],

@@ -402,13 +402,14 @@ describe('a data directory', () => {
 })
 
 describe('the format of a data directory', () => {
-  it('is that of a roster which is made while the map switches its own', async () => {
+  it('is that of a roster which is made while the map raises its own', async () => {
     const directory = await mkdtemp(path.join(tmpdir(), 'hearsay-format-'))
+    await writeFile(path.join(directory, 'format'), 'hearsay-data 1\n')
     const data = await openDataDirectory(directory)
     try {
       await Promise.all([
         upgradeFormatForRoster(directory, false),
-        data.withDataFormatRecorded(2, () => Promise.resolve()),
+        data.withDataFormatRecorded(() => Promise.resolve()),
       ])
       assert.equal(await readFile(path.join(directory, 'format'), 'utf8'), 'hearsay-data 3\n')
     } finally {

@@ -129,7 +129,7 @@ describe('the shared LevelDB resource budget', () => {
     )
     const data = {
       store,
-      withDataFormatRecorded: <T>(_: number, write: () => Promise<T>) => write(),
+      withDataFormatRecorded: <T>(write: () => Promise<T>) => write(),
     }
     const done = new EventEmitter()
     const writer = new StoreWriter({
@@ -144,7 +144,7 @@ describe('the shared LevelDB resource budget', () => {
     let now = performance.now()
     const clock = mock.method(performance, 'now', () => now)
     try {
-      writer.commit({ puts: [], deletes: [Uint8Array.of(1)] }, true, 2)
+      writer.commit({ puts: [], deletes: [Uint8Array.of(1)] }, true)
       await turns()
       now += 60_000
       assert.equal(writer.commitStalledMs, 60_000)

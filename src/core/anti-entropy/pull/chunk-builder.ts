@@ -37,7 +37,6 @@ const ITEM_BYTES_PER_LISTED_DOT = 2 * ACTOR_BYTES
 /** What the chunks of one pull share. */
 export interface ChunkSource {
   readonly replica: Replica
-  readonly takesShares: boolean
   /** The dots of the items that were sent as siblings, ahead of their ranges. */
   readonly sentAhead: MutableDotSet
   isMissingAtInitiator(dot: Dot): boolean
@@ -194,7 +193,7 @@ export class ChunkBuilder {
   /** Returns whether there was room, or undefined if the item needs the state of its whole key. */
   #addShareOf(item: Item): boolean | undefined {
     const { key } = item
-    const summary = this.#source.takesShares ? this.#replica.counters.get(key) : undefined
+    const summary = this.#replica.counters.get(key)
     const peer = summary && soleCountingPeerOf(item)
     if (summary === undefined || peer === undefined) return undefined
     const entry: ChunkShares = this.#shares.get(key) ?? {

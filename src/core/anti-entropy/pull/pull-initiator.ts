@@ -50,7 +50,7 @@ export class PullInitiator {
   /**
    * The initiator's watermarks at the time of the request; absent if it does not track write order.
    */
-  readonly #sentOrderState: WatermarkState | undefined
+  readonly #sentOrderState: WatermarkState
   readonly #skipped: PullRequest['skipped']
   /** The buckets that have been requested; undefined if the request had the whole context. */
   #buckets: Set<number> | undefined
@@ -68,7 +68,7 @@ export class PullInitiator {
 
   constructor(session: number, options: PullOptions, replica: Replica, sizes: RepairSizes) {
     const { context, watermarks } = replica
-    this.#sentOrderState = watermarks.isOrderingOff ? undefined : watermarks.state
+    this.#sentOrderState = watermarks.state
     this.#session = session
     this.#options = options
     this.#sizes = sizes
@@ -99,12 +99,12 @@ export class PullInitiator {
    * equal its highest counter in the context.
    */
   get sentWatermarks(): WatermarksByActor {
-    return this.#sentOrderState?.marks ?? new Map()
+    return this.#sentOrderState.marks
   }
 
   /** Whether the request said that the initiator knows the watermarks of all its actors. */
   get sentVerifiedWatermarks(): boolean {
-    return this.#sentOrderState?.isVerified === true
+    return this.#sentOrderState.isVerified
   }
 
   /**
@@ -140,7 +140,6 @@ export class PullInitiator {
   }
 
   #buildWatermarkFields(): Pick<PullRequest, 'order'> {
-    if (this.#sentOrderState === undefined) return {}
     return {
       order: {
         marks: encodeWatermarks(this.#sentOrderState.marks),
@@ -178,7 +177,7 @@ export class PullInitiator {
       .filter(({ bucket }) => !pulledBuckets.has(bucket))
     // Replicas with equal contexts can still have different watermarks. The response to any bucket
     // request carries the watermarks of all actors, so request bucket 0 to get them.
-    if (!this.hasMoreBuckets && this.#isFirstPart && this.#sentOrderState !== undefined)
+    if (!this.hasMoreBuckets && this.#isFirstPart)
       this.#remainingBuckets = [{ bucket: 0, actors: 0 }]
     return this.hasMoreBuckets ? this.buildNextPage(pulledBuckets) : 'none'
   }

@@ -51,8 +51,6 @@ export interface PullScope {
   buckets: ReadonlySet<number> | undefined
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skipped?: DotsByActor
-  /** Whether the initiator understands key states that cover only a part of a counter. */
-  takesShares?: boolean
 }
 
 export class PullResponder {
@@ -87,7 +85,6 @@ export class PullResponder {
     this.#scope = scope
     this.#source = {
       replica,
-      takesShares: scope.takesShares === true,
       sentAhead: new MutableDotSet(),
       isMissingAtInitiator: (dot) => this.#isMissingAtInitiator(dot),
     }

@@ -16,8 +16,8 @@
  *   (`recently-removed-cache.ts`). Otherwise the conflict might never be resolved: a third
  *   replica's report can make the responder remove its item before the two items are compared.
  *
- * Beside a release up to 0.6.0, a responder may know that a dot was removed, yet lack the
- * superseding value (`peers/catch-up.ts`). Reporting that removal could leave the initiator with no
+ * A responder that skips items for lack of memory may know that a dot was removed, yet lack the
+ * superseding value. Reporting that removal could leave the initiator with no
  * value for the key (R5 atomic-replacement). Two rules prevent this:
  * - If such a responder stores no value for the key, it withholds second-hand removals: those that
  *   it only inferred from another peer's context.

@@ -11,7 +11,7 @@ import { KIND_COUNTER } from '../../items/item.ts'
 import type { Item, KeyLifetime } from '../../items/item.ts'
 import { isSameItem } from '../../items/item-identity.ts'
 import { filterUnexpiredForWrite, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
-import type { WriteTarget } from '../write/format-rules.ts'
+import type { WriteTarget } from '../write/item-writes.ts'
 import type { NewItem, WriteTransaction } from '../write/transaction.ts'
 import { SHARDS_MAX } from './shard-codec.ts'
 import {
@@ -33,6 +33,7 @@ import {
 import type { CounterState, CounterShard, CounterShards, Increment } from './shards.ts'
 import { sumOfDecimals } from './decimals.ts'
 import { counterStateOfItem, isTombstone } from './item-state.ts'
+import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 
 /** This daemon's share of a counter, as far as an increment needs it. */
 interface Share {
@@ -104,7 +105,7 @@ function incrementLatestItem(
   const shardsMax = Math.min(txn.shardsPerItemMax, SHARDS_MAX)
   const isOpen = (item: Item): boolean =>
     isSameItem(item, latest) &&
-    txn.rules.incarnationOf(item) === incarnation &&
+    keyIncarnationIdOf(item) === incarnation &&
     counterStateOfItem(item).plus.size <= shardsMax
   const open = items.find(isOpen)
   const merged = mergeCounterStates(items.map(counterStateOfItem))
@@ -147,7 +148,7 @@ export function selectCounterItemsToMerge(
   incarnation: string,
 ): Item[] {
   const isOfOtherIncarnation = (item: Item): boolean =>
-    txn.rules.incarnationOf(item) !== incarnation && hasOwnIncrements(txn, item)
+    keyIncarnationIdOf(item) !== incarnation && hasOwnIncrements(txn, item)
   if (!items.some(isOfOtherIncarnation)) return items
   const own = shardsOfPeer(
     mergeCounterStates(items.map(counterStateOfItem)).plus,

@@ -107,7 +107,6 @@ function shardsMissingFromKnown(
  * arrive here separately. If the tombstone went first, the increments would count again.
  */
 export function makeRestoreTombstonesCommand(change: Change): Command<void> | undefined {
-  if (change.format === 1) return undefined
   const lost = [...findTombstonesRemovedTooEarly(change)].map((item) => ({
     name: item.key,
     minus: counterStateOfItem(item).minus,

@@ -6,7 +6,7 @@
  */
 import { NEVER } from '../../items/item.ts'
 import type { Item } from '../../items/item.ts'
-import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
+import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../old-ttl/reading.ts'
 import {
   ElementItemCounts,
   expiresWithKeyIncarnation,
@@ -50,7 +50,7 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
   }
   const until = keyTtlOf(view, key)?.until
   if (item.expiry !== 0) return (until ?? item.expiry) || NEVER
-  if (view.format === 1 || !view.hasKinds) return until || NEVER
+  if (!view.hasKinds) return until || NEVER
   return Math.min(
     until || NEVER,
     keyIncarnationDeadline(view, key, keyIncarnationIdOf(item), () => NEVER),
@@ -67,7 +67,7 @@ export function createUnexpiredFilter(
   wallMs: number,
 ): (item: Item) => boolean {
   const format1Ttl = keyTtlState(view, key, wallMs)
-  const mayHaveRecords = view.format > 1 && view.hasKinds
+  const mayHaveRecords = view.hasKinds
   let lastId: string | undefined
   let lastIsLive = true
   return (item) => {

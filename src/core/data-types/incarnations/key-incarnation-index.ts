@@ -196,11 +196,6 @@ export class KeyIncarnationIndex {
     return lone === undefined ? this.#table.listWithElements(key) : [lone]
   }
 
-  /** An alias of `listWithElements`, kept for library users. Releases up to 0.4.0 had this name. */
-  withCells(key: string): readonly KeyIncarnation[] {
-    return this.listWithElements(key)
-  }
-
   /** The highest timestamp among a key incarnation's items, in milliseconds. */
   lastWrittenAt(incarnation: KeyIncarnation): number {
     const items = [...this.#stringItemsOf(incarnation), ...this.#expiryRecordsOf(incarnation)]

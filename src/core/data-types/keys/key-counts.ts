@@ -57,11 +57,7 @@ function isStringOrLiveCounter(item: Item): boolean {
 export class KeyCounts {
   /** Keys whose expiry time may have changed in this commit, and must be recomputed. */
   readonly dirtyKeys = new Set<string>()
-  /**
-   * Recomputes the expiry times that do not hold at `wallMs`. Set by the first `updateKeyIndexes`.
-   *
-   * @internal
-   */
+  /** Recomputes the expiry times that do not hold at `wallMs`. Set by the first `updateKeyIndexes`. */
   moveClock: ((wallMs: number) => void) | undefined
   readonly rangeCounts = new KeyRangeCountIndex()
   readonly #totalStoredKeyCount: () => number

@@ -1,5 +1,5 @@
 /** The read interface through which the data types access the map. */
-import type { Format, Item } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { subkeyPrefix, subkeysWithPrefix, isSubkey } from './subkeys.ts'
 import type { SubkeyTag } from './subkeys.ts'
@@ -55,8 +55,6 @@ export interface MapView {
    * or separate TTL items. If false, reads can skip looking for those.
    */
   readonly hasKinds: boolean
-  /** The data format version in which the map is written. */
-  readonly format: Format
   /**
    * Remembers collections that a scan found empty, so that the scan is not repeated. Only a write
    * transaction has this cache, because it sees every write that invalidates an entry.
@@ -76,10 +74,6 @@ export class CommittedView implements MapView {
 
   get hasKinds(): boolean {
     return this.committed.hasKinds
-  }
-
-  get format(): Format {
-    return this.committed.format
   }
 
   siblings(internalKey: string): readonly Item[] {

@@ -56,7 +56,7 @@ export class RankIndex implements ReadonlyRankIndex {
    * lists the elements that the running transaction, or the pending commit, has modified.
    */
   appliedLogs: { log: readonly string[]; length: number }[] = []
-  /** @internal The items for which `RankIndexes.memoryBytes` counts this index. */
+  /** The items for which `RankIndexes.memoryBytes` counts this index. */
   countedItems = 0
   readonly #tree = new RangeIndex<RankedElement>({ compare: compareByScoreThenField })
   readonly #byField = new LazyDeleteMap<RankedElement>()
@@ -134,10 +134,7 @@ export class RankIndexes {
   #itemCount = 0
   #indexedItemCount = 0
 
-  /**
-   * Keeps the index of a collection with this many items. Those of small ones share `cacheBytes`.
-   * @internal
-   */
+  /** Keeps the index of a collection with this many items. Those of small ones share `cacheBytes`. */
   keep(prefix: string, index: RankIndex, items: number, cacheBytes: number): void {
     if (items === 0) return this.drop(prefix)
     this.#indexedItemCount -= this.byPrefix.get(prefix)?.countedItems ?? 0
@@ -150,17 +147,13 @@ export class RankIndexes {
     while (this.#small.size > fitting) this.drop(this.#small.values().next().value!)
   }
 
-  /** @internal */
   drop(prefix: string): void {
     this.#indexedItemCount -= this.byPrefix.get(prefix)?.countedItems ?? 0
     this.byPrefix.delete(prefix)
     this.#small.delete(prefix)
   }
 
-  /**
-   * Whether a commit must bring the index of a collection with this many items up to date.
-   * @internal
-   */
+  /** Whether a commit must bring the index of a collection with this many items up to date. */
   isMaintained(prefix: string, items: number): boolean {
     return items > SMALL_ITEMS_MAX || (items > 0 && this.byPrefix.has(prefix))
   }
@@ -173,7 +166,7 @@ export class RankIndexes {
     return this.#itemCount * RANKED_ELEMENT_BYTES
   }
 
-  /** @internal The estimated real memory, without the cache of small indexes. */
+  /** The estimated real memory, without the cache of small indexes. */
   get memoryBytes(): number {
     return this.#indexedItemCount * RANKED_ELEMENT_BYTES
   }

@@ -5,19 +5,11 @@ import { LOAD_STEP_ITEMS } from '../../memory/memory-limiter.ts'
 import type { MemoryCheck } from '../../memory/memory-limiter.ts'
 import { rangeBoundAtTime } from '../../items/range-bound.ts'
 import type { Replica } from '../../map/replica.ts'
-import { findSubkeys, createCommittedView } from '../keys/map-view.ts'
+import { createCommittedView } from '../keys/map-view.ts'
 import type { MapView } from '../keys/map-view.ts'
-import { PART_TAGS } from '../../../api/data-types.ts'
 import { updateRankIndexes } from './rank-access.ts'
-import {
-  elementsWithCancelledItems,
-  keyExpiryTime,
-  isTombstone,
-  readMergedValue,
-  visibleKeyType,
-} from './reading.ts'
+import { elementsWithCancelledItems, keyExpiryTime, visibleKeyType } from './reading.ts'
 import { encodeSubkey, parseSubkey, userKeyOf } from '../keys/subkeys.ts'
-import { concurrentTtlDeadlines } from '../keys/ttl-subkey.ts'
 
 /**
  * Updates the indexes that cannot be maintained item by item: the rank indexes of sorted sets and
@@ -129,61 +121,9 @@ function lastTombstoneExpiry(replica: Replica, key: string, wallMs: number): num
 function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): number {
   let moment = notBeforeMs
   while (visibleKeyType(view, key, moment) !== undefined) {
-    const ttl = keyExpiryTime(view, key, moment)
-    // In data format 1, the elements that were written beside an extension keep the earlier deadline.
-    const lastsUntilTtl =
-      ttl !== 0 && (view.format > 1 || visibleKeyType(view, key, ttl - 1) !== undefined)
-    const end = lastsUntilTtl ? ttl : Math.min(ttl || NEVER, lastValueEnd(view, key, moment))
-    const expiry = Math.min(end, nextSiblingExpiryInFormat1(view, key, moment))
+    const expiry = keyExpiryTime(view, key, moment)
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
   }
   return moment
-}
-
-/**
- * The next time after `afterMs` at which a part of a key expires. In data format 1, concurrent
- * writes can give the values of one key different deadlines. Returns `NEVER` in data format 2.
- */
-function nextSiblingExpiryInFormat1(view: MapView, key: string, afterMs: number): number {
-  if (view.format > 1) return NEVER
-  const values = view.siblings(key).filter((item) => !isTombstone(item))
-  const expiries = [...concurrentTtlDeadlines(view, key), ...values.map(({ expiry }) => expiry)]
-  return Math.min(NEVER, ...expiries.filter((at) => at > afterMs))
-}
-
-/**
- * The time at which the last value of a key expires. This is the fallback for a key that seems to
- * have no TTL.
- *
- * Data format 1 stores a key's TTL as a separate item. That item can be missing: it may not have
- * replicated yet, or a daemon with a wrong clock may have removed it. The values still expire,
- * because each has an expiry time of its own.
- *
- * Returns `NEVER` in data format 2, where `keyExpiryTime` already reads the deadlines of the
- * values.
- */
-function lastValueEnd(view: MapView, key: string, notBeforeMs: number): number {
-  if (view.format > 1) return NEVER
-  if (
-    view.committed.incarnations
-      .listWithElements(key)
-      .some(({ subkeys }) => subkeys!.format1Count > subkeys!.format1WithTtlCount)
-  )
-    return NEVER
-  const subkeys = PART_TAGS.flatMap((tag) => [
-    ...findSubkeys(view, { key, tag, after: undefined }, () => true),
-  ])
-  let lastEnd = notBeforeMs
-  for (const name of [key, ...subkeys]) {
-    // Not the latest expiry of its items: a reset or a TTL may hide the item that has it.
-    const expiries = view.siblings(name).map(({ expiry }) => expiry)
-    const moments = [
-      notBeforeMs,
-      ...expiries.filter((at) => at > notBeforeMs).sort((a, b) => a - b),
-    ]
-    const end = moments.find((at) => readMergedValue(view, key, name, at) === undefined)
-    lastEnd = Math.max(lastEnd, end ?? NEVER)
-  }
-  return lastEnd
 }

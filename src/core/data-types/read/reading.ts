@@ -16,7 +16,7 @@ import {
   unexpiredSiblings,
 } from '../incarnations/item-expiry.ts'
 import type { KeyIncarnationSummary } from '../incarnations/item-expiry.ts'
-import { keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
+import { keyTtlState } from '../old-ttl/reading.ts'
 import { INCARNATION_ZERO, keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { findSubkeysSorted, findSubkeys } from '../keys/map-view.ts'
 import type { MapView } from '../keys/map-view.ts'
@@ -279,10 +279,6 @@ function findVisibleFormat1Element(view: MapView, key: string, wallMs: number): 
  */
 export function keyExpiryTime(view: MapView, key: string, wallMs: number): number {
   if (visibleKeyType(view, key, wallMs) === undefined) return 0
-  if (view.format === 1) {
-    const registers = readMergedValue(view, key, key, wallMs)?.registers ?? []
-    return keyTtlOf(view, key)?.until ?? latestExpiryOf(registers)
-  }
   const latest = Math.max(0, ...expiryTimesByIncarnation(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
 }

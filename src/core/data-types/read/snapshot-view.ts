@@ -8,7 +8,7 @@ import type { PartTag } from '../../../api/data-types.ts'
 import { keyIncarnationsWithElements } from '../incarnations/item-expiry.ts'
 import { ElementCountChanges, keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { estimateItemBytes } from '../../items/item.ts'
-import type { Format, Item } from '../../items/item.ts'
+import type { Item } from '../../items/item.ts'
 import type { ItemChanges, Replica } from '../../map/replica.ts'
 import { ChangedSubkeys, subkeyPrefix, parseSubkey } from '../keys/subkeys.ts'
 import type { SubkeyTag } from '../keys/subkeys.ts'
@@ -25,7 +25,6 @@ const SAVED_ENTRY_BYTES = 300
 
 export class SnapshotView implements MapView {
   readonly committed: Replica
-  readonly format: Format
   readonly hasKinds: boolean
   /** The estimated memory that the snapshot retains. */
   bytes = 0
@@ -41,7 +40,6 @@ export class SnapshotView implements MapView {
   /** If `onlyKey` is given, the snapshot covers only that key, and no other key may be read. */
   constructor(replica: Replica, onlyKey?: string) {
     this.committed = replica
-    this.format = replica.format
     this.hasKinds = replica.hasKinds
     this.#onlyKey = onlyKey
   }

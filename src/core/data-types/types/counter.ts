@@ -23,9 +23,11 @@ import {
 } from '../read/reading.ts'
 import { checkKeyType, requireChangeableTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
-import type { WriteTarget } from '../write/format-rules.ts'
+import { RefusedWrite } from '../write/refusals.ts'
+import type { WriteTarget } from '../write/item-writes.ts'
 import type { TypedWriteHandlers } from './module.ts'
+import { chooseKeyLifetime } from '../write/item-writes.ts'
+import { writeIncrementedShare } from '../counter/increments.ts'
 
 export const COUNTER_OPERATIONS: TypedWriteHandlers<'incr' | 'incrfloat'> = {
   incrfloat: (txn, key, { by }) => ({ value: incrementFloat(txn, key, by) }),
@@ -110,7 +112,6 @@ export function incrementFloat(
       'the result would be beyond 1.8e308: nothing was changed',
     )
   }
-  requireFormat2(txn, 'float counters')
   writeIncrement(txn, { key, name, exists }, { sum: 0n, decimal })
   return toBinaryString(mergedValueBytes(readMergedValue(txn, key, name, txn.wall)!))
 }
@@ -118,5 +119,5 @@ export function incrementFloat(
 /** Adds `by` to this daemon's running total in a counter. */
 export function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: Increment): void {
   if (target.name === target.key) requireChangeableTtl(txn, target.key)
-  txn.rules.writeIncrement(txn, target, by)
+  writeIncrementedShare(txn, target, chooseKeyLifetime(txn, target.key, target.exists), by)
 }

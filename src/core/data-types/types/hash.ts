@@ -13,6 +13,7 @@ import type { WriteTransaction } from '../write/transaction.ts'
 import { RefusedWrite } from '../write/refusals.ts'
 import { increment, incrementFloat } from './counter.ts'
 import type { CollectionModule, TypedWriteHandlers } from './module.ts'
+import { addElement } from '../write/item-writes.ts'
 
 export const HASH: CollectionModule = {
   copyElement: (txn, key, field, subkey) => setField(txn, key, field, mergedValueBytes(subkey)),
@@ -43,12 +44,7 @@ export function setField(
   value: Uint8Array,
 ): boolean {
   const exists = checkKeyType(txn, key, ['hash'])
-  return txn.rules.addElement(
-    txn,
-    { key, name: encodeSubkey(key, 'f', field), exists },
-    'hash',
-    value,
-  )
+  return addElement(txn, { key, name: encodeSubkey(key, 'f', field), exists }, 'hash', value)
 }
 
 /**

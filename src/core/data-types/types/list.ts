@@ -28,8 +28,8 @@ import type { MergedValue } from '../read/reading.ts'
 import { createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import { checkKeyType, makeRemoveByRankCommand } from '../write/key-writes.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
-import { removeItems, chooseKeyLifetime } from '../write/format2.ts'
+import { checkValueSize } from '../write/refusals.ts'
+import { removeItems, chooseKeyLifetime } from '../write/item-writes.ts'
 import type { CollectionModule, TypedWriteHandlers, TypedWriteResult } from './module.ts'
 
 export type ListEnd = 'left' | 'right'
@@ -129,7 +129,6 @@ export function pushElements(
   values: readonly Uint8Array[],
 ): number {
   const exists = checkKeyType(txn, key, ['list'])
-  requireFormat2(txn, 'lists')
   for (const value of values) checkValueSize(value, txn.limits)
   const ranks = exists ? getRankIndex(txn, key, 'list', txn.wall) : undefined
   const sizeBefore = ranks?.size ?? 0

@@ -9,6 +9,7 @@ import { encodeSubkey } from '../keys/subkeys.ts'
 import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { CollectionModule, TypedWriteHandlers } from './module.ts'
+import { addElement } from '../write/item-writes.ts'
 
 export const SET: CollectionModule = { copyElement: addMember }
 
@@ -25,5 +26,5 @@ export const SET_OPERATIONS: TypedWriteHandlers<'sadd' | 'srem'> = {
  */
 export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
   const exists = checkKeyType(txn, key, ['set'])
-  return txn.rules.addElement(txn, { key, name: encodeSubkey(key, 'm', member), exists }, 'set')
+  return addElement(txn, { key, name: encodeSubkey(key, 'm', member), exists }, 'set')
 }

@@ -16,8 +16,8 @@ import type { ScorePolicy } from '../read/scores.ts'
 import { formatScore } from '../../../api/data-types.ts'
 import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
-import { putElement } from '../write/format2.ts'
+import { RefusedWrite } from '../write/refusals.ts'
+import { putElement } from '../write/item-writes.ts'
 import { writeIncrement } from './counter.ts'
 import type { CollectionModule, TypedWriteHandlers } from './module.ts'
 
@@ -62,7 +62,7 @@ export function setScore(
   score: number,
   keep?: ScorePolicy,
 ): { before: number | undefined; after: number } {
-  const exists = checkKeyIsSortedSet(txn, key)
+  const exists = checkKeyType(txn, key, ['zset'])
   const before = readMemberScore(txn, key, member, txn.wall)
   if (before !== undefined && keep !== undefined) {
     if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
@@ -79,7 +79,7 @@ export function incrementScore(
   member: string,
   by: number,
 ): number {
-  const exists = checkKeyIsSortedSet(txn, key)
+  const exists = checkKeyType(txn, key, ['zset'])
   const sum = (readMemberScore(txn, key, member, txn.wall) ?? 0) + by
   if (Number.isNaN(sum)) throw new RefusedWrite('NOT_A_NUMBER', 'the score would not be a number')
   // Counter shards cannot hold infinity, so write an infinite result as a plain score.
@@ -90,14 +90,4 @@ export function incrementScore(
     { sum: 0n, decimal: String(by) },
   )
   return readMemberScore(txn, key, member, txn.wall)!
-}
-
-/**
- * Rejects the write if the key has another type, or the store is in data format 1. Returns whether
- * the key exists.
- */
-function checkKeyIsSortedSet(txn: WriteTransaction, key: string): boolean {
-  const exists = checkKeyType(txn, key, ['zset'])
-  requireFormat2(txn, 'sorted sets')
-  return exists
 }

@@ -8,6 +8,7 @@ import { requireChangeableTtl } from '../write/key-writes.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize } from '../write/refusals.ts'
 import { stripDatabasePrefix } from '../keys/databases.ts'
+import { putString, putStringWithFixedTtl, removeAllElements } from '../write/item-writes.ts'
 
 /**
  * The TTL of a new string: a deadline in wall-clock milliseconds, 0 for none, `keep` for the key's
@@ -19,10 +20,10 @@ export type StringTtl = number | 'keep' | { fixed: number }
  * SET: writes a register that replaces all of the key's items, including expired ones
  * (E4 delete-includes-expired).
  *
- * If the key holds a large collection, deleting the elements takes several commits. A string
- * without a TTL is written before that delete, and hides the elements meanwhile. A string with a
- * TTL is written after the delete. If it came first, a crash could leave elements that reappear
- * when the string expires. `onWritten` gets the string's dot, in the step that writes it.
+ * If the key holds a large collection, deleting the elements takes several commits. The string is
+ * written after that delete: it only hides elements, so any that a crash or a slow link has left
+ * would reappear when it ends (O13 type-change). With `keep` it comes first, since it reads the TTL.
+ * `onWritten` gets the string's dot, in the step that writes it.
  */
 export function makeSetStringCommand(
   key: string,
@@ -33,18 +34,17 @@ export function makeSetStringCommand(
   let isWritten = false
   return (txn) => {
     // A map of only plain strings has no collection subkeys to remove.
-    const { hasKinds, rules } = txn
-    const isWrittenLast = hasKinds && until !== 'keep' && rules.writesStringLast
+    const isWrittenLast = txn.hasKinds && until !== 'keep'
     if (isWrittenLast) {
       checkValueSize(value, txn.limits)
-      rules.removeAllElements(txn, key)
+      removeAllElements(txn, key)
     }
     if (isWrittenLast || !isWritten) {
       const dot = replaceString(txn, key, value, until)
       isWritten = true
       onWritten?.(dot)
     }
-    if (!isWrittenLast && txn.hasKinds) rules.removeAllElements(txn, key)
+    if (!isWrittenLast && txn.hasKinds) removeAllElements(txn, key)
   }
 }
 
@@ -59,14 +59,13 @@ export function replaceString(
   until: StringTtl,
   observed?: readonly Item[],
 ): Dot {
-  const { rules } = txn
   if (typeof until === 'object')
-    return rules.putStringWithFixedTtl(txn, key, value, until.fixed, observed)
+    return putStringWithFixedTtl(txn, key, value, until.fixed, observed)
   if (until === 'keep') requireChangeableTtl(txn, key)
   else if (until !== 0 && hasFixedTtlPrefix(txn, key)) {
-    return rules.putStringWithFixedTtl(txn, key, value, until, observed)
+    return putStringWithFixedTtl(txn, key, value, until, observed)
   }
-  return rules.putString(txn, key, value, until, observed)
+  return putString(txn, key, value, until, observed)
 }
 
 /**

@@ -6,8 +6,6 @@ import { RefusedWrite } from './refusals.ts'
 import { runStep, UNFINISHED } from './commit-work-limit.ts'
 import { WriteTransaction } from './transaction.ts'
 import type { Command, TransactionHost } from './transaction.ts'
-import { FORMAT_2 } from './format2.ts'
-import { FORMAT_1 } from '../format1/index.ts'
 
 /** The result of one step: refused, done, or to be continued in the next commit. */
 export type CommandStepResult<T> =
@@ -20,10 +18,6 @@ interface StepChanges {
   removed: Dot[]
 }
 
-export function beginTransaction(host: TransactionHost): WriteTransaction {
-  return new WriteTransaction(host, host.change.format === 1 ? FORMAT_1 : FORMAT_2)
-}
-
 /**
  * Runs a command until it ends or yields, and adds its mutations to the commit. A rejected command
  * adds nothing.
@@ -32,7 +26,7 @@ export function runCommandStep<T>(
   host: TransactionHost,
   command: Command<T>,
 ): CommandStepResult<T> {
-  const txn = beginTransaction(host)
+  const txn = new WriteTransaction(host)
   try {
     const value = runStep(command, txn)
     const { deltas, removed } = txn.apply()

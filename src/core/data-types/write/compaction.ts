@@ -9,7 +9,8 @@
  *   days.
  * - In data format 1, each element of a collection has its own expiry. If another daemon extends
  *   the key's TTL, the element would expire before its key. So the element's writer rewrites it
- *   with the later expiry.
+ *   with the later expiry. While it catches up, the element's delete may be on its way, and the copy
+ *   would survive that. So it waits until the element is about to expire.
  * - Increments that are two weeks old are added up into one total per daemon, to keep the counter
  *   small (K6 delayed-compaction).
  * - Increments made while the clock was not trusted have no timestamp, so their age is unknown.
@@ -25,7 +26,7 @@ import { ItemSet } from '../../items/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { unexpiredSiblings } from '../incarnations/item-expiry.ts'
-import { keyTtlOf } from '../keys/ttl-subkey.ts'
+import { keyTtlOf } from '../old-ttl/reading.ts'
 import { selectCounterItemsToMerge } from '../counter/increments.ts'
 import { SHARDS_MAX } from '../counter/shard-codec.ts'
 import { counterStateOfItem, isTombstone, isVisible } from '../read/reading.ts'
@@ -50,12 +51,15 @@ import {
 import type { CounterShards, CounterState } from '../counter/shards.ts'
 import { newTombstoneExpiry, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from './item-rewrite.ts'
+import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
+
+/** How long before its expiry an element of data format 1 is extended at the latest. */
+export const EXTENSION_LEAD_MS = 60_000
 
 /** Rewrites the items under one internal key that need compaction (see the file header). */
 export function compactInternalKey(txn: WriteTransaction, internalKey: string): void {
   const key = userKeyOf(internalKey)
   if (txn.clockInDoubt) return
-  if (!txn.rules.mayCompact(txn, key)) return
   const { localPeerHash: self, wall } = txn
   const siblings = txn.condensedSiblings(internalKey, self)
   const items = unexpiredSiblings(txn, key, internalKey, wall, siblings).filter((item) =>
@@ -85,6 +89,7 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
     const expiresBeforeKey =
       keyTtl !== undefined &&
       item.expiry !== 0 &&
+      (txn.writeOrderStatus === 'kept' || item.expiry - wall <= EXTENSION_LEAD_MS) &&
       (keyTtl.until === 0 || item.expiry < keyTtl.until)
     const isOwn =
       peers.size > 0 ? hasOnlyCounterShardsOf(item, self) : peerHashOfActor(item.actor) === self
@@ -105,7 +110,7 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
     let state = { plus: counts.plus, minus: mergeShards([counts.minus, resets]) }
     if (needsShardCompaction && isSplit) state = timestampShards(state, now)
     else if (needsShardCompaction) {
-      const related = selectCounterItemsToMerge(txn, items, txn.rules.incarnationOf(item))
+      const related = selectCounterItemsToMerge(txn, items, keyIncarnationIdOf(item))
       state = rollUp(shardsOfPeer(mergeCounterStates(related.map(counterStateOfItem)).plus, self))
     }
     rewriteCounterItem(txn, internalKey, item, state, expiry)
@@ -119,8 +124,8 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
  */
 function mergeShare(txn: WriteTransaction, own: readonly Item[], counts: CounterState): Item[] {
   if (Math.max(counts.plus.size, counts.minus.size) > SHARDS_MAX) return []
-  const incarnation = txn.rules.incarnationOf(own[0]!)
-  const replaced = own.filter((item) => txn.rules.incarnationOf(item) === incarnation)
+  const incarnation = keyIncarnationIdOf(own[0]!)
+  const replaced = own.filter((item) => keyIncarnationIdOf(item) === incarnation)
   // The copy keeps the latest deadline that a writer knew (E3 latest-deadline).
   const kept = replaced.reduce((a, b) => (b.deadline() > a.deadline() ? b : a))
   rewriteCounterItem(txn, kept.key, kept, counts, kept.expiry, replaced)

@@ -22,7 +22,8 @@ import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import { COLLECTION_MODULES } from '../types/registry.ts'
 import { makeSetStringCommand } from '../types/string.ts'
-import { makeExpireCommand, removeCollectionElement, removeKey } from './key-writes.ts'
+import { makeExpireCommand, removeCollectionElement } from './key-writes.ts'
+import { removeKey } from './item-writes.ts'
 import {
   exemptRenameFromMemoryLimit,
   requireMemoryForCopyOrRename,

@@ -14,7 +14,7 @@ import type { Item, KeyLifetime } from '../../items/item.ts'
 import { includesItem, isSameItem } from '../../items/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { NewItem, Command, WriteTransaction } from './transaction.ts'
-import { isInKeyIncarnations, keyTtlState } from '../keys/ttl-subkey.ts'
+import { isInKeyIncarnations, keyTtlState } from '../old-ttl/reading.ts'
 import { INCARNATION_ZERO, keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import type { CounterState } from '../counter/shards.ts'
 import { encodeCounterState } from '../counter/shard-codec.ts'
@@ -81,8 +81,7 @@ export function rewriteWithNewDot(
  * data format 1. The copy then gets the same default.
  */
 export function keyLifetimeForRewrite(txn: WriteTransaction, item: Item): KeyLifetime | undefined {
-  const isImplied =
-    item.incarnation === undefined && txn.rules.incarnationOf(item) === INCARNATION_ZERO
+  const isImplied = item.incarnation === undefined && keyIncarnationIdOf(item) === INCARNATION_ZERO
   return isImplied
     ? undefined
     : { incarnation: keyIncarnationIdOf(item), deadline: item.deadline() }
@@ -103,7 +102,7 @@ function findDuplicateSiblings(
   return siblings.filter((one) => {
     if (isSameItem(one, item)) return true
     if (one.kind !== item.kind || one.ms !== item.ms) return false
-    if (txn.rules.incarnationOf(one) !== txn.rules.incarnationOf(item)) return false
+    if (keyIncarnationIdOf(one) !== keyIncarnationIdOf(item)) return false
     if (
       one.deadline() !== item.deadline() ||
       isInKeyIncarnations(one, hidden) !== isInKeyIncarnations(item, hidden)

@@ -12,7 +12,7 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { keyIncarnationsWithElements } from '../incarnations/item-expiry.ts'
-import { newKeyLifetime } from '../../items/item.ts'
+import { newKeyLifetime, OWN_INCARNATION } from '../../items/item.ts'
 import type { Item } from '../../items/item.ts'
 import { ItemSet } from '../../items/item-identity.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
@@ -20,12 +20,15 @@ import { findSubkeysSorted } from '../keys/map-view.ts'
 import { estimateElementCount } from '../keys/user-keys.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { visibleKeyType } from '../read/reading.ts'
-import { BY_TAG, PART_TAGS } from '../../../api/data-types.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { ELEMENTS_PER_PAGE, STEP_MUTATIONS_MAX, take } from './commit-work-limit.ts'
 import { requireMemoryForNewMembers, withRelaxedMemoryLimit } from './memory-admission.ts'
-import { requireFormat2 } from './refusals.ts'
+import { removeItems } from './item-writes.ts'
+import { replaceWithTombstones } from '../counter/resets.ts'
+import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
+import { removeKeyTtl } from '../old-ttl/removal.ts'
 
 /** The maximum number of old elements to scan in one commit. */
 const SCANNED_ELEMENTS_MAX = 5_000
@@ -68,8 +71,6 @@ export function makeReplaceCommand<T>(
       })
       rest = members[Symbol.iterator]()
       page = take(rest, txn.step.singleCommitMutationsMax + 1)
-      const { label, format } = BY_TAG[tag]
-      if (format > 1 && page.length > 0) requireFormat2(txn, `${label}s`)
       outcome.existed = visibleKeyType(txn, key, txn.wall) !== undefined
       replacement = new KeyReplacement(txn, { key, tag, size: page.length }, newMembers)
     }
@@ -92,7 +93,6 @@ export function makeReplaceCommand<T>(
 class KeyReplacement {
   readonly #key: string
   readonly #tag: PartTag
-  readonly #prepare: Command<unknown>
   readonly #makeRoom: Command<void> | undefined
   readonly #removeRemaining = this.#makeRemoveCommand(() => false)
   #isOldItem: ((item: Item) => boolean) | undefined
@@ -117,7 +117,6 @@ class KeyReplacement {
     this.#tag = tag
     this.#mutationsMin = Math.max(size, estimateElementCount(txn, key))
     this.#isLarge = this.#mutationsMin > STEP_MUTATIONS_MAX
-    this.#prepare = txn.rules.prepareReplacement(txn, key)
     this.#makeRoom =
       newMembers &&
       this.#makeRemoveCommand(
@@ -127,10 +126,7 @@ class KeyReplacement {
 
   beginReplacement(txn: WriteTransaction): void {
     txn.step.allowMultipleCommitsIfLarge(this.#mutationsMin)
-    if (this.#isOldItem === undefined) {
-      this.#prepare(txn)
-      this.#isOldItem = makeIsOldItemPredicate(txn, this.#key)
-    }
+    this.#isOldItem ??= makeIsOldItemPredicate(txn, this.#key)
     this.#makeRoom?.(txn)
   }
 
@@ -138,16 +134,17 @@ class KeyReplacement {
     if (this.#isLarge) txn.step.yieldIfFull()
     const key = this.#key
     const name = encodeSubkey(key, this.#tag, member)
-    this.#lifetime = txn.rules.putReplacementMember(txn, key, {
-      name,
-      value,
-      lifetime: this.#lifetime,
-    })
+    const lifetime = this.#lifetime
+    const gone = replaceWithTombstones(txn, key, name, txn.siblings(name))
+    const item = txn.replaceItems(name, gone, { lifetime, ...(value && { value }) })!
+    // The first member starts a new key incarnation, which the others share.
+    if (lifetime.incarnation === OWN_INCARNATION)
+      this.#lifetime = { ...lifetime, incarnation: keyIncarnationIdOf(item) }
   }
 
   removeOldValue(txn: WriteTransaction): void {
     this.#removeRemaining(txn)
-    txn.rules.endReplacement(txn, this.#key)
+    removeKeyTtl(txn, this.#key)
   }
 
   /**
@@ -191,7 +188,7 @@ class KeyReplacement {
 
   #removeOldItems(txn: WriteTransaction, internalKey: string): void {
     const old = txn.siblings(internalKey).filter(this.#isOldItem!)
-    if (!old.every(isTombstone)) txn.rules.removeReplacedItems(txn, this.#key, internalKey, old)
+    if (!old.every(isTombstone)) removeItems(txn, this.#key, internalKey, old)
   }
 }
 

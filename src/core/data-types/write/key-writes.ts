@@ -13,12 +13,17 @@ import { hasFixedTtl, visibleKeyType } from '../read/reading.ts'
 import type { KeyType } from '../read/reading.ts'
 import { BY_TAG, labelOf } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { expireInCurrentFormat } from './format-rules.ts'
 import { decideOnce } from './transaction.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 import { STEP_MUTATIONS_MAX } from './commit-work-limit.ts'
-import { removeItems, getCachedTypeAndLifetime } from './format2.ts'
+import {
+  makeSetDeadlineCommand,
+  removeElement,
+  removeItems,
+  removeKey,
+  getCachedTypeAndLifetime,
+} from './item-writes.ts'
 
 /**
  * Removes one element of a collection, even an expired one (E4 delete-includes-expired). Returns
@@ -31,7 +36,7 @@ export function removeCollectionElement(
   field: string,
 ): boolean {
   checkKeyType(txn, key, [BY_TAG[tag].kind])
-  return txn.rules.removeElement(txn, key, encodeSubkey(key, tag, field))
+  return removeElement(txn, key, encodeSubkey(key, tag, field))
 }
 
 /**
@@ -65,17 +70,9 @@ export function makeRemoveByRankCommand(
   })
 }
 
-/**
- * DEL, including expired items (E4 delete-includes-expired). Returns whether the key existed. A
- * very large key takes several commits.
- */
-export function removeKey(txn: WriteTransaction, key: string): boolean {
-  return txn.rules.removeKey(txn, key)
-}
-
 /** Implements EXPIRE, or PERSIST if `until` is 0. The command returns whether the key exists. */
 export function makeExpireCommand(key: string, until: number): Command<boolean> {
-  const expire = expireInCurrentFormat<WriteTransaction>(key, until)
+  const expire = makeSetDeadlineCommand(key, until)
   return (txn) => {
     if (until === 0 || until > txn.wall) requireChangeableTtl(txn, key)
     else if (hasFixedTtl(txn, key, txn.wall)) return removeKey(txn, key)

@@ -6,7 +6,7 @@ import type { KindMutation } from '../../../api/data-types.ts'
 import { copyDot } from '../../dots/dot.ts'
 import { KEY_BYTES_MAX, KIND_COUNTER } from '../../items/item.ts'
 import type { Dot, Item } from '../../items/item.ts'
-import { lengthWithoutDbPrefix, isKeyTooLongForDataFormat1 } from '../../items/key-length.ts'
+import { lengthWithoutDbPrefix } from '../../items/key-length.ts'
 import { checkValueLimit } from '../../memory/write-rejection.ts'
 import type { WriteRejection, WriteLimits } from '../../memory/write-rejection.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../commits/work.ts'
@@ -190,7 +190,7 @@ function validateOperation(
   const { key } = operation
   if (key.length === 0)
     return { code: 'EMPTY_KEY', message: 'the key is empty: give at least one byte' }
-  if (isKeyTooLongForDataFormat1(key) && lengthWithoutDbPrefix(key) > KEY_BYTES_MAX) {
+  if (lengthWithoutDbPrefix(key) > KEY_BYTES_MAX) {
     const message = `the key has ${lengthWithoutDbPrefix(key)} bytes, at most ${KEY_BYTES_MAX} are possible`
     return { code: 'KEY_TOO_LARGE', message }
   }

@@ -16,12 +16,12 @@ import type { Dot, Item } from '../../items/item.ts'
 import { includesItem } from '../../items/item-identity.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import { hasLiveIncrements, mergeCounterStates } from '../counter/shards.ts'
-import { removeOrphanTtl } from '../format1/index.ts'
+import { removeOrphanTtl } from '../old-ttl/removal.ts'
 import { counterStateOfItem, visibleElements, isVisible, visibleKeyType } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { makeSetStringCommand, replaceString } from '../types/string.ts'
 import type { StringTtl } from '../types/string.ts'
-import { removeKey } from './key-writes.ts'
+import { removeItems, removeKey } from './item-writes.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 
@@ -63,7 +63,7 @@ export function makePutOrDeleteCommand(
       writeWithVersionToken(txn, { ...mutation, anySiblings: true }, known, onWritten)
     } else if (put) put(txn)
     else {
-      foundNothing ??= txn.rules.removesExpired && visibleKeyType(txn, key, txn.wall) === undefined
+      foundNothing ??= visibleKeyType(txn, key, txn.wall) === undefined
       removeKey(txn, key)
     }
     return { foundNothing: foundNothing === true }
@@ -96,10 +96,10 @@ function writeWithVersionToken(
 ): void {
   const { op, key, value = NO_BYTES, anySiblings = false } = mutation
   checkVersionToken(txn, key, observed)
-  const stored = txn.rules.stringSiblings(txn, key)
+  const stored = txn.siblings(key)
   const superseded = stored.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
   if (op === 'delete') {
-    txn.rules.removeStrings(txn, key, superseded)
+    removeItems(txn, key, key, superseded)
     return removeOrphanTtl(txn, key)
   }
   const isUnexpired = createUnexpiredFilter(txn, key, txn.wall)

@@ -1,10 +1,9 @@
 /** The error that refuses a write, and the checks that all data types share. */
 import { KEY_BYTES_MAX } from '../../items/item.ts'
-import { lengthWithoutDbPrefix, keyTooLongMessage } from '../../items/key-length.ts'
+import { lengthWithoutDbPrefix } from '../../items/key-length.ts'
 import { checkValueLimit } from '../../memory/write-rejection.ts'
 import type { WriteRejection, WriteLimits } from '../../memory/write-rejection.ts'
 import { parseSubkey } from '../keys/subkeys.ts'
-import type { MapView } from '../keys/map-view.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
 
 /** Rejects a write. The catcher must discard the transaction, or roll it back to its savepoint. */
@@ -17,32 +16,9 @@ export class RefusedWrite extends Error {
   }
 }
 
-/**
- * Rejects a write that needs data format 2 while the map is still in data format 1. `what` names
- * the feature in the error message, as a plural noun.
- */
-export function requireFormat2(view: MapView, what: string): void {
-  if (view.format > 1) return
-  const message = `${what} need format 2, but ${view.committed.whyFormat1()}`
-  throw new RefusedWrite('NEEDS_UPGRADE', message)
-}
-
 export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): void {
   const refusal = checkValueLimit(length, limits)
   if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
-}
-
-/**
- * Call only for an internal key of more than `KEY_BYTES_MAX` bytes. Rejects the write, with one
- * exception: in data format 2, the prefix that selects the Redis database does not count towards
- * the limit.
- */
-export function checkKeyLengthLimit(view: MapView, internalKey: string): void {
-  const length = lengthWithoutDbPrefix(internalKey)
-  if (length > KEY_BYTES_MAX)
-    throw new RefusedWrite('KEY_TOO_LARGE', buildKeyTooLongMessage(internalKey, length))
-  if (view.format > 1) return
-  throw new RefusedWrite('KEY_TOO_LARGE', keyTooLongMessage(view.committed.whyFormat1()))
 }
 
 /**
@@ -58,4 +34,11 @@ function buildKeyTooLongMessage(internalKey: string, length: number): string {
   const key = lengthWithoutDbPrefix(subkey.key)
   if (subkey.tag === COLLECTIONS.list.tag) return `the key has ${describeExcess(key)} for a list`
   return `the key and the field or member together have ${describeExcess(key + subkey.field.length)}`
+}
+
+/** The prefix that selects the Redis database does not count towards the limit. */
+export function checkKeyLengthLimit(internalKey: string): void {
+  const length = lengthWithoutDbPrefix(internalKey)
+  if (length > KEY_BYTES_MAX)
+    throw new RefusedWrite('KEY_TOO_LARGE', buildKeyTooLongMessage(internalKey, length))
 }

@@ -9,7 +9,7 @@ import type { ElementCountChange } from '../incarnations/key-incarnation.ts'
 import type { Change } from '../../map/change.ts'
 import type { OrderGuarantee } from '../../map/watermarks/watermarks.ts'
 import { compareWinnerFirst } from '../../items/item.ts'
-import type { Dot, Format, Item } from '../../items/item.ts'
+import type { Dot, Item } from '../../items/item.ts'
 import { excludeItems, includesItem } from '../../items/item-identity.ts'
 import { SiblingEdits } from '../../map/sibling-edits.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -37,7 +37,6 @@ export interface Mutation {
 const NONE: readonly Item[] = []
 
 export class TransactionView implements MapView {
-  readonly format: Format
   readonly empty: EmptyCollectionCache = {}
   readonly #change: Change
   readonly #mutations: Mutation[] = []
@@ -57,12 +56,11 @@ export class TransactionView implements MapView {
 
   constructor(change: Change) {
     this.#change = change
-    this.format = change.format
   }
 
   /**
-   * The state of the guarantee that other daemons' writes appear atomically and in order: `kept`,
-   * `catching-up` or `off`.
+   * The state of the guarantee that other daemons' writes appear atomically and in order: `kept`
+   * or `catching-up`.
    */
   get writeOrderStatus(): OrderGuarantee {
     return this.#change.watermarks.orderGuarantee
@@ -133,11 +131,6 @@ export class TransactionView implements MapView {
   /** The item of a dot, as it was before this transaction. */
   findItemByDot({ actor, counter }: Dot): Item | undefined {
     return this.#change.findItemByDot(actor, counter)
-  }
-
-  /** An alias of `subkeys`, kept for library users: releases up to 0.4.0 had this name. */
-  cells(key: string, tag: SubkeyTag, after?: string): Generator<string> {
-    return this.subkeys(key, tag, after)
   }
 
   *subkeys(key: string, tag: SubkeyTag, after = ''): Generator<string> {

@@ -3,7 +3,7 @@
  *
  * A command reads the map through the transaction (`transaction-view.ts`), computes the new state
  * of a key, and calls `replaceItems`. The command sees all earlier writes, including those not yet
- * on disk. The transaction assigns each mutation its dot and timestamp. `memory-budget.ts` limits
+ * on disk. The transaction assigns each mutation its dot and timestamp. `transaction-memory.ts` limits
  * the transaction's memory, and `commit-work-limit.ts` its time.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
@@ -15,9 +15,8 @@ import type { WriterState } from '../../dots/writer.ts'
 import type { Change } from '../../map/change.ts'
 import { SUPERSEDES_MAX } from '../../map/delta.ts'
 import type { Delta } from '../../map/delta.ts'
-import { KIND_REGISTER, makeItem, nextStamp } from '../../items/item.ts'
+import { KEY_BYTES_MAX, KIND_REGISTER, makeItem, nextStamp } from '../../items/item.ts'
 import type { Dot, Hash, Item, KeyLifetime, Stamp } from '../../items/item.ts'
-import { isKeyTooLongForDataFormat1 } from '../../items/key-length.ts'
 import { READ_ONLY } from '../../memory/write-rejection.ts'
 import type { WriteLimits } from '../../memory/write-rejection.ts'
 import { isExpiryRecordSubkey } from '../keys/subkeys.ts'
@@ -29,7 +28,6 @@ import { TransactionView } from './transaction-view.ts'
 import type { Mutation } from './transaction-view.ts'
 import { checkKeyLengthLimit, checkValueSize, RefusedWrite } from './refusals.ts'
 import { CommitWorkLimit } from './commit-work-limit.ts'
-import type { FormatRules } from './format-rules.ts'
 
 /**
  * A write command. A command that yields (`commit-work-limit.ts`) is called again in the next
@@ -91,8 +89,8 @@ export interface TransactionHost {
    * Set on a read-only replica, where transactions and scripts may only read (L6 no-reader-dots).
    */
   isReadOnly?: boolean
-  /** The most shards that an increment writes in one item (K23 bounded-increment). Default: no limit. */
-  shardsPerItemMax?: () => number
+  /** The most shards that an increment writes in one item (K23 bounded-increment). */
+  shardsPerItemMax?: number | undefined
 }
 
 /** The contents of the item that a mutation adds. */
@@ -102,7 +100,7 @@ export interface NewItem {
   expiry?: number
   /** Whether `expiry` is a fixed TTL, which no later command can change. */
   isFixed?: boolean
-  /** The item's key incarnation, and when that incarnation expires. Absent in data format 1. */
+  /** The item's key incarnation, and when that incarnation expires. */
   lifetime?: KeyLifetime
   counts?: CounterState
   /**
@@ -123,6 +121,12 @@ export interface MutationDots {
   removed: Dot[]
 }
 
+/**
+ * The most shards in the item that an increment writes. More would make each increment larger, and
+ * fewer would take more memory, since an item costs as much as eight shards.
+ */
+const SHARDS_PER_ITEM = 8
+
 const NO_BYTES = new Uint8Array(0)
 
 export class WriteTransaction extends TransactionView {
@@ -131,9 +135,8 @@ export class WriteTransaction extends TransactionView {
   readonly clockInDoubt: boolean
   readonly latestWall: number
   readonly limits: WriteLimits
+  readonly shardsPerItemMax: number
   readonly fixedPrefixes: readonly string[] | undefined
-  /** The write rules of the map's current data format. */
-  readonly rules: FormatRules<WriteTransaction>
   readonly budget: WriteMemoryBudget
   readonly step: CommitWorkLimit
   /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
@@ -158,7 +161,7 @@ export class WriteTransaction extends TransactionView {
   /** For each internal key, the dot counter of its latest increment in this transaction. */
   #incrementDotCounters: Map<string, number> | undefined
 
-  constructor(host: TransactionHost, rules: FormatRules<WriteTransaction>) {
+  constructor(host: TransactionHost) {
     super(host.change)
     this.#host = host
     this.actor = host.writer.actor
@@ -166,8 +169,8 @@ export class WriteTransaction extends TransactionView {
     this.clockInDoubt = host.clockInDoubt
     this.latestWall = host.latestWall
     this.limits = host.limits
+    this.shardsPerItemMax = host.shardsPerItemMax ?? SHARDS_PER_ITEM
     this.fixedPrefixes = host.fixedPrefixes
-    this.rules = rules
     const { mutations } = this
     this.budget = new WriteMemoryBudget(host.change, mutations)
     this.step = new CommitWorkLimit(host.change, mutations, this.budget, host)
@@ -182,11 +185,6 @@ export class WriteTransaction extends TransactionView {
   /** Rejects a write command on a read-only replica, even one that would change nothing. */
   checkWritable(): void {
     if (this.#host.isReadOnly === true) throw new RefusedWrite(READ_ONLY.code, READ_ONLY.message)
-  }
-
-  /** Infinity while a member's release is slow with many siblings. */
-  get shardsPerItemMax(): number {
-    return this.#host.shardsPerItemMax?.() ?? Infinity
   }
 
   /** The counter of the next dot. */
@@ -210,8 +208,8 @@ export class WriteTransaction extends TransactionView {
     superseded: readonly Item[],
     contents?: NewItem,
   ): Item | undefined {
-    if (isKeyTooLongForDataFormat1(internalKey) && !isExpiryRecordSubkey(internalKey))
-      checkKeyLengthLimit(this, internalKey)
+    if (internalKey.length > KEY_BYTES_MAX && !isExpiryRecordSubkey(internalKey))
+      checkKeyLengthLimit(internalKey)
     const item = contents && this.#makeItem(internalKey, superseded, contents)
     if (item !== undefined) {
       const isIncrement = contents?.isIncrement === true

@@ -373,7 +373,7 @@ export class GarbageCollector {
     // A forgotten member may return with a TTL extension for a key that GC has deleted without it.
     // Raise `#forcedGcMark`, so that the member logs the loss (E17 lost-extension-alarm). A writing
     // leaf skips this: it stores no member list, and would forget the same members on each restart.
-    if (changes.hasForgottenMember && replica.format > 1 && !this.#engine.policy.isWritingLeaf) {
+    if (changes.hasForgottenMember && !this.#engine.policy.isWritingLeaf) {
       // The mark must cover the timestamp of every stored value. That normally means now, but a
       // fast clock may have given the newest value a timestamp in the future.
       const itemCount = replica.rank(rangeBoundAtTime(1, 0))

@@ -34,14 +34,9 @@ export class ForcedGcHighWaterMark {
   /**
    * Raises the mark to `ms`. This warns peers that GC may delete values written up to `ms` without
    * asking every member, even if a member has extended their TTL.
-   *
-   * The mark always rises by at least 1, even if it already covers `ms`, because peers on release
-   * 0.3.0 look for lost TTL extensions only when it rises.
    */
   raiseTo(ms: number): void {
-    this.raiseAndBroadcast(
-      Math.min(Math.max(this.coversWritesUpToMs + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER),
-    )
+    this.raiseAndBroadcast(Math.min(Math.max(1, Math.floor(ms)), Number.MAX_SAFE_INTEGER))
   }
 
   /**
@@ -60,13 +55,12 @@ export class ForcedGcHighWaterMark {
   raiseAndBroadcast(timestampMs: number, from?: Peer): void {
     if (timestampMs <= this.coversWritesUpToMs) return
     this.#history.forcedAt = timestampMs
-    if (this.#engine.replica.format > 1) this.#engine.persistMeta()
+    this.#engine.persistMeta()
     for (const peer of this.#engine.peers.values()) if (peer !== from) this.sendTo(peer)
   }
 
   sendTo(peer: Peer): void {
-    if (this.coversWritesUpToMs === 0 || peer.hello === undefined || peer.formatMax === 1) return
-    // The value of `quorumNumber` is a dummy. Release 0.3.0 does not forward `forcedAt` without it.
-    this.#engine.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.coversWritesUpToMs })
+    if (this.coversWritesUpToMs === 0 || peer.hello === undefined) return
+    this.#engine.send(peer, 'roundHistory', { forcedAt: this.coversWritesUpToMs })
   }
 }

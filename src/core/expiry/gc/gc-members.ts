@@ -54,7 +54,7 @@ export class GcMembers {
   setHadOtherMembers(hadFleet: boolean): void {
     if (this.#history.hadFleet === hadFleet) return
     this.#history.hadFleet = hadFleet
-    if (this.#engine.replica.format > 1) this.#engine.persistMeta()
+    this.#engine.persistMeta()
   }
 
   isAnyMemberUnreachable(): boolean {

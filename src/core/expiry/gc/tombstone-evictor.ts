@@ -67,7 +67,7 @@ export class TombstoneEvictor {
     // that stores those increments then restores the evicted tombstone (K19 keep-needed-tombstone).
     const lacksMemory = replica.memory.isSkippingItems && !replica.memory.isBoundByDisk
     const mayEvict = this.#engine.completeness.hasFinishedInitialSync || lacksMemory
-    if (replica.format === 1 || replica.tombstones.items === 0 || !mayEvict) return done(0)
+    if (replica.tombstones.items === 0 || !mayEvict) return done(0)
     this.#writes.submitMaintenanceWrite(makeEvictTombstonesCommand(bytes, whose), (count = 0) => {
       if (count > 0) this.#countAndLogEviction(count, whose)
       done(count)

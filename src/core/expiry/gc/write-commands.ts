@@ -7,7 +7,7 @@ import { iterateKeyAndSubkeys } from '../../data-types/keys/subkey-items.ts'
 import { isExpiryRecordSubkey, parseSubkey } from '../../data-types/keys/subkeys.ts'
 import { makeRestoreTombstonesCommand } from '../../data-types/counter/tombstone-commands.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
-import { writeExpiryRecord } from '../../data-types/write/format2.ts'
+import { writeExpiryRecord } from '../../data-types/write/item-writes.ts'
 import {
   expiresWithKeyIncarnation,
   keyIncarnationIdOf,

@@ -9,11 +9,10 @@
  * | `i` actor (16) counter (8)   | item hash (16), encoded item                                  |
  * | `m`                          | hash of this record (16), item count, sum of the item hashes, |
  * |                              | hash of the context, time of the last full sync, clock;       |
- * |                              | in data format 2 also `Format2Meta`                           |
+ * |                              | in data format 2 also `ReplicaHistory`                        |
  * | `v`                          | map id (16)                                                   |
  *
- * Release 0.1.0 treats an unknown record type as corruption. So data that was added later reuses
- * the types `c` and `h`, in forms which that release ignores:
+ * An unknown record type counts as corruption, so these records reuse the types `c` and `h`:
  *
  * | key                          | value                                                         |
  * |------------------------------|---------------------------------------------------------------|
@@ -45,9 +44,9 @@ import type { ActorId } from '../../dots/bytes.ts'
 import { decodeIntervals } from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
-import { ACTOR_BYTES } from '../../dots/dot.ts'
+import { ACTOR_BYTES, peerHashOfActor } from '../../dots/dot.ts'
 import { decodeItem, readInt32BE, writeInt32BE } from '../../items/item.ts'
-import type { Format, Hash, Item } from '../../items/item.ts'
+import type { Hash, Item } from '../../items/item.ts'
 import type { RawRecord } from './raw-batch.ts'
 import { allocPooledBytes } from '../../../util/latin1.ts'
 
@@ -80,26 +79,25 @@ export interface GcHistory {
   forcedAt: number
 }
 
-export const EMPTY_GC_HISTORY: GcHistory = {
-  hadFleet: false,
-  forcedAt: 0,
-}
-
-interface Format2Meta extends GcHistory {
-  /** Whether a peer may have seen items in data format 2, which rules out a downgrade. */
-  isShared: boolean
+export interface ReplicaHistory extends GcHistory {
+  /** Only a rollback reads it. 2 says that peers know data format 2, and counters of several items. */
+  layout: number
   /**
    * Present while the map's founder catches up with a peer: the sync time that it assumes afterwards
    * (`self/completeness.ts`). Such a daemon has had peers, so the time is stored in the field of
-   * `hadFleet`, where releases up to 0.6.0 read any positive number as true.
+   * `hadFleet`.
    */
   founderAsOf?: number
-  /**
-   * See `members/counter-layout.ts`. It is stored as a 2 in the field of `isShared`, where releases up
-   * to 0.8.0 read any positive number as true, and write a 1.
-   * @internal
-   */
-  maySplitShares?: true
+}
+
+export const EMPTY_HISTORY: ReplicaHistory = { layout: 2, hadFleet: false, forcedAt: 0 }
+
+/**
+ * Data format 1 does not note whether there was a fleet, but shows whether several daemons have
+ * written. Without that, a member that stored no member list would collect garbage as if alone.
+ */
+export function historyOfFormat1(actors: Iterable<ActorId>): ReplicaHistory {
+  return { ...EMPTY_HISTORY, hadFleet: new Set(Array.from(actors, peerHashOfActor)).size > 1 }
 }
 
 /** The metadata of a replica. Times are wall-clock milliseconds; 0 for never. */
@@ -115,12 +113,20 @@ export interface ReplicaMeta {
    * key). A binary string of 16 bytes; absent until one is generated or adopted from a peer.
    */
   identity?: string
-  /** The fields that data format 2 adds. Absent in data format 1. */
-  format2?: Format2Meta
+  /**
+   * Absent in a store of data format 1, until its first commit. The change log names a state by the
+   * hash of this record, so a loaded one must encode to the same bytes again.
+   */
+  history?: ReplicaHistory
 }
 
 /** The metadata of a new replica. */
-export const EMPTY_META: ReplicaMeta = { completeAsOf: 0, clock: 0, lossAt: 0 }
+export const EMPTY_META: ReplicaMeta = {
+  completeAsOf: 0,
+  clock: 0,
+  lossAt: 0,
+  history: EMPTY_HISTORY,
+}
 
 /** An order-independent checksum: a sum of 128-bit hashes, in four separate 32-bit words. */
 export type Checksum = [number, number, number, number]
@@ -158,8 +164,8 @@ export function decodeStoredItem(value: Uint8Array, hash: Hash): Item | undefine
   return decodeItem(value.subarray(HASH_BYTES), hash)
 }
 
-export function storeFormatOf({ format2 }: ReplicaMeta): Format {
-  return format2 === undefined ? 1 : 2
+export function storeFormatOf({ history }: ReplicaMeta): 1 | 2 {
+  return history === undefined ? 1 : 2
 }
 
 export function encodeMeta(
@@ -168,12 +174,11 @@ export function encodeMeta(
   hash: Hash,
 ): Uint8Array {
   const unsigned = [...items, ...context].map((value) => value >>> 0)
-  const { format2: more } = meta
+  const { history: more } = meta
   const fleet =
     more?.founderAsOf === undefined
       ? Number(more?.hadFleet)
       : Math.max(2, Math.floor(more.founderAsOf))
-  const shared = more?.isShared === true ? (more.maySplitShares ? 2 : 1) : 0
   const numbers = packNumbers([
     storeFormatOf(meta),
     count,
@@ -181,9 +186,8 @@ export function encodeMeta(
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
-    // `Math.sign(…)` and 0 fill two obsolete fields of release 0.3.0: quorum number and quorum
-    // size. That release sends `forcedAt` to its peers only if the quorum number is nonzero.
-    ...(more ? [shared, fleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
+    // `Math.sign(…)` and 0 fill two fields that nothing reads.
+    ...(more ? [more.layout, fleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
   bytes.set(hash(numbers))
@@ -208,9 +212,8 @@ export function decodeMeta(
     at(index + 3) | 0,
   ]
   const meta: ReplicaMeta = { completeAsOf: at(10), clock: at(11), lossAt: at(12) }
-  if (at(0) === 2) meta.format2 = { isShared: at(13) > 0, hadFleet: at(14) > 0, forcedAt: at(17) }
-  if (meta.format2 !== undefined && at(14) > 1) meta.format2.founderAsOf = at(14)
-  if (meta.format2 !== undefined && at(13) > 1) meta.format2.maySplitShares = true
+  if (at(0) === 2) meta.history = { layout: at(13), hadFleet: at(14) > 0, forcedAt: at(17) }
+  if (meta.history !== undefined && at(14) > 1) meta.history.founderAsOf = at(14)
   return { sums: { count: at(1), items: sum(2), context: sum(6) }, meta }
 }
 

@@ -2,10 +2,10 @@
  * The snapshot file of a replica: its items, in blocks that load several times faster than the
  * store's records. The file is only a cache. The user documentation calls it the image.
  *
- * The first block is a header. It holds the memory of the items (which releases up to 0.5.0
- * preallocate), the layout version, the item count and the sum of the item hashes. The snapshot is
+ * The first block is a header. It holds the memory of the items,
+ * the layout version, the item count and the sum of the item hashes. The snapshot is
  * current if its count and sum match those in the store, which each commit updates
- * (`record-layout.ts`), even under an older release that ignores the snapshot. Everything other
+ * (`record-layout.ts`). Everything other
  * than items is always read from the store.
  *
  * The other blocks hold the items in dot order, each as a length (4 bytes, big-endian) followed by
@@ -26,8 +26,8 @@ import { HASH_BYTES, writeItemRecordValue } from './record-layout.ts'
 import type { StoreChecksums } from './record-layout.ts'
 import { computeChecksums } from './records.ts'
 
-/** An image without values on disk has the version that older releases read. */
-const VERSION = { plain: 1, withKept: 2 }
+/** Version 1 is the same, without values on disk. */
+const VERSION = 2
 const LENGTH_BYTES = 4
 const IS_KEPT = 0x80000000
 /** The offsets in a kept item. */
@@ -47,9 +47,7 @@ function snapshotHeaderFields({ count, items }: StoreChecksums): number[] {
 export function isSnapshotCurrent(header: Uint8Array, storeChecksums: StoreChecksums): boolean {
   const expected = snapshotHeaderFields(storeChecksums)
   const [, version = 0, ...found] = unpackNumbers(header, 2 + expected.length) ?? []
-  return (
-    Object.values(VERSION).includes(version) && expected.every((number, at) => number === found[at])
-  )
+  return version >= 1 && version <= VERSION && expected.every((number, at) => number === found[at])
 }
 
 /**
@@ -57,10 +55,9 @@ export function isSnapshotCurrent(header: Uint8Array, storeChecksums: StoreCheck
  * next is requested. The replica must not change during iteration.
  */
 export function* encodeSnapshotBlocks(replica: Replica): Generator<Uint8Array, undefined> {
-  const version = replica.diskBytes > 0 ? VERSION.withKept : VERSION.plain
   yield packNumbers([
     replica.slabs.liveBytes,
-    version,
+    VERSION,
     ...snapshotHeaderFields(computeChecksums(replica)),
   ])
   let block = new Uint8Array(BLOCK_BYTES)

@@ -87,7 +87,6 @@ export class PendingWatermarks {
 
   /** The state of the write-order guarantee if the commit were to end now. */
   get orderGuarantee(): OrderGuarantee {
-    if (this.#before.isOrderingOff) return 'off'
     const actors = [
       ...this.#before.outOfOrderActors,
       ...this.#changedWatermarks.keys(),

@@ -52,7 +52,7 @@ export type WatermarksByActor = ReadonlyMap<ActorId, ActorWatermarks>
 export const WATERMARK_ENTRIES_MAX = 256
 export const NO_WATERMARKS: WatermarksByActor = new Map()
 
-export type OrderGuarantee = 'kept' | 'catching-up' | 'off'
+export type OrderGuarantee = 'kept' | 'catching-up'
 
 export interface WatermarkState {
   marks: WatermarksByActor
@@ -90,11 +90,6 @@ export class WriteOrderWatermarks {
   /** Whether the store has the current watermarks. */
   isPersisted = false
   /**
-   * Whether write ordering is off, because a reachable member runs a release that does not support
-   * it (O11 off-with-old-members).
-   */
-  isOrderingOff = false
-  /**
    * Earlier runs of this daemon of which the store has lost writes, as far as this run has found.
    * Peers send those writes back, so they are no more in order than the writes of others.
    */
@@ -115,12 +110,11 @@ export class WriteOrderWatermarks {
 
   /** Whether clients see every write atomically, and the writes of each daemon in order. */
   get isOrderGuaranteed(): boolean {
-    return !this.isOrderingOff && this.#state.isVerified && this.#outOfOrderActors.length === 0
+    return this.#state.isVerified && this.#outOfOrderActors.length === 0
   }
 
-  /** Whether write order is guaranteed (`kept`), being restored (`catching-up`), or disabled. */
   get verdict(): OrderGuarantee {
-    return this.isOrderGuaranteed ? 'kept' : this.isOrderingOff ? 'off' : 'catching-up'
+    return this.isOrderGuaranteed ? 'kept' : 'catching-up'
   }
 
   forActor(actor: ActorId): ActorWatermarks {
@@ -133,12 +127,11 @@ export class WriteOrderWatermarks {
 
   /**
    * Whether the write with this dot is applied, along with all earlier writes of the daemon that
-   * made it. While write ordering is disabled, the earlier writes are not checked.
+   * made it.
    */
   covers({ actor, counter }: Dot): boolean {
     const { isVerified, lastRun = '' } = this.#state
-    if (!isVerified && !this.isOrderingOff && peerHashOfActor(actor) !== peerHashOfActor(lastRun))
-      return false
+    if (!isVerified && peerHashOfActor(actor) !== peerHashOfActor(lastRun)) return false
     if (this.forActor(actor).applied < counter || !this.#context.covers(actor, counter))
       return false
     return this.#outOfOrderActors.every(
@@ -214,7 +207,6 @@ export class WriteOrderWatermarks {
       removalCredit: Math.min(storedCredit, dots - itemCount),
     })
     this.isPersisted = false
-    this.isOrderingOff = false
   }
 }
 

@@ -33,7 +33,7 @@ export interface StreamRepairResult {
 
 /** After this many checks in a row without this daemon's stream, only a new connection can help. */
 const WATCHDOG_STRIKES_MAX = 3
-/** The same for the peer's stream. The peer may be busy, and up to 0.5.0 it opens one stream at a time. */
+/** The same for the peer's stream. The peer may be busy. */
 const INBOUND_STRIKES_MAX = 15
 const GOSSIP_PROTOCOL_PREFIX = '/meshsub/'
 

@@ -72,14 +72,14 @@ describeEachMap('hearsay watch', (served) => {
     const events: WatchEvent[] = [
       CAUGHT_UP,
       GONE,
-      { ...CAUGHT_UP, notice: 'checkpoint', order: 'off' },
+      { ...CAUGHT_UP, notice: 'checkpoint', order: 'catching-up' },
     ]
     sends(events)
-    assert.equal((await type('watch --checkpoints')).out, lines('- gone', '= off'))
+    assert.equal((await type('watch --checkpoints')).out, lines('- gone', '= catching-up'))
     sends(events)
     assert.match(
       (await type('watch --checkpoints --json')).out,
-      /^.*"gone".*\n.*"notice":"checkpoint","order":"off"}\n$/,
+      /^.*"gone".*\n.*"notice":"checkpoint","order":"catching-up"}\n$/,
     )
   })
 

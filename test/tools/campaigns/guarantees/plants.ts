@@ -43,12 +43,7 @@ type Plants = Record<string, { foundBy: CheckerName; install(): void }>
 export const PLANTS: Plants = {
   'ack-before-sync': {
     foundBy: 'durability',
-    install: () =>
-      wrap(
-        StoreWriter,
-        'commit',
-        (commit) => (batch, _sync, format) => commit(batch, false, format),
-      ),
+    install: () => wrap(StoreWriter, 'commit', (commit) => (batch) => commit(batch, false)),
   },
   'gossip-half-a-write': {
     foundBy: 'order',

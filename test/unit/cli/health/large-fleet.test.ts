@@ -26,7 +26,7 @@ function statusOf(size: number, peerAt: (index: number) => PeerStatus): Status {
     peer: `peer${index}`,
     name: `p${index}`,
   }))
-  return { ...status, peers, members: summariseMembers(membersOf(size), false) }
+  return { ...status, peers, members: summariseMembers(membersOf(size)) }
 }
 
 describe('a fleet of 1,000 members', () => {

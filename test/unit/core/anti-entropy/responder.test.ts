@@ -41,7 +41,6 @@ class Side {
     isMetered: false,
     isBeingSentToNeighbour: () => false,
     isFullySynced: () => true,
-    mayLackReplacements: () => false,
     onPullOpened: () => undefined,
     violation: (what) => assert.fail(what),
   })
@@ -83,7 +82,6 @@ function begun(): {
   const side = new Side()
   const random = new Seeded(1, 'answerer')
   const initiator = new Replica(hash)
-  initiator.watermarks.isOrderingOff = true
   const { context } = initiator
   const actors = Array.from({ length: ACTORS }, () => toBinaryString(random.bytes(16)))
   for (const actor of actors) {
@@ -107,6 +105,8 @@ describe('core: in an anti-entropy pull,', () => {
     side.replace(first, second)
     const request = ask.buildBucketRequest(differing, new Set())
     assert.ok(typeof request === 'object')
+    // So it is in the later parts of a pull.
+    delete request.order
     for (const message of side.answer(request)) {
       if (message.type !== 'chunk') continue
       const told = decodeRanges(message.body.ranges, decodeActors(message.body.actors)!)
@@ -124,6 +124,7 @@ describe('core: in an anti-entropy pull,', () => {
     side.answerer.onCommitted(change)
     const request = ask.buildBucketRequest(differing, new Set())
     assert.ok(typeof request === 'object')
+    delete request.order
     const told = side
       .answer(request)
       .flatMap(({ type, body }) =>

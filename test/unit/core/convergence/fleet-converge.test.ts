@@ -224,17 +224,6 @@ describe('the fleet-wide convergence check', () => {
     assert.deepEqual(whys(world.ask(fleet.nodes[2]!)), [`${fleet.nodes[0]!.id} no-answer`])
   })
 
-  it('succeeds at once beside daemons that share no checks', () => {
-    const world = new ConvergenceFixture()
-    const { nodes } = world.fleet
-    for (const { live } of nodes)
-      for (const peer of live.links.peers.values())
-        peer.sharesFleetChecks = peer.id !== nodes[2]!.id
-    const began = world.fleet.time
-    assert.deepEqual(world.askAll(), [6, 6, 6, 6, 6, 6])
-    assert.ok(world.fleet.time - began < 1_000)
-  })
-
   it('has a read with bounded staleness wait for a peer that links while it waits for others', () => {
     const world = new ConvergenceFixture({ nodes: 3, faults: { linkDelay: [20, 20] } })
     const { fleet } = world

@@ -111,20 +111,6 @@ describe('the position of a session', () => {
     assert.ok(visit(b, token).isReached && has(b, 'k'))
   })
 
-  it('needs its issuer while an older member keeps write ordering off (seed 630000016)', () => {
-    const [a, b, older] = start(3, {}, 2)
-    older.isOlder = true
-    fleet.restart(older)
-    fleet.pass(60_000)
-    put(a, 'own', b)
-    const token = a.live.sessionPosition()
-    fleet.crash(a)
-    put(b, 'differs')
-    fleet.pass(60_000)
-    const outcome = visit(b, token)
-    assert.ok(!outcome.isReached && outcome.unconfirmed.includes(a.id))
-  })
-
   it('needs an issuer that has lost the record of its latest write (seed 720000959)', () => {
     const [a, b] = start(2)
     isolate(a)

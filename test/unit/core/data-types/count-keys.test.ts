@@ -15,10 +15,10 @@ import {
   makeSetStringCommand,
   readVisibleValues,
 } from '../../../../src/core/data-types/index.ts'
-import type { UserKeyRange, WriteTransaction } from '../../../../src/core/data-types/index.ts'
-import { beginTransaction } from '../../../../src/core/data-types/write/command-step.ts'
+import type { UserKeyRange } from '../../../../src/core/data-types/index.ts'
+import { putString } from '../../../../src/core/data-types/write/item-writes.ts'
+import { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import { Change } from '../../../../src/core/map/change.ts'
-import type { Format } from '../../../../src/core/items/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { quickHash } from '../../../harness/quick-hash.ts'
 import { Seeded } from '../../../harness/seeded.ts'
@@ -36,7 +36,7 @@ const WRITES: Write[] = [
   (txn, key) => makeSetStringCommand(key, VALUE, NOW + 1_000)(txn),
   (txn, key) => makeSetStringCommand(key, VALUE, { fixed: NOW + 2_000 })(txn),
   // A sibling, also beside a collection.
-  (txn, key) => txn.rules.putString(txn, key, VALUE, 0, []),
+  (txn, key) => putString(txn, key, VALUE, 0, []),
   (txn, key) => increment(txn, key, 1n),
   (txn, key) => setField(txn, key, 'f', VALUE),
   (txn, key) => increment(txn, key, 1n, 'g'),
@@ -50,10 +50,6 @@ class KeyCountFixture {
   readonly replica = new Replica(quickHash)
   readonly #writers = ['a', 'b', 'c'].map((name) => ({ actor: name.repeat(16), head: 0 }))
 
-  constructor(format: Format) {
-    this.replica.format = format
-  }
-
   write(write: Write, key: string): void {
     const change = new Change(this.replica)
     const writer = this.#writers.shift()!
@@ -61,7 +57,7 @@ class KeyCountFixture {
     const clock = { wall: NOW, clockInDoubt: false, latestWall: NOW }
     const limits = { valueBytes: 1_000, siblings: 64 }
     const host = { change, writer, ...clock, hash: quickHash, limits, isWhole: false }
-    const txn = beginTransaction(host)
+    const txn = new WriteTransaction(host)
     try {
       write(txn, key)
     } catch (error) {
@@ -87,34 +83,32 @@ function listed(replica: Replica, range: UserKeyRange, wall: number): number {
 }
 
 describe('the key count of a range', () => {
-  for (const format of [1, 2] as const) {
-    it(`equals the number of listed keys in data format ${format}, at any time and after a reload`, () => {
-      for (let seed = 1; seed <= 5; seed++) {
-        const random = new Seeded(seed)
-        const pick = <T>(all: readonly T[]): T => all[Math.floor(random.float() * all.length)]!
-        const world = new KeyCountFixture(format)
-        for (let step = 0; step < 80; step++) {
-          world.write(pick(WRITES), pick(KEYS))
-          const replica = step % 8 === 0 ? world.reloaded() : world.replica
-          const prefix = pick(['', databasePrefix(3)])
-          const [from, before] = [prefix + pick(NAMES), prefix + pick(NAMES)]
-          const wall = NOW + pick([0, 999, 1_000, 2_000])
-          for (const part of [{ prefix }, { prefix: from }, { prefix, from, before }, { before }]) {
-            const range = { ...ALL, ...part }
-            const where = `seed ${seed}, step ${step}, ${JSON.stringify(part)}`
-            assert.equal(
-              countKeysFromIndexes(replica, range, wall),
-              listed(replica, range, wall),
-              where,
-            )
-          }
+  it(`equals the number of listed keys at any time and after a reload`, () => {
+    for (let seed = 1; seed <= 5; seed++) {
+      const random = new Seeded(seed)
+      const pick = <T>(all: readonly T[]): T => all[Math.floor(random.float() * all.length)]!
+      const world = new KeyCountFixture()
+      for (let step = 0; step < 80; step++) {
+        world.write(pick(WRITES), pick(KEYS))
+        const replica = step % 8 === 0 ? world.reloaded() : world.replica
+        const prefix = pick(['', databasePrefix(3)])
+        const [from, before] = [prefix + pick(NAMES), prefix + pick(NAMES)]
+        const wall = NOW + pick([0, 999, 1_000, 2_000])
+        for (const part of [{ prefix }, { prefix: from }, { prefix, from, before }, { before }]) {
+          const range = { ...ALL, ...part }
+          const where = `seed ${seed}, step ${step}, ${JSON.stringify(part)}`
+          assert.equal(
+            countKeysFromIndexes(replica, range, wall),
+            listed(replica, range, wall),
+            where,
+          )
         }
       }
-    })
-  }
+    }
+  })
 
   it('is not available from the indexes while a value has a data type from a later release', () => {
-    const world = new KeyCountFixture(1)
+    const world = new KeyCountFixture()
     world.write((txn, key) => txn.replaceItems(key, [], { kind: 7 }), 'next')
     assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), undefined)
     world.write((txn, key) => txn.replaceItems(key, txn.siblings(key)), 'next')
@@ -122,7 +116,7 @@ describe('the key count of a range', () => {
   })
 
   it('cannot be computed from the indexes if the range contains a key with a reserved prefix', () => {
-    const world = new KeyCountFixture(1)
+    const world = new KeyCountFixture()
     for (const key of ['\0\xffx', 'a']) world.write(WRITES[0]!, key)
     assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), undefined)
     assert.equal(countKeysFromIndexes(world.replica, { ...ALL, from: '\x01' }, NOW), 1)

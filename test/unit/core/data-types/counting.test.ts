@@ -9,15 +9,9 @@ import {
   mergeSiblings,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
-import { keyTtlOf } from '../../../../src/core/data-types/keys/ttl-subkey.ts'
+import { keyExpiryTime } from '../../../../src/core/data-types/read/reading.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
-import {
-  shardId,
-  TOMBSTONE_RETENTION_MS,
-  NO_SHARDS,
-} from '../../../../src/core/data-types/counter/shards.ts'
-import type { CounterShard } from '../../../../src/core/data-types/counter/shards.ts'
-import { KIND_COUNTER } from '../../../../src/core/items/item.ts'
+import { TOMBSTONE_RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import {
   addMember,
   increment,
@@ -45,7 +39,7 @@ function agree(fleet: SimCluster): void {
 }
 
 function twoNodes(): { fleet: SimCluster; a: SimNode; b: SimNode } {
-  const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+  const fleet = new SimCluster({ seed: 1, nodes: 2 })
   const [a, b] = fleet.nodes
   fleet.startAll()
   agree(fleet)
@@ -93,7 +87,7 @@ describe('a counter', () => {
   })
 
   it('keeps a bounded stored size over 200 daemon restarts spread across ten weeks', () => {
-    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes as [SimNode]
     // Nothing expires here, and so much time has very many purges.
     fleet.settings.expiry.purgeInterval = TOMBSTONE_RETENTION_MS
@@ -109,17 +103,15 @@ describe('a counter', () => {
     assert.equal(valueOf(fleet, node), '200')
     const items = node.live.replica.siblings(KEY)
     const shards = items.map((item) => counterStateOfItem(item).plus.size)
-    assert.ok(
-      items.length === 1 && shards[0]! <= 42,
-      `${items.length} items, ${shards.join()} lanes`,
-    )
+    // Shards are rolled up once the oldest is three weeks old, and there are twenty starts a week.
+    assert.ok(shards.reduce((a, b) => a + b) <= 3 * 20 + 2, `${shards.join()} lanes`)
   })
 })
 
 describe('a counter on a standalone daemon', () => {
   /** Alone, it trusts its clock ten minutes after the start. */
   function aloneNode(): { fleet: SimCluster; node: SimNode } {
-    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     fleet.settings.expiry.purgeInterval = TOMBSTONE_RETENTION_MS
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }
@@ -152,31 +144,7 @@ describe('a counter on a standalone daemon', () => {
     }
     assert.equal(valueOf(fleet, node), '100')
     const shards = node.live.replica.siblings(KEY).map((item) => counterStateOfItem(item).plus.size)
-    assert.ok(shards.length === 1 && shards[0]! <= 12, `${shards.join()} lanes`)
-  })
-
-  it('rejects increments at its limit of 4,096 shards, but stays readable', () => {
-    const { fleet, node } = aloneNode()
-    const peer = fleet.peerHashOf(node)
-    const run = (i: number): CounterShard => {
-      const actor = `${String(i).padStart(8, '0')}${peer}`
-      return { actor, start: 1, at: 1, sum: 1n, ms: Infinity }
-    }
-    const shards = Array.from({ length: 4_096 }, (_, i) => run(i))
-    const plus = new Map(shards.map((shard) => [shardId(shard), shard]))
-    fleet.command(node, (txn) => {
-      txn.replaceItems(KEY, txn.siblings(KEY), {
-        kind: KIND_COUNTER,
-        counts: { plus, minus: NO_SHARDS },
-      })
-    })
-    const refused = fleet.command(node, (txn) => {
-      assert.throws(() => increment(txn, KEY, 1n), /4096 times/)
-      return txn.mutations.length
-    })
-    fleet.pass(1_000)
-    assert.deepEqual(refused, [0])
-    assert.equal(valueOf(fleet, node), '4096')
+    assert.ok(shards.reduce((a, b) => a + b) <= 3 * 5 + 2, `${shards.join()} lanes`)
   })
 })
 
@@ -192,7 +160,8 @@ describe('a key with a TTL', () => {
     fleet.command(a, makeExpireCommand(KEY, wall + 60 * MINUTE_MS))
     fleet.pass(1_000)
     fleet.heal()
-    const until = (): number => keyTtlOf(createCommittedView(b.live.replica), KEY)?.until ?? 0
+    const until = (): number =>
+      keyExpiryTime(createCommittedView(b.live.replica), KEY, fleet.now(b).wall)
     assert.ok(fleet.until(() => until() === wall + 60 * MINUTE_MS, MINUTE_MS))
     fleet.crash(b, b.disk.batches)
     fleet.restart(b)
@@ -270,11 +239,10 @@ describe('a very large set or hash', () => {
     const until = fleet.now(a).wall + MINUTE_MS
     fleet.command(a, makeExpireCommand(KEY, until))
     agree(fleet)
-    // In a partition, another daemon may make its TTL longer. So the members stay until they expire.
+    // In a partition, the other daemon may make its TTL longer. So the members stay.
+    fleet.partition(a, b)
     fleet.pass(1.1 * MINUTE_MS)
-    fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
-    agree(fleet)
-    // Daemons look once whether they have to write any of them again.
+    for (const node of [a, b]) fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(10_000)
     for (const node of [a, b]) {
       const { replica } = node.live

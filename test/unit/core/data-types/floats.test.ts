@@ -22,14 +22,13 @@ interface Race {
   before?: Command<unknown>
   one: Command<unknown>
   other: Command<unknown>
-  isOld?: boolean
 }
 
 /** Returns one of two nodes that agree again, and its clock. */
-function after({ before = () => undefined, one, other, isOld = false }: Race): [SimNode, number] {
-  const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS, isOld })
+function after({ before = () => undefined, one, other }: Race): [SimNode, number] {
+  const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
-  fleet.form(isOld)
+  fleet.form()
   fleet.command(b, before)
   fleet.agree()
   fleet.split([a])
@@ -57,10 +56,6 @@ describe('a race between SET 1.5 and INCR', () => {
   it('yields 2.5, whether or not the counter held a float before', () => {
     assert.equal(valueAfter(race), '2.5')
     assert.equal(valueAfter({ ...race, before: (txn) => incrementFloat(txn, 'k', '2') }), '2.5')
-  })
-
-  it('yields 1.5 if the map uses data format 1, as release 0.2.0 did', () => {
-    assert.equal(valueAfter({ ...race, isOld: true }), '1.5')
   })
 })
 

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { encodeSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
-import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import { OperationBatch } from '../../../../src/core/data-types/write/operation-batch.ts'
 import {
   mergedValueBytes,
@@ -54,7 +53,7 @@ function cutAfter(ends: readonly number[]): {
   b: SimNode
   wall: number
 } {
-  const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+  const fleet = new SimCluster({ seed: 1, nodes: 2 })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
   fleet.startAll()
   agree(fleet)
@@ -87,7 +86,7 @@ describe('TTLs across a partition:', () => {
   }
 
   it('a set with two concurrent TTLs keeps its members when the shorter TTL is purged', () => {
-    const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
@@ -130,16 +129,6 @@ describe('TTLs across a partition:', () => {
       assertStays(fleet, ['new'])
     })
   }
-
-  it('a set never expires if node A removes the TTL and node B recreates the set with a TTL', () => {
-    const { fleet, a, b } = cutAfter([2])
-    fleet.command(a, makeExpireCommand(KEY, 0))
-    fleet.pass(2.1 * MINUTE_MS)
-    fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
-    fleet.command(b, makeExpireCommand(KEY, fleet.now(b).wall + MINUTE_MS))
-    fleet.pass(1_000)
-    assertStays(fleet, ['old', 'new'])
-  })
 
   it('a key never expires if one side removed its TTL and the other extended it', () => {
     const { fleet, a, b, wall } = cutAfter([2])
@@ -205,7 +194,7 @@ describe('TTLs across a partition:', () => {
   })
 
   it('a set that expired and was recreated on both sides shows only the new members', () => {
-    const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)
@@ -228,7 +217,7 @@ describe('TTLs across a partition:', () => {
   })
 
   it('a counter keeps all increments if it expires on node A while node B extends its TTL', () => {
-    const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)
@@ -279,7 +268,7 @@ describe('TTLs across a partition:', () => {
   }
 
   it('a malformed stored deadline is ignored', () => {
-    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
     fleet.command(node, (txn) => addMember(txn, KEY, 'old'))
@@ -298,7 +287,7 @@ describe('TTLs across a partition:', () => {
 
 describe('recreating a key that had a TTL:', () => {
   function oneNode(): { fleet: SimCluster; node: SimNode } {
-    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }
   }
@@ -364,40 +353,5 @@ describe('recreating a key that had a TTL:', () => {
     fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(2 * MINUTE_MS)
     assert.deepEqual(membersOf(fleet, node), ['new'])
-  })
-})
-
-describe('when a peer extends the TTL of a large set,', () => {
-  it("the daemon rechecks the expiry of the set's elements in bounded batches", () => {
-    const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
-    const [a, b] = fleet.nodes as [SimNode, SimNode]
-    fleet.startAll()
-    agree(fleet)
-    const { wall } = fleet.now(a)
-    const members = Array.from({ length: 5_000 }, (_, i) => String(i))
-    const add = (txn: WriteTransaction): void => {
-      for (const member of members) addMember(txn, KEY, member)
-    }
-    fleet.command(b, add, true)
-    fleet.command(b, makeExpireCommand(KEY, wall + 10 * MINUTE_MS))
-    agree(fleet)
-    const { replica } = b.live
-    const siblings = replica.siblings.bind(replica)
-    let reads = 0
-    let most = 0
-    replica.siblings = (name) => {
-      reads++
-      return siblings(name)
-    }
-    const after = (node: SimNode): void => {
-      if (node === b) most = Math.max(most, reads)
-      reads = 0
-    }
-    // Not long enough to be written again by the one that makes it longer.
-    fleet.command(a, makeExpireCommand(KEY, wall + 11 * MINUTE_MS))
-    fleet.pass(1_000)
-    fleet.observers.push({ after })
-    fleet.pass(10_000)
-    assert.ok(most > 1_000 && most < 2 * members.length, `${most} reads in one step`)
   })
 })

@@ -27,7 +27,6 @@ for (const end of ['left', 'right'] as const) {
 
       constructor(name: string) {
         this.#writer = { actor: name.padEnd(16, '.'), head: 0 }
-        this.replica.format = 2
       }
 
       run(ms: number, command: Command<unknown>): void {

@@ -86,7 +86,6 @@ export type BytesByShape = Record<keyof typeof SHAPES, number>
 function bytesPerKey(shape: Shape, items: number): number {
   const keys = Math.ceil(ITEMS / items)
   const replica = new Replica(hash)
-  replica.format = 2
   // The table leaves out the logs and caches, which do not grow with the map.
   replica.memory.heapShareBytes = 0
   fill(replica, shape, 0, keys)

@@ -10,7 +10,7 @@ const KEY = binary('visitors')
 const HOUR_MS = 3_600_000
 
 function withLife(): { fleet: SimCluster; node: SimNode } {
-  const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
+  const fleet = new SimCluster({ seed: 1, nodes: 1 })
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
   fleet.command(node, (txn) => addMember(txn, KEY, 'x'))

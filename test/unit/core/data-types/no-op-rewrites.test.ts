@@ -18,7 +18,7 @@ const KEY = binary('key')
 const HOUR_MS = 3_600_000
 
 function twoNodes(): { fleet: SimCluster; a: SimNode; b: SimNode; told: Map<SimNode, string[]> } {
-  const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+  const fleet = new SimCluster({ seed: 1, nodes: 2 })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
   const told = new Map<SimNode, string[]>(fleet.nodes.map((node) => [node, []]))
   fleet.observers.push({

@@ -2,6 +2,7 @@
  * The rank index matches the subkeys in every view: committed, inside a transaction, and after a
  * rejected write.
  */
+import { removeKey } from '../../../../src/core/data-types/index.ts'
 import fc from 'fast-check'
 import { createCommittedView } from '../../../../src/core/data-types/keys/map-view.ts'
 import type { MapView } from '../../../../src/core/data-types/keys/map-view.ts'
@@ -14,7 +15,6 @@ import { incrementScore, setScore } from '../../../../src/core/data-types/types/
 import { runCommandStep } from '../../../../src/core/data-types/write/command-step.ts'
 import {
   removeCollectionElement,
-  removeKey,
   makeExpireCommand,
 } from '../../../../src/core/data-types/write/key-writes.ts'
 import type { Command } from '../../../../src/core/data-types/write/transaction.ts'
@@ -78,7 +78,6 @@ describe('the rank index', () => {
   it('matches the stored elements across commits, rejected writes, failed commits and TTLs', () => {
     const property = fc.property(fc.array(commit, { minLength: 5, maxLength: 15 }), (commits) => {
       const replica = new Replica(hash)
-      replica.format = 2
       const writer = { actor: 'writer'.padEnd(16), head: 0 }
       const limits = { valueBytes: 100, siblings: 8 }
       let wall = 1_800_000_000_000

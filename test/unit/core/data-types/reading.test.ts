@@ -36,7 +36,7 @@ const addFields =
 
 /** A node whose key has expired. What it had is hidden. */
 function expired(had: (txn: WriteTransaction) => void): { fleet: SimCluster; node: SimNode } {
-  const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
+  const fleet = new SimCluster({ seed: 1, nodes: 1 })
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
   fleet.command(node, had)
@@ -124,7 +124,7 @@ describe('within a transaction that has modified a set, the members', () => {
     members: readonly string[],
     command: (txn: WriteTransaction) => T,
   ): T | undefined {
-    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
     fleet.command(node, addMembers(members))
@@ -154,25 +154,22 @@ describe('within a transaction that has modified a set, the members', () => {
 })
 
 describe('the TTL of two concurrent strings', () => {
-  for (const format of [1, 2]) {
-    it(`is the time until both have expired, also after an increment, in format ${format}`, () => {
-      const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS, isOld: format === 1 })
-      const [a, b] = fleet.nodes as [SimNode, SimNode]
-      const run = (node: SimNode, line: string): void => {
-        fleet.send(node, [line.split(' ')], () => undefined)
-        fleet.pass(100)
-      }
-      fleet.form(format === 1)
-      fleet.split([a])
-      run(a, 'SET k 1 PX 600000')
-      const { deadline } = fleet.view(a, 'k')
-      run(b, 'SET k 2 PX 300000')
-      fleet.heal()
-      fleet.agree()
-      assert.equal(b.live.replica.format, format)
-      assert.equal(fleet.view(b, 'k').deadline, deadline)
-      run(b, 'INCRBY k 1')
-      assert.equal(fleet.view(b, 'k').deadline, deadline)
-    })
-  }
+  it(`is the time until both have expired, also after an increment`, () => {
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    const run = (node: SimNode, line: string): void => {
+      fleet.send(node, [line.split(' ')], () => undefined)
+      fleet.pass(100)
+    }
+    fleet.form()
+    fleet.split([a])
+    run(a, 'SET k 1 PX 600000')
+    const { deadline } = fleet.view(a, 'k')
+    run(b, 'SET k 2 PX 300000')
+    fleet.heal()
+    fleet.agree()
+    assert.equal(fleet.view(b, 'k').deadline, deadline)
+    run(b, 'INCRBY k 1')
+    assert.equal(fleet.view(b, 'k').deadline, deadline)
+  })
 })

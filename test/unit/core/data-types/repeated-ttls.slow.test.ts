@@ -37,7 +37,7 @@ function membersOf(fleet: SimCluster, node: SimNode): string[] {
 }
 
 function started(nodes: number): { fleet: SimCluster; a: SimNode; b: SimNode } {
-  const fleet = new SimCluster({ seed: 1, nodes, format: 1 })
+  const fleet = new SimCluster({ seed: 1, nodes })
   fleet.startAll()
   fleet.pass(5_000)
   const [a, b = a] = fleet.nodes
@@ -102,14 +102,11 @@ describe('changing a TTL', () => {
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
   })
 
-  it('and then deleting the key leaves only items that expire within the tombstone retention period', () => {
+  it('and then deleting the key leaves nothing', () => {
     const { fleet, a } = started(1)
     fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
     expire(fleet, a, KEY, 10 * TOMBSTONE_RETENTION_MS)
     fleet.command(a, (txn) => removeKey(txn, KEY))
-    fleet.pass(1_000)
-    const expiries = Array.from(a.live.replica.fromKey(''), ({ expiry }) => expiry)
-    const { wall } = fleet.now(a)
-    assert.ok(expiries.every((expiry) => expiry > 0 && expiry <= wall + TOMBSTONE_RETENTION_MS))
+    assert.ok(fleet.until(() => a.live.replica.size === 0, 15 * MINUTE_MS))
   })
 })

@@ -25,9 +25,7 @@ class Writer {
   readonly replica = new Replica(hash)
   readonly #writer = { actor: 'a'.repeat(16), head: 0 }
 
-  constructor() {
-    this.replica.format = 2
-  }
+  constructor() {}
 
   /** Returns the number of commits. */
   run(command: Command<unknown>): number {

@@ -1,8 +1,7 @@
 /** User keys on top of subkeys: listing, counting, types and sizes. */
 import assert from 'node:assert/strict'
 import { userKeyOf, parseSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
-import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
-import { beginTransaction } from '../../../../src/core/data-types/write/command-step.ts'
+import { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import type { KeyType } from '../../../../src/core/data-types/read/reading.ts'
 import {
   visibleElements,
@@ -45,7 +44,7 @@ class UserKeysFixture {
     const clock = { wall, clockInDoubt: false, latestWall: wall }
     const writer = this.#writers.reverse()[0]!
     const host = { change, writer, ...clock, hash: quickHash, limits: LIMITS }
-    const txn = beginTransaction({ ...host, isWhole: false })
+    const txn = new WriteTransaction({ ...host, isWhole: false })
     command(txn)
     txn.apply()
     change.apply()
@@ -53,7 +52,8 @@ class UserKeysFixture {
 
   /** As who walks through all subkeys finds them. */
   naive(from: string): string[] {
-    const keys = new Set(Array.from(this.replica.fromKey(''), ({ key }) => userKeyOf(key)))
+    const items = [...this.replica.fromKey('')].filter(({ key }) => parseSubkey(key)?.tag !== 'e')
+    const keys = new Set(items.map(({ key }) => userKeyOf(key)))
     return [...keys]
       .filter(
         (key) =>
@@ -120,9 +120,15 @@ describe('reading the keys of a replica', () => {
       loaded.load([...world.replica.fromDot('', 0)])
       for (const replica of [world.replica, loaded]) {
         for (const from of ['', DATABASES_PREFIX, ...keys, ...keys.map((key) => `${key}\0`)]) {
-          assert.deepEqual([...storedKeysFrom(replica, from)], world.naive(from), `seed ${seed}`)
+          // A key that has only an expiry record may be listed too.
+          const withValues = new Set(world.naive(from))
+          const listed = [...storedKeysFrom(replica, from)]
+          const isNeeded = (key: string): boolean => withValues.has(key) || !keys.includes(key)
+          assert.deepEqual(listed.filter(isNeeded), [...withValues], `seed ${seed}`)
         }
-        const there = [...replica.fromKey('')].filter((item) => !isTombstone(item))
+        const there = [...replica.fromKey('')].filter(
+          (item) => !isTombstone(item) && parseSubkey(item.key)?.tag !== 'e',
+        )
         const all = new Set(there.map(({ key }) => userKeyOf(key)))
         assert.equal(replica.keys, all.size, `seed ${seed}`)
         for (const key of keys) {

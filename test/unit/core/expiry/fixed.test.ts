@@ -25,54 +25,50 @@ function answerTo(world: ExpiryFixture, node: SimNode, line: string): Answer | u
 }
 
 describe('a key with a fixed (unchangeable) TTL', () => {
-  for (const isOld of [false, true]) {
-    const format = isOld ? 1 : 2
+  it(`is purged soon after it expires, without waiting for an offline member`, () => {
+    const world = worldOf(3)
+    const [a, b, away] = world.nodes
+    world.do(a, 'SET f v EX 10', 'INCR n', 'DEL n')
+    const { dots } = a.live.replica.context
+    world.fleet.crash(away)
+    world.fleet.pass(10_000)
+    assert.deepEqual(
+      [world.shows(b, 'f'), b.live.replica.keyCounts.visible(0, world.fleet.now(b).wall)],
+      ['', 0],
+    )
+    world.fleet.pass(55_000)
+    assert.equal(b.live.replica.siblings('f').length, 1)
+    world.fleet.pass(SKEW_MS + 20_000)
+    world.fleet.restart(away)
+    world.fleet.pass(ROUNDS_MS)
+    for (const { live } of world.fleet.nodes) {
+      assert.deepEqual([live.replica.siblings('f'), live.replica.context.dots], [[], dots])
+      assert.equal(live.counters()['collectionRounds'], undefined)
+    }
+  })
 
-    it(`is purged soon after it expires, without waiting for an offline member (data format ${format})`, () => {
-      const world = worldOf(3, { isOld })
-      const [a, b, away] = world.nodes
-      world.do(a, 'SET f v EX 10', 'INCR n', 'DEL n')
-      const { dots } = a.live.replica.context
-      world.fleet.crash(away)
-      world.fleet.pass(10_000)
-      assert.deepEqual(
-        [world.shows(b, 'f'), b.live.replica.keyCounts.visible(0, world.fleet.now(b).wall)],
-        ['', 0],
-      )
-      world.fleet.pass(55_000)
-      assert.equal(b.live.replica.siblings('f').length, 1)
-      world.fleet.pass(SKEW_MS + 20_000)
-      world.fleet.restart(away)
-      world.fleet.pass(ROUNDS_MS)
-      for (const { live } of world.fleet.nodes) {
-        assert.deepEqual([live.replica.siblings('f'), live.replica.context.dots], [[], dots])
-        assert.equal(live.counters()['collectionRounds'], undefined)
-      }
-    })
-
-    it(`rejects commands that would change or keep the TTL, on any daemon (data format ${format})`, () => {
-      const world = worldOf(2, { isOld })
-      const [a, b] = world.nodes
-      world.do(a, 'SET f 1 EX 100', 'RENAME f moved')
-      const before = world.fleet.view(b, 'moved')
-      const lines = [
-        'EXPIRE K 500',
-        'EXPIRE K 5',
-        'PERSIST K',
-        'GETEX K EX 500',
-        'INCR K',
-        'APPEND K 0',
-        'SETRANGE K 0 2',
-        'SET K 2 KEEPTTL',
-      ]
-      for (const line of lines)
-        assert.equal(answerTo(world, b, line.replace(' K', ' moved')), REFUSED, line)
-      assert.deepEqual(world.fleet.view(a, 'moved'), before)
-      world.do(b, 'SET moved 2 EX 5', 'PERSIST moved', 'SET f 1 EX 100', 'EXPIRE f 0')
-      world.fleet.pass(ROUNDS_MS)
-      assert.deepEqual([world.shows(a, 'moved'), world.shows(a, 'f')], ['2', ''])
-    })
-  }
+  it(`rejects commands that would change or keep the TTL, on any daemon`, () => {
+    const world = worldOf(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET f 1 EX 100', 'RENAME f moved')
+    const before = world.fleet.view(b, 'moved')
+    const lines = [
+      'EXPIRE K 500',
+      'EXPIRE K 5',
+      'PERSIST K',
+      'GETEX K EX 500',
+      'INCR K',
+      'APPEND K 0',
+      'SETRANGE K 0 2',
+      'SET K 2 KEEPTTL',
+    ]
+    for (const line of lines)
+      assert.equal(answerTo(world, b, line.replace(' K', ' moved')), REFUSED, line)
+    assert.deepEqual(world.fleet.view(a, 'moved'), before)
+    world.do(b, 'SET moved 2 EX 5', 'PERSIST moved', 'SET f 1 EX 100', 'EXPIRE f 0')
+    world.fleet.pass(ROUNDS_MS)
+    assert.deepEqual([world.shows(a, 'moved'), world.shows(a, 'f')], ['2', ''])
+  })
 
   it('does not revert to its previous counter or hash value when it expires', () => {
     const world = worldOf(2)

@@ -17,7 +17,7 @@ export class ExpiryFixture {
     this.fleet.observers.push({
       after: (_node, _event, effects) => void this.effects.push(...effects),
     })
-    this.fleet.form(shape.isOld)
+    this.fleet.form()
   }
 
   get nodes(): [SimNode, SimNode, SimNode, SimNode, SimNode] {

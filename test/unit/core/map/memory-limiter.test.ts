@@ -94,7 +94,7 @@ describe('the memory limiter', () => {
     it('is sent none of them again, and pulls at the usual rate', () => {
       skip([large, medium, small])
       assert.deepEqual(fetchedAfterDeathOf(), [])
-      for (const mono of [0, 1]) assert.ok(replica.memory.mayPull(replica.bytes, mono, true))
+      for (const mono of [0, 1]) assert.ok(replica.memory.mayPull(replica.bytes, mono))
     })
 
     it('fetches the survivors only when these fit', () => {
@@ -229,18 +229,19 @@ describe('the memory limiter', () => {
     assert.equal(replica.siblings('b')[0]?.counter, 3, 'it is no larger')
   })
 
-  it('rate-limits pulls while the map is full, and allows them again once memory is freed', () => {
+  it('rate-limits pulls while a full map cannot list what it skips, and allows them again once memory is freed', () => {
     bound(0, 0)
     const { memory } = replica
-    assert.ok(memory.mayPull(replica.bytes, 0, false))
+    assert.ok(memory.mayPull(replica.bytes, 0))
     gossip(itemOf('d', 1))
-    assert.ok(memory.mayPull(replica.bytes, 1, false), 'the first one tells of removals')
+    memory.skipped.hasOverflowed = true
+    assert.ok(memory.mayPull(replica.bytes, 1), 'the first one tells of removals')
     gossip(itemOf('e', 2))
-    assert.ok(!memory.mayPull(replica.bytes, 60_000, false))
-    assert.ok(memory.mayPull(replica.bytes, 6 * 60_000, false))
+    assert.ok(!memory.mayPull(replica.bytes, 60_000))
+    assert.ok(memory.mayPull(replica.bytes, 6 * 60_000))
     gossip(itemOf('e', 2))
-    assert.ok(!memory.mayPull(replica.bytes, 7 * 60_000, false))
+    assert.ok(!memory.mayPull(replica.bytes, 7 * 60_000))
     write({ op: 'delete', key: 'a' })
-    assert.ok(memory.mayPull(replica.bytes, 7 * 60_000, false))
+    assert.ok(memory.mayPull(replica.bytes, 7 * 60_000))
   })
 })

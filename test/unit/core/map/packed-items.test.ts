@@ -180,7 +180,7 @@ describe('the stored items of a replica', () => {
     const at = { actor: ACTOR, counter: 258, key: 'k', ms: 1, tick: 0, expiry: 0 }
     const lifetime = newKeyLifetime(0)
     replica.insert(makeRegister({ ...at, value: new Uint8Array(0), lifetime }, hash))
-    assert.equal(replica.held(ACTOR, 258)!.generation, `${ACTOR}\0\0\0\0\0\0\x01\x02`)
+    assert.equal(replica.held(ACTOR, 258)!.incarnation, `${ACTOR}\0\0\0\0\0\0\x01\x02`)
   })
 
   it('keep their actors when the number of an actor without items is reused', () => {

@@ -189,8 +189,7 @@ describe('a misbehaving leaf node with write access (N4)', () => {
 
   it('is disconnected if it sends faster than the disk can commit', () => {
     const world = new WritingLeafFixture()
-    for (let forcedAt = 1; forcedAt < 20_000; forcedAt++)
-      world.say('roundHistory', { quorumNumber: 1, forcedAt })
+    for (let forcedAt = 1; forcedAt < 20_000; forcedAt++) world.say('roundHistory', { forcedAt })
     assert.deepEqual(world.disconnected(), [world.leaf.id])
   })
 

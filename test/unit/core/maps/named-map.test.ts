@@ -5,7 +5,6 @@ import { encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import { SimCluster, hash } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
-import { MemberLists } from '../../../harness/member-lists.ts'
 import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
 
 const MINUTE_MS = 60_000
@@ -20,11 +19,10 @@ function restart(fleet: SimCluster, node: SimNode): void {
 }
 
 describe('a named map (an additional keyspace)', () => {
-  it('starts in the newer data format, and reports "syncing" until one member initializes it', () => {
-    const fleet = new RedisFleet({ seed: 1, nodes: 3, writers: 1, hold: HOUR_MS, isOld: true })
+  it('reports "syncing" until one member initializes it', () => {
+    const fleet = new RedisFleet({ seed: 1, nodes: 3, writers: 1, hold: HOUR_MS })
     const founder = fleet.nodes[1]!
     fleet.startAll()
-    assert.ok(fleet.hasSwitched)
     fleet.pass(10 * MINUTE_MS)
     for (const node of fleet.nodes) assert.equal(completenessOf(fleet, node), 'syncing')
     fleet.ask(founder, (id) => ({ type: 'found', id }))
@@ -174,28 +172,4 @@ describe('the member list of a named map (N3)', () => {
   })
 })
 
-describe('adding the first leaf node or a second map to a single-member fleet', () => {
-  it('rules out a downgrade to data format 1 (L3)', () => {
-    const lists = new MemberLists()
-    let hasLeaves = false
-    const fleet: SimCluster = new SimCluster({
-      seed: 1,
-      nodes: 1,
-      engine: (node) => ({
-        members: lists.open(node, fleet.now(node)),
-        formatMax: 2,
-        isFormatFinal: () => hasLeaves,
-      }),
-    })
-    const member = fleet.nodes[0]!
-    fleet.startAll()
-    fleet.pass(MINUTE_MS)
-    assert.equal(member.live.meta.format2?.isShared, false)
-    hasLeaves = true
-    fleet.dispatch(member, { type: 'tick' })
-    fleet.pass(100)
-    hasLeaves = false
-    restart(fleet, member)
-    assert.equal(member.live.meta.format2?.isShared, true)
-  })
-})
+describe('adding the first leaf node or a second map to a single-member fleet', () => {})

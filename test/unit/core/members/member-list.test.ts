@@ -286,22 +286,18 @@ describe('the member list', () => {
     assert.deepEqual([a.expire(at(4)), expected(a)], [[], ['b']])
   })
 
-  it('includes daemons of old releases that keep no member list, and their neighbours', () => {
-    const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain }, [2, 3])
-    const [a, b, c, d] = nodes
-    change(b, (list) => list.reportLegacy(new Map([[d.id, { name: 'behind c' }]])))
-    assert.equal(lists.reachableFrom(a).length, 4)
+  it('includes a neighbour that keeps no member list', () => {
+    const { fleet, lists, nodes } = begin({ nodes: 3, topology: chain }, [2])
+    const [a, b, c] = nodes
+    assert.equal(lists.reachableFrom(a).length, 3)
     const about = ({ id }: SimNode): unknown[] => {
       const { name, isProxy } = lists.of(a).get(id)!.record
       return [name, isProxy]
     }
-    assert.deepEqual([c, d].map(about), [
-      [c.id, true],
-      ['behind c', true],
-    ])
+    assert.deepEqual(about(c), [c.id, true])
     assert.equal(c.live.counters()['messagesUnknown'], undefined)
     fleet.crash(c)
-    change(b, (list) => list.reportLegacy(new Map()))
+    fleet.pass(60_000)
     assert.deepEqual(lists.reachableFrom(a), [a.id, b.id])
   })
 

@@ -313,7 +313,7 @@ describe('causal write order:', () => {
         number: ['INCR number', 'SET number 0', 'INCRBY number 100'],
       }
       const repair = { ...SETTINGS.repair, bytesPerSecond: 8_000 }
-      const world = new OrderCluster({ settings: { ...SETTINGS, repair }, format: 2 })
+      const world = new OrderCluster({ settings: { ...SETTINGS, repair } })
       const { a, b } = world
       const run = (line: string): void => {
         world.command(a, runOf(line.split(' ')), false, line.length)
@@ -542,35 +542,15 @@ describe('causal write order:', () => {
     assert.equal(world.awaited(second), 1)
   })
 
-  it('the guarantee is off until the last daemon with an older release is upgraded', () => {
-    const world = new OrderCluster({ nodes: 3 }, ({ c }) => (c.isOlder = true))
-    const { a, b, c } = world
-    world.do(c, put('old'))
-    world.do(a, put('new'))
-    assert.deepEqual(world.keys(b), ['new', 'old'])
-    assert.deepEqual(
-      [world.order(b).state, world.order(b).members],
-      ['off', [{ peer: c.id, name: c.id }]],
-    )
-    c.isOlder = false
-    world.restartWithoutLogs(c)
-    assert.equal(world.order(c).state, 'catching-up')
-    world.pass(20_000)
-    assert.deepEqual(
-      world.nodes.map((node) => world.order(node).state),
-      ['kept', 'kept', 'kept'],
-    )
-  })
-
   it('a replica does not claim the guarantee while a write from an older release is missing', () => {
-    const world = new OrderCluster({ nodes: 3 }, ({ a }) => (a.isOlder = true))
+    const world = new OrderCluster({ nodes: 3 }, ({ a }) => (a.gossipsWithoutOrder = true))
     const { a, b } = world
     world.lose(a, put('data'))
     world.do(a, put('pointer'))
     world.crash(a, a.disk.batches)
     world.pass(30_000)
     assert.deepEqual([world.keys(b), world.order(b).state], [['pointer'], 'catching-up'])
-    a.isOlder = false
+    a.gossipsWithoutOrder = false
     world.restartWithoutLogs(a)
     world.shows(b, ['data', 'pointer'])
     world.returnsToOrder(b)

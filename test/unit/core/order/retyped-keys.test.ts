@@ -30,7 +30,7 @@ function fields(count: number, value: string, prefix = 'f'): string {
 function createFleet(seed = 1, sizes = SIZES) {
   const repair = { ...SETTINGS.repair, bytesPerSecond: 16_000 }
   const settings = { ...SETTINGS, repair }
-  const fleet = new SimCluster({ seed, nodes: 2, trace: false, format: 2, settings, sizes })
+  const fleet = new SimCluster({ seed, nodes: 2, trace: false, settings, sizes })
   fleet.observers.push(new ShownTypes(fleet))
   const [a, b] = [fleet.nodes[0]!, fleet.nodes[1]!]
   let commands = 0

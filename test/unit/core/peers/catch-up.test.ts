@@ -4,7 +4,6 @@ import { createHash } from 'node:crypto'
 
 import { CatchUpTracker } from '../../../../src/core/peers/catch-up.ts'
 import { CausalContext } from '../../../../src/core/dots/context.ts'
-import { Replica } from '../../../../src/core/map/replica.ts'
 import { Peer } from '../../../../src/core/peers/peer.ts'
 import type { Digest } from '../../../../src/core/anti-entropy/digest.ts'
 import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
@@ -124,18 +123,6 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
     returned.recordMissingDots(new Map(), context, { mono: LINKED_AT })
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
-  })
-
-  it('withholds removals only beside an older release (R5)', () => {
-    const { peer, catchUp } = start()
-    const replica = new Replica(hash)
-    const withholds = (): boolean => catchUp.mayLackReplacements(replica, LINKED_AT)
-    peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), replica.context, { mono: LINKED_AT })
-    assert.equal(withholds(), false)
-    peer.takesDeadDotsEarly = true
-    assert.equal(withholds(), true)
-    replica.context.add(ACTOR, [1, 2])
-    assert.equal(withholds(), false)
   })
 
   it('ends after a timeout if a peer never answers or a missing change never arrives', () => {

@@ -10,8 +10,8 @@ describe('duplicate peer id detection', () => {
   it('admits a restarted daemon, even if its clock was set back', () => {
     const nonces = new DuplicateProcessDetector()
     for (const time of [5, 6, 2, 9]) {
-      assert.ok(nonces.tryAdmitProcess('a', nonceAt(time), true))
-      assert.ok(nonces.tryAdmitProcess('a', nonceAt(time), true), 'and says hello again')
+      assert.ok(nonces.tryAdmitProcess('a', nonceAt(time)))
+      assert.ok(nonces.tryAdmitProcess('a', nonceAt(time)), 'and says hello again')
     }
   })
 
@@ -20,7 +20,7 @@ describe('duplicate peer id detection', () => {
     fc.assert(
       fc.property(meetings, (times) => {
         const nonces = new DuplicateProcessDetector()
-        const refused = times.filter((time) => !nonces.tryAdmitProcess('a', nonceAt(time), true))
+        const refused = times.filter((time) => !nonces.tryAdmitProcess('a', nonceAt(time)))
         assert.ok(!refused.includes(1), 'the first one stays')
         // Both were seen alive, one after the other. The later one is refused from its next greeting on.
         const other = times.findIndex((time) => time !== times[0])
@@ -36,7 +36,7 @@ describe('duplicate peer id detection', () => {
 
   it('rejects each start of a copy that restarts in a loop, and keeps the original', () => {
     const nonces = new DuplicateProcessDetector()
-    const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time), true)
+    const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time))
     hello(1)
     for (let start = 2; start < 100; start++) {
       hello(start)
@@ -48,15 +48,8 @@ describe('duplicate peer id detection', () => {
 
   it('detects a duplicate while thousands of other peers come and go', () => {
     const nonces = new DuplicateProcessDetector()
-    const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time), true)
-    for (let pod = 0; pod < 5_000; pod++)
-      assert.ok(nonces.tryAdmitProcess(`pod${pod}`, nonceAt(1), true))
+    const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time))
+    for (let pod = 0; pod < 5_000; pod++) assert.ok(nonces.tryAdmitProcess(`pod${pod}`, nonceAt(1)))
     assert.deepEqual([hello(1), hello(2), hello(1), hello(2)], [true, true, true, false])
-  })
-
-  it('rejects the process that connected second if the handshakes do not reveal which process is newer (release 0.1.0)', () => {
-    const nonces = new DuplicateProcessDetector()
-    const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time), false)
-    assert.deepEqual([hello(2), hello(1), hello(2), hello(1)], [true, true, true, false])
   })
 })

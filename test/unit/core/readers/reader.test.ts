@@ -18,7 +18,6 @@ describe('a read-only replica (reader)', () => {
     fleet.dispatch(shop, { type: 'last', isLast: true })
     fleet.dispatch(shop, { type: 'searched' })
     fleet.pass(15 * MINUTE_MS)
-    assert.equal(shop.live.replica.format, 2)
     assert.equal(fleet.completeness(shop), 'syncing')
     fleet.move(shop, fleet.hub)
     fleet.pass(1_000)

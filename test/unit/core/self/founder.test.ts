@@ -1,6 +1,6 @@
 /** A founder that restarts while it catches up still gives its map a complete copy (N1). */
 import assert from 'node:assert/strict'
-import { EMPTY_GC_HISTORY, EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'
+import { EMPTY_HISTORY, EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'
 import { CompletenessTracker } from '../../../../src/core/self/completeness.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
@@ -110,8 +110,8 @@ describe('a daemon that began without peers, restarted while it catches up,', ()
     const before = new CompletenessTracker({ ...options, hasPeers: false }, EMPTY_META, true, now)
     before.stopAssumingFullySynced(now.wall)
     const { founderAsOf } = before
-    const format2 = { ...EMPTY_GC_HISTORY, isShared: true, ...(founderAsOf && { founderAsOf }) }
-    const meta = { ...EMPTY_META, lossAt, format2 }
+    const history = { ...EMPTY_HISTORY, ...(founderAsOf && { founderAsOf }) }
+    const meta = { ...EMPTY_META, lossAt, history }
     const after = new CompletenessTracker({ ...options, hasPeers: true }, meta, false, now)
     assert.equal(after.hasFinishedInitialSync, false)
     return after.mayAssumeFullySynced(() => true)

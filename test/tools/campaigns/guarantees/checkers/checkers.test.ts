@@ -107,10 +107,6 @@ describe('the consistency check of a recorded cluster history', () => {
     })
   }
 
-  it('flags a replica that turns write ordering off, which only a mixed-version cluster may do', () => {
-    finds('order', /says off/, () => read('b', at(1), { order: 'off' }))
-  })
-
   for (const [name, message, wrong] of [
     ['a lost write', /ends at write 0/, () => final(at(0))],
     ['a value that no client wrote', /ends at write 3/, () => final(at(3))],

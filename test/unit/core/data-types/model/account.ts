@@ -1,43 +1,24 @@
 /** What clients did, and so what every daemon has to show once all have learned everything. It does not know how that is stored. */
 import { Big } from 'big.js'
 import type { Delta } from '../../../../../src/core/map/delta.ts'
-import { userKeyOf } from '../../../../../src/core/data-types/keys/subkeys.ts'
 import {
   counterStateOfItem,
   isVisible,
   mergeSiblings,
   createCommittedView,
 } from '../../../../../src/core/data-types/read/reading.ts'
-import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/keys/ttl-subkey.ts'
 import { mergeCounterStates } from '../../../../../src/core/data-types/counter/shards.ts'
 import { peerHashOfActor } from '../../../../../src/core/dots/dot.ts'
 import type { CounterShards } from '../../../../../src/core/data-types/counter/shards.ts'
 import { dotToLookupKey } from '../../../../../src/core/items/item.ts'
 import type { Item } from '../../../../../src/core/items/item.ts'
 import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
-import {
-  COUNTERS,
-  MEMBERS,
-  MORTAL_COUNTER,
-  MORTAL_HASH,
-  MORTAL_SET,
-  MORTALS,
-  nameOf,
-  SCORE,
-} from './places.ts'
+import { COUNTERS, MEMBERS, nameOf, SCORE } from './places.ts'
 import type { Place } from './places.ts'
-import { GRACE } from './site.ts'
 import type { Site } from './site.ts'
 
-/** Something that ends with its key. */
-interface Mortal {
+interface Increment {
   place: Place
-  until: number
-  /** Whoever wrote it did not know of an end. */
-  isUnaware: boolean
-}
-
-interface Increment extends Mortal {
   by: string
   /** Its lane, counter and time, which show who has seen it. */
   actor: string
@@ -45,7 +26,8 @@ interface Increment extends Mortal {
   ms: number
 }
 
-interface Add extends Mortal {
+interface Add {
+  place: Place
   dots: string[]
   isOver: boolean
 }
@@ -56,22 +38,15 @@ export class Account {
   readonly #increments: Increment[] = []
   readonly #reset = new Set<Increment>()
   readonly #adds: Add[] = []
-  readonly #mustBeOver = new Map<string, boolean>()
 
   /** The daemon has just written the increment. */
   counted(site: Site, place: Place, by: string): void {
     const { actor, head: counter } = site.writer
-    const end = endOf(site, place)
     const part = counterStateOfItem(site.replica.held(actor, counter)!)
     const lane = [...part.plus.values()].find((each) => each.actor === actor && each.at === counter)
     if (lane === undefined) throw new CheckFailure('count', 'an increment is in no lane')
     const { ms } = lane
-    this.#increments.push({ place, by, actor, counter, ms, ...end })
-    // The earlier ones of this daemon are in the same item, and end with it.
-    for (const one of this.#increments) {
-      if (one.place === place && one.until > site.now && isIn(one, part.plus))
-        Object.assign(one, end)
-    }
+    this.#increments.push({ place, by, actor, counter, ms })
   }
 
   /** The daemon is about to reset the counter. */
@@ -83,43 +58,12 @@ export class Account {
   added(site: Site, place: Place): void {
     const { actor, head: counter } = site.writer
     const dots = [dotToLookupKey({ actor, counter })]
-    this.#adds.push({ place, dots, ...endOf(site, place), isOver: false })
+    this.#adds.push({ place, dots, isOver: false })
   }
 
   /** The daemon is about to remove the member, or to add it again. */
   replaced(site: Site, place: Place): void {
     for (const add of this.#adds) if (add.place === place && sees(site, add)) add.isOver = true
-  }
-
-  /** What a new expiry of the key applies to. */
-  alive(site: Site, key: string): Mortal[] {
-    const all =
-      key === MORTAL_HASH
-        ? this.#seen(site, MORTAL_COUNTER)
-        : this.#adds.filter(
-            (add) =>
-              add.place.key === key && site.value(add.place) !== undefined && sees(site, add),
-          )
-    return all.filter(({ until }) => until > site.now)
-  }
-
-  /**
-   * The daemon is about to write to the key. If this has expired, what was written without knowing of its end has this end from now on,
-   * unless another daemon has made its TTL longer.
-   */
-  begins(site: Site, key: string): void {
-    const view = createCommittedView(site.replica)
-    if (!isKeyTtlExpired(view, key, site.wall)) return
-    const { until } = keyTtlOf(view, key)!
-    for (const one of [...this.#increments, ...this.#adds]) {
-      if (one.place.key !== key || !one.isUnaware) continue
-      const items = view.siblings(nameOf(one.place))
-      const isSeen =
-        'by' in one
-          ? isIn(one, mergeCounterStates(items.map(counterStateOfItem)).plus)
-          : sees(site, one)
-      if (isSeen) Object.assign(one, { until, isUnaware: false })
-    }
   }
 
   /** An item that is written again has another dot as well, and may give its lanes a time. */
@@ -139,13 +83,8 @@ export class Account {
     }
   }
 
-  /** As long as subkeys of an expired key last, its TTL may be longer elsewhere, and nobody may remove them. */
   removed(site: Site, items: readonly Item[]): void {
     for (const name of new Set(items.map(({ key }) => key))) {
-      const view = createCommittedView(site.replica)
-      const key = userKeyOf(name)
-      if (isKeyTtlExpired(view, key, site.wall) && keyTtlOf(view, key)!.item.expiry > site.wall)
-        continue
       const gone = items.filter(({ key }) => key === name)
       const counts = mergeCounterStates(gone.map(counterStateOfItem))
       for (const one of this.#increments) {
@@ -160,7 +99,6 @@ export class Account {
   /** Increments that a daemon has seen at a place: those in its lanes, and in what these became. */
   #seen(site: Site, place: Place): Increment[] {
     const view = createCommittedView(site.replica)
-    if (isKeyTtlExpired(view, place.key, site.wall)) return []
     const items = view.siblings(nameOf(place)).filter((item) => isVisible(item, site.wall))
     const { plus } = mergeCounterStates(items.map(counterStateOfItem))
     return this.#increments.filter((one) => one.place === place && isIn(one, plus))
@@ -173,7 +111,7 @@ export class Account {
     }
     const site = sites[0]!
     if (new Set(sites.map((one) => one.state())).size !== 1) fail('convergence', 'replicas differ')
-    for (const place of [...COUNTERS, SCORE, ...MEMBERS, ...MORTALS, MORTAL_COUNTER]) {
+    for (const place of [...COUNTERS, SCORE, ...MEMBERS]) {
       const values = new Set(sites.map((one) => one.value(place)))
       if (values.size !== 1) fail('convergence', `${nameOf(place)} is read in several ways`)
     }
@@ -183,11 +121,6 @@ export class Account {
       const shouldBe = this.#adds.some((add) => add.place === place && !add.isOver)
       if (isThere && !shouldBe) fail('zombie', 'a member is there, and every add of it was removed')
       if (!isThere && shouldBe) fail('lost', 'a member is gone, and no remove had seen its add')
-    }
-    for (const place of [...MORTALS, MORTAL_COUNTER]) this.#checkMortal(site, place, fail)
-    for (const key of [MORTAL_SET, MORTAL_HASH]) {
-      const until = keyTtlOf(createCommittedView(site.replica), key)?.until ?? 0
-      this.#mustBeOver.set(key, until !== 0 && until > site.now - GRACE)
     }
   }
 
@@ -202,28 +135,6 @@ export class Account {
     const has = site.value(place) ?? '0'
     if (has !== wanted) fail('count', `${nameOf(place)} is ${has}, and should be ${wanted}`)
   }
-
-  #checkMortal(site: Site, place: Place, fail: Fail): void {
-    const value = site.value(place)
-    if (value !== undefined && this.#mustBeOver.get(place.key) === true) {
-      fail('zombie', `${nameOf(place)} outlives its key`)
-    }
-    if (isKeyTtlExpired(createCommittedView(site.replica), place.key, site.now)) return
-    const isAlive = (one: Increment | Add): boolean => one.place === place && one.until > site.now
-    if (place === MORTAL_COUNTER) {
-      const alive = this.#increments.filter((one) => !this.#reset.has(one) && isAlive(one))
-      const has = Number(value ?? 0)
-      if (has < alive.length) fail('lost', `the mortal counter is ${has} of ${alive.length}`)
-    } else if (value === undefined && this.#adds.some((add) => !add.isOver && isAlive(add))) {
-      fail('lost', `${nameOf(place)} is gone before its time`)
-    }
-  }
-}
-
-/** When the key of a place expires. */
-function endOf(site: Site, { key }: Place): Pick<Mortal, 'until' | 'isUnaware'> {
-  const until = keyTtlOf(createCommittedView(site.replica), key)?.until || Infinity
-  return { until, isUnaware: until === Infinity }
 }
 
 /** Whether a shard list includes an increment: in its lane, or in the past that includes the lane. */

@@ -1,4 +1,4 @@
-/** Clients that count, add, remove, reset and expire, at any daemon. */
+/** Clients that count, add, remove and reset, at any daemon. */
 import { OperationBatch } from '../../../../../src/core/data-types/write/operation-batch.ts'
 import { RefusedWrite } from '../../../../../src/core/data-types/write/refusals.ts'
 import {
@@ -6,7 +6,6 @@ import {
   increment,
   removeCollectionElement,
   removeKey,
-  makeExpireCommand,
   setField,
   makeSetStringCommand,
 } from '../../../../../src/core/data-types/index.ts'
@@ -16,18 +15,8 @@ import type { Dot } from '../../../../../src/core/items/item.ts'
 import { check } from '../../../../harness/checks/check-failure.ts'
 import type { Seeded } from '../../../../harness/seeded.ts'
 import type { Account } from './account.ts'
-import {
-  COUNTER,
-  COUNTERS,
-  MEMBERS,
-  MORTAL_COUNTER,
-  MORTAL_HASH,
-  MORTAL_SET,
-  MORTALS,
-  SCORE,
-} from './places.ts'
+import { COUNTER, COUNTERS, MEMBERS, SCORE } from './places.ts'
 import type { Place } from './places.ts'
-import { UNIT } from './site.ts'
 import type { Site } from './site.ts'
 
 /** Their sums are often whole. With doubles they would be wrong, and the large ones would swallow the small ones. */
@@ -58,19 +47,16 @@ export class Clients {
 
   operate(site: Site): void {
     const random = this.#random
-    const hasFloats = site.replica.format > 1
-    if (!hasFloats && random.chance(0.25)) return this.#operateSet(site)
-    const place = random.pick(hasFloats ? [...COUNTERS, SCORE] : COUNTERS)
+    if (random.chance(0.25)) return this.#operateSet(site)
+    const place = random.pick([...COUNTERS, SCORE])
     if (random.chance(this.#resetRate)) return this.#resetCounter(site, place)
     if (place.field === undefined && random.chance(0.1)) return this.#writeObserved(site)
-    if (place === SCORE || (hasFloats && random.chance(0.5)))
-      return this.#incrementFloat(site, place)
+    if (place === SCORE || random.chance(0.5)) return this.#incrementFloat(site, place)
     const by = random.chance(0.2) ? -2n : BigInt(random.int(1, 3))
     this.#increment(site, place, by)
   }
 
   #increment(site: Site, place: Place, by: bigint): void {
-    this.#account.begins(site, place.key)
     const was = site.value(place) ?? '0'
     const value = unlessRefused(() =>
       site.write((txn) => increment(txn, place.key, by, place.field)),
@@ -99,8 +85,7 @@ export class Clients {
     this.#account.reset(site, place)
     const isSet = random.chance(0.4)
     const was = site.value(place)
-    const fraction = site.replica.format > 1 ? random.pick([0, 0.5]) : 0
-    const number = 100 * random.int(0, 2) + fraction
+    const number = 100 * random.int(0, 2) + random.pick([0, 0.5])
     const value = Buffer.from(String(number))
     const { key, field } = place
     site.write((txn) => {
@@ -136,31 +121,17 @@ export class Clients {
 
   #operateSet(site: Site): void {
     const random = this.#random
-    // An expiry that was set with a wrong clock comes at a wrong time.
-    const isMortal = random.chance(0.5) && site.skew === 0
-    const place = random.pick(isMortal ? MORTALS : MEMBERS)
+    const place = random.pick(MEMBERS)
     const x = random.float()
-    if (isMortal && x > 0.7) return this.#increment(site, MORTAL_COUNTER, 1n)
-    if (isMortal && x < 0.4) return this.#expire(site, random.pick([MORTAL_SET, MORTAL_HASH]))
     this.#account.replaced(site, place)
     if (x >= 0.8) {
       this.#say(site, `remove ${place.key} ${place.field}`)
       site.write((txn) => removeCollectionElement(txn, place.key, 'm', place.field!))
       return
     }
-    this.#account.begins(site, place.key)
     site.write((txn) => addMember(txn, place.key, place.field!))
     this.#account.added(site, place)
     this.#say(site, `add ${place.key} ${place.field}`)
-  }
-
-  #expire(site: Site, key: string): void {
-    const random = this.#random
-    const until = random.chance(0.2) ? 0 : site.now + random.int(20, 120) * UNIT
-    const alive = this.#account.alive(site, key)
-    if (!site.write((txn) => makeExpireCommand(key, until)(txn))) return
-    this.#say(site, `expire ${key} ${until === 0 ? 'never' : `in ${(until - site.now) / UNIT}`}`)
-    for (const one of alive) Object.assign(one, { until: until || Infinity, isUnaware: false })
   }
 }
 

@@ -7,26 +7,18 @@
  * tombstone of a reset has expired. The rest of the protocol has the simulator. Here a world is so small that
  * thousands run in a minute.
  */
-import type { Format } from '../../../../../src/core/items/item.ts'
 import { failureOf } from '../../../../simulation/batch.ts'
 import type { Failure } from '../../../../simulation/batch.ts'
 import { ModelCluster } from './world.ts'
 
-/** Its worlds take longer. */
-const FORMAT_2_EVERY = 5
-
 /** Throws a `CheckFailure`. With `isVerbose`, its message ends with the history. */
 export function runCounting(seed: number, isVerbose = false): void {
-  const formats: Format[] = seed % FORMAT_2_EVERY === 0 ? [1, 2] : [1]
-  for (const format of formats) {
-    const world = new ModelCluster(seed, format)
-    try {
-      world.run()
-    } catch (error) {
-      if (isVerbose && error instanceof Error)
-        error.message += `\nformat ${format}\n${world.log.join('\n')}`
-      throw error
-    }
+  const world = new ModelCluster(seed)
+  try {
+    world.run()
+  } catch (error) {
+    if (isVerbose && error instanceof Error) error.message += `\n${world.log.join('\n')}`
+    throw error
   }
 }
 

@@ -1,25 +1,21 @@
 /** A daemon without an engine: the real map, a disk that has what was synced, and a clock that may be wrong. */
 import type { Intervals } from '../../../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../../../src/core/map/delta.ts'
-import type { WriteTransaction } from '../../../../../src/core/data-types/write/transaction.ts'
-import { beginTransaction } from '../../../../../src/core/data-types/write/command-step.ts'
-import { userKeyOf } from '../../../../../src/core/data-types/keys/subkeys.ts'
+import { WriteTransaction } from '../../../../../src/core/data-types/write/transaction.ts'
 import {
   readMergedValue,
   createCommittedView,
 } from '../../../../../src/core/data-types/read/reading.ts'
 import { mergeScores } from '../../../../../src/core/data-types/read/scores.ts'
-import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/keys/ttl-subkey.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
 import { compactInternalKey } from '../../../../../src/core/data-types/write/compaction.ts'
 import {
   makeEvictTombstonesCommand,
   makeRestoreTombstonesCommand,
 } from '../../../../../src/core/data-types/counter/tombstone-commands.ts'
-import { deleteItemsOutlivingTtl } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../../../src/core/map/change.ts'
 import { compareDots, decodeItem, dotToLookupKey } from '../../../../../src/core/items/item.ts'
-import type { Format, Item } from '../../../../../src/core/items/item.ts'
+import type { Item } from '../../../../../src/core/items/item.ts'
 import { Replica } from '../../../../../src/core/map/replica.ts'
 import type { WriterState } from '../../../../../src/core/dots/writer.ts'
 import { isSummaryExact } from '../../../../../src/core/data-types/hooks/item-rules.ts'
@@ -37,7 +33,6 @@ const LIMITS = { valueBytes: 100, siblings: 64 }
 /** The world, as a daemon knows it. */
 export interface Surroundings {
   readonly now: number
-  readonly format: Format
   /** Small values make counters have summaries, and shares of several items. */
   readonly counterSizes: { summaryBytes: number; shardsPerItem: () => number }
   /** A number that no run of a daemon had. */
@@ -75,7 +70,6 @@ export class Site {
   }
 
   #configureReplica(): void {
-    this.replica.format = this.#world.format
     this.replica.counters.summaryBytes = this.#world.counterSizes.summaryBytes
   }
 
@@ -138,7 +132,7 @@ export class Site {
     change = new Change(this.replica, this.wall),
   ): T {
     const shardsPerItem = this.#world.counterSizes.shardsPerItem()
-    const txn = beginTransaction({
+    const txn = new WriteTransaction({
       change,
       writer: this.writer,
       wall: this.wall,
@@ -147,7 +141,7 @@ export class Site {
       hash: quickHash,
       limits: LIMITS,
       isWhole,
-      shardsPerItemMax: () => shardsPerItem,
+      shardsPerItemMax: shardsPerItem,
     })
     if (this.skew === 0) this.#committedAt = this.wall
     const result = run(txn)
@@ -200,13 +194,6 @@ export class Site {
   purge(): void {
     if (this.skew !== 0) return
     const { now } = this
-    const view = createCommittedView(this.replica)
-    for (const key of new Set(this.names().map(userKeyOf))) {
-      const life = keyTtlOf(view, key)
-      if (life === undefined || !isKeyTtlExpired(view, key, now) || life.item.expiry + GRACE >= now)
-        continue
-      this.write((txn) => deleteItemsOutlivingTtl(txn, key))
-    }
     this.change((change) => {
       for (const item of this.replica.fromDot('', 0)) {
         if (item.expiry !== 0 && item.expiry + GRACE < now) change.removeAndCacheItem(item)

@@ -1,32 +1,23 @@
 /** Daemons that are partitioned, restarted and put back to older disks, while clients write and time passes. */
 import type { Delta } from '../../../../../src/core/map/delta.ts'
-import {
-  visibleElements,
-  createCommittedView,
-} from '../../../../../src/core/data-types/read/reading.ts'
-import {
-  addMember,
-  increment,
-  removeCollectionElement,
-  makeExpireCommand,
-} from '../../../../../src/core/data-types/index.ts'
+import { createCommittedView } from '../../../../../src/core/data-types/read/reading.ts'
 import { TOMBSTONE_RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
 import { setScore } from '../../../../../src/core/data-types/types/sorted-set.ts'
-import type { Format, Item } from '../../../../../src/core/items/item.ts'
+import type { Item } from '../../../../../src/core/items/item.ts'
 import { applyDelta } from '../../../../../src/core/map/delta.ts'
 import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
 import { checkRanks } from '../../../../harness/checks/ranks.ts'
 import { Seeded } from '../../../../harness/seeded.ts'
 import { Account } from './account.ts'
 import { Clients } from './clients.ts'
-import { APART, COUNTERS, nameOf, PURGED, REBORN, SCORE } from './places.ts'
+import { COUNTERS, nameOf, SCORE } from './places.ts'
 import { pull } from './pull.ts'
 import { copyOf, GRACE, Site, UNIT } from './site.ts'
 import type { Surroundings } from './site.ts'
 
 const BEGIN = 1_700_000_000_000
 
-/** In some worlds an older member comes and goes, so that shares are merged into one item again. */
+/** Some increments merge a share into one item again, as a daemon of the previous release may. */
 function drawCounterSizes(random: Seeded): Surroundings['counterSizes'] {
   const shards = random.pick([1, 1, 2, 8, Infinity])
   const mergeChance = random.pick([0, 0, 0.1])
@@ -38,7 +29,6 @@ function drawCounterSizes(random: Seeded): Surroundings['counterSizes'] {
 
 export class ModelCluster implements Surroundings {
   now = BEGIN
-  readonly format: Format
   readonly counterSizes: Surroundings['counterSizes']
   readonly log: string[] = []
   readonly #random: Seeded
@@ -56,9 +46,7 @@ export class ModelCluster implements Surroundings {
   #net: { to: Site; deltas: Delta[] }[] = []
   #pulls: { a: Site; b: Site; steps: Generator<void> }[] = []
 
-  /** Format 1 has sets and TTLs here. Format 2 has floats and a sorted set; `expiry/` has its TTLs. */
-  constructor(seed: number, format: Format) {
-    this.format = format
+  constructor(seed: number) {
     const random = new Seeded(seed, 'counting')
     this.#random = random
     const count = random.int(2, 4)
@@ -69,7 +57,7 @@ export class ModelCluster implements Surroundings {
     this.#hasCopies = random.chance(0.5)
     this.#hasBadClocks = random.chance(0.3)
     // An older disk can undo a reset whose tombstone was deleted early (K18).
-    this.#isShort = format === 2 && !this.#hasCopies && seed % 2 === 0
+    this.#isShort = !this.#hasCopies && seed % 2 === 0
     this.counterSizes = drawCounterSizes(new Seeded(seed, 'counter sizes'))
     const say = this.#say.bind(this)
     this.#clients = new Clients({ random, account: this.#account, resetRate, say })
@@ -92,11 +80,7 @@ export class ModelCluster implements Surroundings {
   }
 
   run(): void {
-    if (this.format === 1) {
-      this.#countInTwoLives()
-      this.#liveApart()
-      this.#purgeApart()
-    } else this.#addRivals()
+    this.#addRivals()
     const epochs = this.#random.int(1, 4)
     for (let epoch = 1; epoch <= epochs; epoch++) {
       const steps = this.#random.int(50, 300)
@@ -145,7 +129,6 @@ export class ModelCluster implements Surroundings {
 
   /** A clock can also jump while the daemon runs, and then tombstones seem to have expired. */
   #checkRanks(): void {
-    if (this.format === 1) return
     const { replica, wall } = this.#random.pick(this.#sites)
     const jump = this.#hasBadClocks ? this.#random.pick([0, 0, 3 * TOMBSTONE_RETENTION_MS]) : 0
     checkRanks(createCommittedView(replica), SCORE.key, 'score', wall + jump)
@@ -153,90 +136,6 @@ export class ModelCluster implements Surroundings {
 
   #say(site: Site, text: string): void {
     this.log.push(`${(this.now - BEGIN) / UNIT} ${site.writer.actor} ${text}`)
-  }
-
-  /**
-   * The expiry of a key removes what a daemon had counted, and a reset elsewhere has seen that. An earlier reset shows the daemon
-   * an older total of the same lane. What it counts in the key's next incarnation must not be taken for what the other reset had
-   * seen (K7).
-   */
-  #countInTwoLives(): void {
-    const random = this.#random
-    const { key, field } = REBORN
-    const [here, away] = this.#sites as [Site, Site]
-    const count = (times: number, site = here): void => {
-      for (let i = 0; i < times; i++) site.write((txn) => increment(txn, key, 1n, field))
-    }
-    const reset = (site: Site): unknown =>
-      site.write((txn) => removeCollectionElement(txn, key, 'f', field))
-    // An increment takes the place of a tombstone that is only about its own daemon.
-    count(1, away)
-    this.#heal()
-    count(random.int(1, 3))
-    reset(here)
-    count(random.int(1, 3))
-    this.#heal()
-    reset(away)
-    here.write((txn) => makeExpireCommand(key, this.now + UNIT)(txn))
-    this.now += 2 * UNIT
-    const last = random.int(2, 4)
-    count(last)
-    this.#heal()
-    for (const site of this.#sites) {
-      const has = site.value(REBORN)
-      if (has === String(last)) continue
-      throw new CheckFailure('count', `in its second life ${key} is ${has}, and should be ${last}`)
-    }
-  }
-
-  /**
-   * One side of a partition makes the TTL of a set longer. The other side does not learn of it, and begins a new incarnation when
-   * the earlier end has passed, while the members have not expired. Nothing that either side has may be lost (K9).
-   */
-  #liveApart(): void {
-    const { key, fields } = APART
-    const [here, away] = this.#sites as [Site, Site]
-    const end = this.now + this.#random.int(2, 20) * UNIT
-    here.write((txn) => addMember(txn, key, fields[0]!))
-    here.write((txn) => makeExpireCommand(key, end)(txn))
-    this.#heal()
-    here.write((txn) => makeExpireCommand(key, end + UNIT)(txn))
-    this.now = end
-    away.write((txn) => addMember(txn, key, fields[1]!))
-    // Which of the two was written last makes no difference.
-    if (this.#random.chance(0.5)) {
-      this.now++
-      here.write((txn) => makeExpireCommand(key, end + 2 * UNIT)(txn))
-    }
-    this.#heal()
-    this.#mustHold(key, fields)
-    // What began again without a TTL stays when the longer TTL is over, too.
-    this.#rest(2 * GRACE)
-    this.#mustHold(key, fields.slice(1))
-  }
-
-  /** Whoever purges an expired key removes nothing of it elsewhere, because its members have expired by themselves (K9). */
-  #purgeApart(): void {
-    const { key, field } = PURGED
-    const [here, away] = this.#sites as [Site, Site]
-    const end = this.now + 2 * UNIT
-    here.write((txn) => addMember(txn, key, field))
-    here.write((txn) => makeExpireCommand(key, end)(txn))
-    this.#heal()
-    here.write((txn) => makeExpireCommand(key, end + 4 * GRACE)(txn))
-    this.now = end + 2 * GRACE
-    away.purge()
-    this.#heal()
-    this.#mustHold(key, [field])
-  }
-
-  #mustHold(key: string, members: readonly string[]): void {
-    for (const site of this.#sites) {
-      const entries = visibleElements(createCommittedView(site.replica), key, 'm', site.wall)
-      const has = Array.from(entries, ({ field }) => field)
-      if (members.every((member) => has.includes(member))) continue
-      throw new CheckFailure('lost', `of the members of ${key} there is only ${has.join(' and ')}`)
-    }
   }
 
   #step(): void {

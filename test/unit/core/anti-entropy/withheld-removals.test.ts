@@ -1,4 +1,4 @@
-/** Key reconciliation beside a release that takes dots for dead before it has their replacements (R5). */
+/** Key reconciliation with a responder that knows a dot to be dead, and may lack its replacement (R5). */
 import assert from 'node:assert/strict'
 import { applyKeyState } from '../../../../src/core/anti-entropy/apply-key-state.ts'
 import { decodeKeyState } from '../../../../src/core/anti-entropy/key-state.ts'
@@ -93,9 +93,6 @@ describe('a responder that may lack the replacement of a dead dot (R5)', () => {
       fleet.write(a, [{ op, key }])
       fleet.pass(1_000)
     }
-    fleet.observers.push({
-      after: () => a.live.links.peers.forEach((peer) => (peer.takesDeadDotsEarly = true)),
-    })
     Object.defineProperty(replica.memory, 'isSkippingItems', { value: true })
     fleet.connect(a, b)
     assert.ok(fleet.until(() => b.live.replica.context.includes(replica.context), 60_000))

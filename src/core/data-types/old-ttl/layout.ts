@@ -1,5 +1,5 @@
 /**
- * How data format 1 (the legacy format) stores the TTL of a counter, hash or set. Such a TTL never
+ * How data format 1 stores the TTL of a counter, hash or set. Such a TTL never
  * affects an item in data format 2.
  *
  * An expired key can be recreated while its old items are still stored. Those items must not be
@@ -21,27 +21,19 @@
  *
  * Among concurrent TTL items the latest deadline wins, and an incarnation is live if any of them
  * lists it as live.
+ *
+ * No release since 0.10.0 writes such a TTL, but it cannot be converted when a store opens: that
+ * would change the hashes of items that peers have too.
  */
 import type { Item } from '../../items/item.ts'
 
 const INCARNATION_ID_COUNT = 10_000
-/**
- * How many earlier lifetimes of a key its stored TTL may list. The limit keeps the value within
- * `TTL_VALUE_BYTES_MAX`, even after the lists of several daemons are merged.
- */
-export const INCARNATIONS_MAX = 64
 /**
  * The maximum length of an encoded TTL. Peers may send anything, so a longer or malformed value is
  * read as "no TTL".
  */
 const TTL_VALUE_BYTES_MAX = 4_096
 const TTL_VALUE_PATTERN = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
-/**
- * The greatest allowed expiry time. An expiry is rounded up by as much as 9,999 ms, so that its
- * last four digits identify the incarnation (lifetime) of its key. The result must be a safe
- * integer.
- */
-export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - INCARNATION_ID_COUNT
 
 /**
  * A key's incarnations (lifetimes). Each number is the latest item expiry of one incarnation, in
@@ -135,29 +127,13 @@ function extractKeyIncarnationId(expiry: number): number {
   return expiry % INCARNATION_ID_COUNT
 }
 
-/**
- * Rounds `earliestExpiry` up, so that its last four digits hold a key incarnation id. If
- * `copyIdFromExpiry` is given, copies its last four digits. Otherwise picks digits that are unused
- * in `endedExpiries`.
- */
-export function encodeKeyIncarnationInExpiry(
-  earliestExpiry: number,
-  copyIdFromExpiry: number | undefined,
-  endedExpiries: readonly number[],
-): number {
-  if (copyIdFromExpiry !== undefined)
-    return (
-      earliestExpiry +
-      ((extractKeyIncarnationId(copyIdFromExpiry) -
-        extractKeyIncarnationId(earliestExpiry) +
-        INCARNATION_ID_COUNT) %
-        INCARNATION_ID_COUNT)
-    )
-  const endedIds = extractKeyIncarnationIds(endedExpiries)
-  for (let expiry = earliestExpiry; expiry < earliestExpiry + INCARNATION_ID_COUNT; expiry++) {
+/** The first expiry from `earliest` on whose last four digits name none of the ended incarnations. */
+export function firstExpiryNotEnded(earliest: number, ended: readonly number[]): number {
+  const endedIds = extractKeyIncarnationIds(ended)
+  for (let expiry = earliest; expiry < earliest + INCARNATION_ID_COUNT; expiry++) {
     if (!endedIds.has(extractKeyIncarnationId(expiry))) return expiry
   }
-  return earliestExpiry
+  return earliest
 }
 
 function maxExpiryPerKeyIncarnation(expiries: readonly number[]): number[] {
@@ -170,24 +146,13 @@ function maxExpiryPerKeyIncarnation(expiries: readonly number[]): number[] {
   return [...latest.values()]
 }
 
-/**
- * Encodes a key's TTL as `deadline;live;ended` (see the file header). `itemExpiry` is the expiry of
- * the TTL item itself; 0 for never. The incarnation that `itemExpiry` names is left out of `live`,
- * because the decoder adds it back.
- */
-export function encodeKeyTtl({ until, live, ended }: KeyTtl, itemExpiry: number): Uint8Array {
-  const others = maxExpiryPerKeyIncarnation(live).filter(
-    (one) =>
-      itemExpiry === 0 || extractKeyIncarnationId(one) !== extractKeyIncarnationId(itemExpiry),
-  )
-  const deadline = until === undefined ? '' : Math.floor(until)
-  const text = [deadline, others.join(), maxExpiryPerKeyIncarnation(ended).join()]
-    .join(';')
-    .replace(/;+$/, '')
+/** The value of the tombstone of a TTL: no deadline, and no live incarnation. */
+export function encodeRemovedTtl(ended: readonly number[]): Uint8Array {
+  const text = ended.length === 0 ? '' : `;;${maxExpiryPerKeyIncarnation(ended).join()}`
   return new TextEncoder().encode(text)
 }
 
-export function decodeKeyTtl(item: Item): KeyTtl {
+function decodeKeyTtl(item: Item): KeyTtl {
   const value = item.value()
   const text =
     value.length > TTL_VALUE_BYTES_MAX

@@ -1,10 +1,10 @@
 /**
- * Writes in data format 2, the current format. Every value belongs to a key incarnation (one
- * lifetime of a key). EXPIRE stores an incarnation's new deadline in a separate item, the expiry
- * record, and so rewrites no values.
+ * Turns writes into items. Every value belongs to a key incarnation (one lifetime of a key). EXPIRE
+ * stores an incarnation's new deadline in a separate item, the expiry record, and so rewrites no
+ * values. A key can still have a TTL of data format 1 (`old-ttl/`), which writes convert or remove.
  *
- * A key can still have items and a TTL in data format 1, from before the fleet was upgraded. Writes
- * convert or remove them.
+ * The caller has checked the key's type. A function with unbounded work may yield
+ * (`commit-work-limit.ts`), and is then called again in the next commit.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -13,25 +13,16 @@ import {
   createUnexpiredFilter,
   unexpiredSiblings,
 } from '../incarnations/item-expiry.ts'
-import {
-  INCARNATION_ZERO,
-  keyIncarnationIdOf,
-  expiryRecordSubkey,
-} from '../incarnations/key-incarnation.ts'
+import { INCARNATION_ZERO, expiryRecordSubkey } from '../incarnations/key-incarnation.ts'
 import { KIND_EXPIRY_RECORD, NEVER, newKeyLifetime, OWN_INCARNATION } from '../../items/item.ts'
 import type { Dot, Item, KeyLifetime } from '../../items/item.ts'
 import { subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeys } from '../keys/map-view.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { replaceWithTombstones } from '../counter/resets.ts'
-import { writeIncrementedShare } from '../counter/increments.ts'
-import type { Increment } from '../counter/shards.ts'
-import { hasFormat1Ttl } from '../keys/ttl-subkey.ts'
-import {
-  makeTtlUpgradeCommand,
-  removeKeyTtl,
-  pickExpiryAvoidingEndedIncarnations,
-} from '../format1/index.ts'
+import { hasFormat1Ttl } from '../old-ttl/reading.ts'
+import { makeTtlUpgradeCommand } from '../old-ttl/conversion.ts'
+import { removeKeyTtl, pickExpiryAvoidingEndedIncarnations } from '../old-ttl/removal.ts'
 import {
   hasVisibleValue,
   visibleKeyType,
@@ -45,31 +36,17 @@ import type { Command, NewItem, WriteTransaction } from './transaction.ts'
 import { checkValueSize } from './refusals.ts'
 import { Yield } from './commit-work-limit.ts'
 import { estimateElementCount } from '../keys/user-keys.ts'
-import type { FormatRules, ReplacementMember, WriteTarget } from './format-rules.ts'
 import { copyDot } from '../../dots/dot.ts'
 
-export const FORMAT_2: FormatRules<WriteTransaction> = {
-  removesExpired: true,
-  writesStringLast: true,
-  putString,
-  putStringWithFixedTtl,
-  stringSiblings: (txn, key) => txn.siblings(key),
-  removeStrings: (txn, key, items) => removeItems(txn, key, key, items),
-  addElement,
-  removeElement,
-  removeAllElements: removeAllElements,
-  writeIncrement,
-  removeKey,
-  makeExpireCommand,
-  prepareReplacement: () => () => undefined,
-  putReplacementMember,
-  removeReplacedItems: removeItems,
-  endReplacement: removeKeyTtl,
-  incarnationOf: keyIncarnationIdOf,
-  mayCompact: () => true,
+/** The target of a write: the user's `key`, the internal key `name`, and whether `key` exists. */
+export interface WriteTarget {
+  key: string
+  name: string
+  exists: boolean
 }
 
-function putString(
+/** `until` is the string's deadline; 0 for none. */
+export function putString(
   txn: WriteTransaction,
   key: string,
   value: Uint8Array,
@@ -93,7 +70,7 @@ function putString(
  * Writes a string whose TTL can never be changed. So the item simply carries its own expiry time,
  * and needs no key incarnation (E18 fixed-ttl).
  */
-function putStringWithFixedTtl(
+export function putStringWithFixedTtl(
   txn: WriteTransaction,
   key: string,
   value: Uint8Array,
@@ -118,7 +95,8 @@ function putStringItem(
   return copyDot(txn.replaceItems(key, gone, string)!)
 }
 
-function addElement(
+/** Writes a field of a hash, or a member of a set. Returns whether it is new. */
+export function addElement(
   txn: WriteTransaction,
   target: WriteTarget,
   kind: Collection,
@@ -148,7 +126,13 @@ export function chooseKeyLifetime(
       deadline === best.deadline ? incarnation > best.incarnation : deadline > best.deadline
     if (isLater) best = { incarnation, deadline }
   }
-  return best.incarnation === OWN_INCARNATION ? newKeyLifetime(0) : best
+  if (best.incarnation === OWN_INCARNATION) return newKeyLifetime(0)
+  // Values whose writers had not seen a TTL of data format 1 give incarnation zero no deadline. That
+  // TTL hides them, but it would not hide a new value beside them.
+  const isCutShort =
+    best.incarnation === INCARNATION_ZERO &&
+    best.deadline < (txn.committed.incarnations.get(key, INCARNATION_ZERO)?.deadline ?? 0)
+  return isCutShort ? newKeyLifetime(best.deadline) : best
 }
 
 /**
@@ -191,34 +175,18 @@ export function getCachedTypeAndLifetime(
   return latest?.key === key && latest.next === txn.nextCounter ? latest : undefined
 }
 
-function putReplacementMember(
-  txn: WriteTransaction,
-  key: string,
-  { name, value, lifetime }: ReplacementMember,
-): KeyLifetime {
-  const gone = replaceWithTombstones(txn, key, name, txn.siblings(name))
-  const item = txn.replaceItems(
-    name,
-    gone,
-    value === undefined ? { lifetime } : { value, lifetime },
-  )!
-  // If this member has started a new key incarnation, return its real id in place of the
-  // placeholder. The caller passes it in for the remaining members, so that all share it.
-  if (lifetime.incarnation !== OWN_INCARNATION) return lifetime
-  return { ...lifetime, incarnation: keyIncarnationIdOf(item) }
-}
-
-function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: Increment): void {
-  writeIncrementedShare(txn, target, chooseKeyLifetime(txn, target.key, target.exists), by)
-}
-
-function removeElement(txn: WriteTransaction, key: string, subkey: string): boolean {
+/** Returns whether the element was visible. */
+export function removeElement(txn: WriteTransaction, key: string, subkey: string): boolean {
   const wasThere = hasVisibleValue(unexpiredSiblings(txn, key, subkey, txn.wall), txn.wall)
   removeItems(txn, key, subkey)
   return wasThere
 }
 
-function removeKey(txn: WriteTransaction, key: string): boolean {
+/**
+ * DEL, including expired items (E4 delete-includes-expired). Returns whether the key existed. A
+ * very large key takes several commits.
+ */
+export function removeKey(txn: WriteTransaction, key: string): boolean {
   const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined
   removeAllElements(txn, key)
   // If the key has both a string and a collection, reads show the string. Remove the string last,
@@ -231,7 +199,7 @@ function removeKey(txn: WriteTransaction, key: string): boolean {
  * Removes all elements of a key, and any TTL that the key has in data format 1. If the commit is
  * full, throws `Yield`; call this function again in the next commit.
  */
-function removeAllElements(txn: WriteTransaction, key: string): void {
+export function removeAllElements(txn: WriteTransaction, key: string): void {
   if (keyIncarnationsWithElements(txn, key).length > 0) {
     const { subkeyCounts } = txn.committed
     // A large delete takes several commits, and each deleted counter field leaves a tombstone. To
@@ -294,7 +262,7 @@ export function removeItems(
  * expiry-record). If several daemons created the key concurrently, it has several lifetimes (key
  * incarnations), and each gets its own record.
  */
-function makeExpireCommand(key: string, until: number): Command<boolean> {
+export function makeSetDeadlineCommand(key: string, until: number): Command<boolean> {
   const deadline = until === 0 ? NEVER : until
   return decideOnce((start) => {
     const isOver = deadline <= start.wall

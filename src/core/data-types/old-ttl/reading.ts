@@ -1,19 +1,14 @@
-/**
- * Reads TTLs in the old data format 1, which stores a key's TTL under a separate internal key: the
- * TTL subkey. A key keeps that subkey after the fleet has switched to data format 2, so reads in
- * both formats consult it. Reads of a key without a TTL subkey never call into `format1/`.
- */
+/** Reads a key's TTL of data format 1, which is stored under an internal key of its own: the TTL subkey. */
 import type { Item } from '../../items/item.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import {
-  decodeKeyTtl,
   findLatestTtl,
   findLiveAndEndedIncarnations,
   expiryEncodesAnyIncarnationId,
   extractKeyIncarnationIds,
-} from '../format1/expiry.ts'
-import { encodeSubkey } from './subkeys.ts'
-import type { MapView } from './map-view.ts'
+} from './layout.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
+import type { MapView } from '../keys/map-view.ts'
 
 /** Whether a key has expired, and the ids of its expired key incarnations (earlier lifetimes). */
 interface Format1TtlState {
@@ -42,14 +37,6 @@ export function hasFormat1Ttl(view: MapView, key: string): boolean {
 export function keyTtlOf(view: MapView, key: string): { item: Item; until: number } | undefined {
   const items = ttlItemsOf(view, key)
   return items.length === 0 ? undefined : findLatestTtl(items)
-}
-
-/**
- * The deadlines of all concurrently written TTLs of a key. At each deadline, some of the key's data
- * may expire.
- */
-export function concurrentTtlDeadlines(view: MapView, key: string): number[] {
-  return ttlItemsOf(view, key).map((item) => decodeKeyTtl(item).until ?? 0)
 }
 
 export function keyTtlState(view: MapView, key: string, wallMs: number): Format1TtlState {
