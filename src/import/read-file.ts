@@ -5,8 +5,6 @@
  * the first key is returned: if a part of it cannot be read, nothing is imported.
  */
 import { isUtf8 } from 'node:buffer'
-import { Readable } from 'node:stream'
-import { isDeepStrictEqual } from 'node:util'
 
 import type { ImportedKey } from '../control/format/import-json.ts'
 import { parseJson } from '../control/format/json.ts'
@@ -127,37 +125,6 @@ export async function readKeys(
   const more = await peek(all, (bytes) => bytes.length >= HEAD_BYTES_MAX)
   if (!hasCsvHeader(more.head.toString('utf8'))) throw unknownFormatError(line)
   return readText(await readAllText(more.all), 'csv', skipReport, options)
-}
-
-/**
- * A file that is called `*.properties`. Shells and other programs read such files, too, as `.env` or YAML.
- * So where that works and the file has no escape of Java, it still counts, with a warning if Java would disagree.
- */
-export async function readPropertiesFile(
-  input: Chunks,
-  skipReport: SkipReport,
-  options: ReadOptions,
-): Promise<FileKeys> {
-  if ((options.format ?? options.key ?? options.document ?? options.literal) !== undefined) {
-    return readKeys(input, skipReport, options)
-  }
-  const text = await readAllText(decodeToUtf8(input, options.encoding))
-  if (text.includes('\0')) throw unknownFormatError(text)
-  const recognised = (counts: SkipReport) => readKeys(Readable.from([Buffer.from(text)]), counts)
-  const agreement = async (): Promise<boolean> => {
-    const plain = ({ key }: FileKey) => key
-    const { keys } = await recognised(new SkipReport())
-    return (
-      !Array.isArray(keys) ||
-      isDeepStrictEqual(keys.map(plain), readProperties(text, new SkipReport()).map(plain))
-    )
-  }
-  const agrees = hasJavaEscapes(text) ? undefined : await agreement().catch(() => undefined)
-  if (agrees === undefined) return readText(text, 'properties', skipReport, options)
-  const read = await recognised(skipReport)
-  if (agrees) return read
-  const warning = `Java reads its quotation marks, comments or backslashes differently; --format properties does as Java does`
-  return { ...read, warning }
 }
 
 const JSON_FORMATS = { hearsay, consul: namedConsul, etcd, pairs: namedValues }

@@ -12,7 +12,7 @@ import { errorCodeOf } from '../store/durable-files.ts'
 import { DYNAMODB_DATA_FILES } from './dynamodb.ts'
 import { badFileError, BadLine, SkipReport } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
-import { readKeys, readPropertiesFile } from './read-file.ts'
+import { readKeys } from './read-file.ts'
 import { isMultiPartAofFile, findAofManifest } from './redis/files.ts'
 import { readAppendOnlyDirectory, readSnapshot } from './redis/files.ts'
 import { isServerUrl, parseServerAddress } from './redis/server-address.ts'
@@ -159,9 +159,11 @@ export class ImportSource {
   /** Throws if there is nothing to read, before anything is read. */
   async #createReader(options: SourceOptions): Promise<() => Promise<FileKeys>> {
     const [argument, skipReport] = [this.#argument, this.skipReport]
-    const isNamed = /\.properties(?:\.gz)?$/i.test(argument)
-    const text = () =>
-      (isNamed ? readPropertiesFile : readKeys)(this.#readChunks(), skipReport, options)
+    const isChosen =
+      (options.format ?? options.key ?? options.document ?? options.literal) !== undefined
+    const byName = !isChosen &&
+      /\.properties(?:\.gz)?$/i.test(argument) && { format: 'properties' as const }
+    const text = () => readKeys(this.#readChunks(), skipReport, { ...options, ...byName })
     if (argument === '-') return text
     const found = isServerUrl(argument) ? undefined : await this.#stat()
     // Standard input can be a socket, too, but no server listens there.

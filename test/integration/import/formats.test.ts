@@ -126,13 +126,6 @@ describeOneMap('hearsay import', (served) => {
       'a|caf\\u00e9',
       '--format properties',
     ],
-    [
-      'a quoted value in a .properties file',
-      'a="x"\n',
-      'app.properties',
-      'a|x',
-      '--format properties',
-    ],
   ]
   for (const [what, content, name, line, advice] of warned) {
     it(`succeeds but suggests "${advice}" for ${what}`, async () => {
@@ -148,6 +141,8 @@ describeOneMap('hearsay import', (served) => {
       assert.equal(lines.at(-1), 'a|${b}')
       assert.doesNotMatch(err, /warning/)
     }
+    assert.deepEqual((await shown('a="x"\n', '', 'app.properties')).lines, ['a|"x"'])
+    assert.deepEqual((await shown('a="x"\n', '--format env', 'app.properties')).lines, ['a|x'])
   })
 
   const refused: [what: string, content: string, flags: string, message: RegExp][] = [
