@@ -104,6 +104,14 @@ export function throwRestartRequired(cause: unknown): never {
   throw new HearsayError('PROGRAM_REPLACED', message, { cause })
 }
 
+export function badArgumentError(message: string): HearsayError {
+  return new HearsayError('BAD_ARGUMENT', message)
+}
+
+export function protocolViolationError(what: string): HearsayError {
+  return new HearsayError('PROTOCOL_VIOLATION', `the peer sent ${what}`)
+}
+
 /** A mistake of the calling program. */
 export function wrongTypeError(what: string, wanted: string, value: unknown): TypeError {
   return new TypeError(`${what} must be ${wanted}, not ${describeValue(value)}`)

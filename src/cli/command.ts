@@ -35,6 +35,16 @@ export function daemonAddress(options: GlobalOptions): DaemonAddress {
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 
+/** The action of a command: `run` gets its arguments, and then its options with the global ones. */
+export function withOptions<Parameters extends unknown[]>(
+  run: (...parameters: Parameters) => Promise<void>,
+): (...all: unknown[]) => Promise<void> {
+  return async (...all) => {
+    const options = (all.at(-1) as Command).optsWithGlobals()
+    await run(...([...all.slice(0, -2), options] as Parameters))
+  }
+}
+
 export function withExamples(command: Command, examples: readonly string[]): Command {
   return command.addHelpText(
     'after',

@@ -3,10 +3,10 @@ import { fstatSync } from 'node:fs'
 
 import { VALUE_BYTES_MAX } from '../api/limits.ts'
 import { HearsayError } from '../errors.ts'
-import { readAtMost } from './input.ts'
 import { parseBytes } from '../terminal/bytes.ts'
 import type { Encoding } from '../terminal/bytes.ts'
 import { printToStderr } from '../terminal/output.ts'
+import { readAtMost } from '../util/read-at-most.ts'
 
 /** Twice the size of the largest value, because it may be hexadecimal. The daemon refuses a value that is too large. */
 const INPUT_BYTES_MAX = 2 * VALUE_BYTES_MAX + 2

@@ -10,7 +10,7 @@ import type * as z from 'zod'
 import type { Launch } from '../api/launch.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
-import { findClosestName } from '../util/nearest.ts'
+import { findClosestName, normalizeName } from '../util/nearest.ts'
 import { defaultConfig, defaultDataDir, redisSocketOf, processEnvironment } from './config.ts'
 import type { DaemonConfig, HostEnvironment } from './config.ts'
 import { readPathVariable } from './environment.ts'
@@ -146,8 +146,6 @@ function invalidConfigError(
       : ` (and ${others.length} more ${others.length === 1 ? 'problem' : 'problems'})`
   return new HearsayError(code, (first === undefined ? '' : describe(first)) + more)
 }
-
-const normalizeName = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
 
 /**
  * The setting that was probably meant by `key` in section `at`: one with a similar name there, or with the same name

@@ -1,5 +1,6 @@
 /** What `--key` does for CSV and JSON alike: each row becomes a hash, under a key that is made of some of its cells. */
 import type { ImportedKey } from '../control/format/import-json.ts'
+import { formatTruncatedList } from '../text/some-of.ts'
 
 /** How many columns one message names. */
 const SHOWN_MAX = 20
@@ -24,9 +25,8 @@ export function findColumnIndex(names: readonly string[], wanted: string): numbe
 }
 
 export function formatColumnNames(names: readonly string[]): string {
-  const shown = names.slice(0, SHOWN_MAX).map((name) => JSON.stringify(name))
-  const more = names.length > SHOWN_MAX ? ` and ${names.length - SHOWN_MAX} more` : ''
-  return shown.join(', ') + more
+  const quoted = names.map((name) => JSON.stringify(name))
+  return formatTruncatedList(quoted, { shownMax: SHOWN_MAX })
 }
 
 /** `fields` is called when the row is written: for all rows at once they would take many times the memory of the file. */

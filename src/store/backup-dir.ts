@@ -26,7 +26,12 @@ import path from 'node:path'
 import * as z from 'zod'
 import type { BackupManifest } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
-import { permissionErrorAdvice, errorCodeOf, isPermissionError } from './durable-files.ts'
+import {
+  errorCodeOf,
+  isPermissionError,
+  permissionErrorAdvice,
+  unlessMissing,
+} from './durable-files.ts'
 import { openLevelStore } from './level-store.ts'
 import { shallowCopyStore } from './store-copy.ts'
 import type { Store, StoreRecord } from './store.ts'
@@ -181,13 +186,8 @@ export class Backup {
 }
 
 /** Contents of the identity file; undefined if the backup was made without it. */
-export async function readBackupIdentity(directory: string): Promise<Uint8Array | undefined> {
-  try {
-    return await readFile(path.join(directory, IDENTITY_FILE))
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined
-    throw error
-  }
+export function readBackupIdentity(directory: string): Promise<Uint8Array | undefined> {
+  return unlessMissing(readFile(path.join(directory, IDENTITY_FILE)))
 }
 
 async function copyStoreOfBackup(from: string, to: string): Promise<void> {

@@ -102,6 +102,14 @@ export async function chmodIfOwn(file: string, mode: number): Promise<boolean> {
   }
 }
 
+/** The result of an operation on a file, or undefined if there is no such file. */
+export function unlessMissing<T>(operation: Promise<T>): Promise<T | undefined> {
+  return operation.catch((error: unknown) => {
+    if (errorCodeOf(error) === 'ENOENT') return undefined
+    throw error
+  })
+}
+
 /** The error code of the operating system; absent for any other error. */
 export function errorCodeOf(error: unknown): string | undefined {
   return error instanceof Error && 'code' in error && typeof error.code === 'string'

@@ -8,7 +8,7 @@ import { open, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { FREE_IMAGES_MIN } from './disk-plan.ts'
-import { errorCodeOf } from './durable-files.ts'
+import { unlessMissing } from './durable-files.ts'
 import { measureVolume } from './volume.ts'
 
 const IMAGE_FILE = 'image'
@@ -60,9 +60,7 @@ export async function writeSnapshotFile(
 
 /** The blocks of the image; none if there is no image. Each is valid until the next is taken. Throws if the file is damaged. */
 export async function* readSnapshotFile(directory: string): AsyncGenerator<Uint8Array, undefined> {
-  const handle = await open(path.join(directory, IMAGE_FILE)).catch((error: unknown) => {
-    if (errorCodeOf(error) !== 'ENOENT') throw error
-  })
+  const handle = await unlessMissing(open(path.join(directory, IMAGE_FILE)))
   if (handle === undefined) return
   try {
     const header = Buffer.alloc(HEADER_BYTES)

@@ -46,7 +46,7 @@ import { readdir, stat } from 'node:fs/promises'
 import path from 'node:path'
 import type { ChainedBatch } from 'classic-level'
 import { HearsayError } from '../errors.ts'
-import { errorCodeOf, makeDirectory, syncDirectory } from './durable-files.ts'
+import { makeDirectory, syncDirectory, unlessMissing } from './durable-files.ts'
 import {
   storeClosedError,
   commitFailedError,
@@ -572,12 +572,11 @@ class LevelStore implements Store, StoreSpace {
     const isLarge = names.length > STATS_MAX && this.#level.status === 'open'
     const listed = isLarge ? listedTableSizes(this.#level) : undefined
     for (const name of names) {
-      try {
-        bytes += listed?.get(name) ?? (await stat(path.join(this.#directory, name))).size
-      } catch (error) {
-        // A compaction may remove files at any moment.
-        if (errorCodeOf(error) !== 'ENOENT') throw error
-      }
+      // A compaction may remove files at any moment.
+      bytes +=
+        listed?.get(name) ??
+        (await unlessMissing(stat(path.join(this.#directory, name))))?.size ??
+        0
     }
     return bytes
   }

@@ -8,7 +8,7 @@ import { readdir, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
 import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
-import { errorCodeOf, makeDirectory, sweepTemporaryFiles } from './durable-files.ts'
+import { makeDirectory, sweepTemporaryFiles, unlessMissing } from './durable-files.ts'
 import { queueIo } from './io-threads.ts'
 import { StateFile } from './state-file.ts'
 import type { StoreResourceShare } from './store-budget.ts'
@@ -62,11 +62,8 @@ export async function openMapDirectory(
   return directory
 }
 
-function listDirectories(maps: string): Promise<string[]> {
-  return readdir(maps).catch((error: unknown): string[] => {
-    if (errorCodeOf(error) === 'ENOENT') return []
-    throw error
-  })
+async function listDirectories(maps: string): Promise<string[]> {
+  return (await unlessMissing(readdir(maps))) ?? []
 }
 
 export async function listMapDirectories(data: string): Promise<string[]> {

@@ -1,7 +1,7 @@
 /** Empty or one-line files in the data directory, each of which says one thing to the next start. */
 import { readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
-import { errorCodeOf, writeFileAtomic } from './durable-files.ts'
+import { unlessMissing, writeFileAtomic } from './durable-files.ts'
 
 /**
  * - `restored-at`: when a backup was last restored into this store, in wall-clock milliseconds.
@@ -16,12 +16,7 @@ export function writeMarker(directory: string, name: Marker, line = ''): Promise
 
 /** Its line. Undefined if there is no such file. */
 export async function readMarker(directory: string, name: Marker): Promise<string | undefined> {
-  try {
-    return (await readFile(path.join(directory, name), 'utf8')).replace(/\n$/, '')
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined
-    throw error
-  }
+  return (await unlessMissing(readFile(path.join(directory, name), 'utf8')))?.replace(/\n$/, '')
 }
 
 export function removeMarker(directory: string, name: Marker): Promise<void> {

@@ -6,7 +6,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { HearsayError } from '../errors.ts'
-import { chmodIfOwn, errorCodeOf, writeFileAtomic } from './durable-files.ts'
+import { chmodIfOwn, unlessMissing, writeFileAtomic } from './durable-files.ts'
 
 const FILE_MODE = 0o600
 /** Signed and verified once at the start, because a key pair with a damaged half can still be decoded. */
@@ -17,7 +17,7 @@ export async function loadPeerKey(
   file: string,
   keyIfFileMissing?: Uint8Array,
 ): Promise<PrivateKey> {
-  const encoded = await readIfExists(file)
+  const encoded = await unlessMissing(readFile(file))
   if (encoded === undefined) {
     const key = await (keyIfFileMissing === undefined
       ? generateKeyPair('Ed25519')
@@ -60,13 +60,4 @@ function corruptIdentityError(file: string, what: string, cause?: unknown): Hear
       `with a new peer id, and keeps its data`,
     { cause },
   )
-}
-
-async function readIfExists(file: string): Promise<Uint8Array | undefined> {
-  try {
-    return await readFile(file)
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined
-    throw error
-  }
 }

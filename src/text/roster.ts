@@ -12,8 +12,7 @@ import type {
   RosterSummary,
 } from '../api/roster.ts'
 import { formatCount, formatNumber, formatTimeSpan } from './quantities.ts'
-
-const NAMED_MAX = 10
+import { formatTruncatedList } from './some-of.ts'
 
 export const RECOVERY_KEY_ADVICE =
   '"hearsay fleet recovery-key FILE" makes a key that can replace a lost or stolen admin key'
@@ -22,12 +21,9 @@ export const LACKS_LINEAGE =
   'admin.key has lost its line "lineage:". If that key has replaced another, do not change it or invite a machine until one of the fleet has connected, which brings the lineage'
 
 /** `total`: how many there are, if the list is truncated. */
-export function formatPeerNames(
-  some: readonly Pick<NamedPeer, 'name'>[],
-  total = some.length,
-): string {
-  const names = some.slice(0, NAMED_MAX).map(({ name }) => name)
-  return names.join(', ') + (total > names.length ? ` and ${total - names.length} more` : '')
+export function formatPeerNames(some: readonly Pick<NamedPeer, 'name'>[], total?: number): string {
+  const names = some.map(({ name }) => name)
+  return formatTruncatedList(names, { total })
 }
 
 /** How a command in advice names a daemon: by its name if that is safe to type and unique among `all`, else by its peer id. */
@@ -71,7 +67,7 @@ export function describeLosses({
   const texts = lostChanges.map(describeLostChange)
   const lost =
     texts.length > 0 &&
-    `The roster lacks ${formatPeerNames(texts.map((name) => ({ name })))}. Accept or dismiss each with "hearsay fleet review".`
+    `The roster lacks ${formatTruncatedList(texts)}. Accept or dismiss each with "hearsay fleet review".`
   return [lost, rival].filter((one) => typeof one === 'string')
 }
 

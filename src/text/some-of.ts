@@ -1,7 +1,15 @@
-const SHOWN_MAX = 10
+interface ListFormat {
+  shownMax?: number
+  /** How many there are, if `names` has only the first. */
+  total?: number | undefined
+  separator?: string
+}
 
-/** The first names of a list that may be long. */
-export function formatTruncatedList(names: readonly string[]): string {
-  const more = names.length - SHOWN_MAX
-  return names.slice(0, SHOWN_MAX).join(', ') + (more > 0 ? ` and ${more} more` : '')
+/** The first names of a list that may be long, and how many more there are. */
+export function formatTruncatedList(
+  names: readonly string[],
+  { shownMax = 10, total = names.length, separator = ', ' }: ListFormat = {},
+): string {
+  const shown = names.slice(0, shownMax)
+  return shown.join(separator) + (total > shown.length ? ` and ${total - shown.length} more` : '')
 }

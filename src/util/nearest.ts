@@ -1,7 +1,7 @@
 /** The name that was probably meant by a misspelt one. Capitals, underscores and hyphens do not count. */
 import leven from 'leven'
 
-const normalizeName = (text: string): string => text.toLowerCase().replace(/[_-]/g, '')
+export const normalizeName = (text: string): string => text.toLowerCase().replace(/[_-]/g, '')
 
 /** Undefined if no name is similar enough. */
 export function findClosestName(name: string, known: Iterable<string>): string | undefined {

@@ -10,7 +10,7 @@ import { HearsayError } from '../../errors.ts'
 import { syncDirectory } from '../../store/durable-files.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { describeGrant, describeTicket, formatPeerNames } from '../../text/roster.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { confirm } from '../input.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
@@ -23,9 +23,7 @@ export function recoveryKeyCommand(): Command {
   const command = new Command('recovery-key')
     .description('make the key that can replace a lost or stolen admin key')
     .argument('<file>', 'a new file for it, which you then keep offline')
-    .action(async (file: string, _options: unknown, self: Command) =>
-      makeRecoveryKey(file, self.optsWithGlobals()),
-    )
+    .action(withOptions(makeRecoveryKey))
     .addHelpText(
       'after',
       `
@@ -59,7 +57,7 @@ export function rotateKeyCommand(): Command {
     )
     .option('--dry-run', 'only show what the new roster would keep')
     .option('--yes', 'do not ask')
-    .action(async (_options: unknown, self: Command) => rotateKey(self.optsWithGlobals()))
+    .action(withOptions(rotateKey))
     .addHelpText(
       'after',
       `

@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import type { AllowView } from '../../api/membership.ts'
 import type { AllowChange } from '../../api/requests.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
@@ -44,11 +44,7 @@ machine out of the whole fleet.`,
 }
 
 function listCommand(): Command {
-  return new Command('list')
-    .description('print the list')
-    .action(async (_options: unknown, self: Command) =>
-      printAllowList(self.optsWithGlobals<GlobalOptions>()),
-    )
+  return new Command('list').description('print the list').action(withOptions(printAllowList))
 }
 
 function addCommand(): Command {

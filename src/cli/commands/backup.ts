@@ -6,7 +6,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import type { BackupManifest, SnapshotPart, Status } from '../../api/daemon.ts'
 import { ADMIN_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../../config/roster-settings.ts'
 import { HearsayError } from '../../errors.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
@@ -21,9 +21,7 @@ export function backupCommand(): Command {
     .argument('<dir>', 'a new or empty directory')
     .option('--with-identity', "also copy the peer's private key; never use it on two machines")
     .option('--with-secrets', 'also copy the network key and admin.key, for "restore --take-over"')
-    .action(async (dir: string, _options: unknown, self: Command) =>
-      runBackup(dir, self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(runBackup))
     .addHelpText(
       'after',
       `

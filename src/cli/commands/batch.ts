@@ -6,7 +6,7 @@ import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
 import { parseMutationLines } from '../../control/format/mutation-json.ts'
 import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
-import { withExamples } from '../command.ts'
+import { withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { writeBatch } from '../key-command.ts'
 import { withWaitOptions } from '../options/waiting.ts'
@@ -18,7 +18,7 @@ import {
   warnIfClockSuspect,
 } from '../../terminal/output.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { readAtMost } from '../input.ts'
+import { readAtMost } from '../../util/read-at-most.ts'
 
 type Options = GlobalOptions & WaitOptions
 
@@ -26,9 +26,7 @@ export function batchCommand(): Command {
   const command = new Command('batch')
     .description('apply several writes atomically')
     .argument('<file>', 'one write per line; "-" reads standard input')
-    .action(async (file: string, _options: unknown, self: Command) =>
-      runBatch(file, self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(runBatch))
     .addHelpText(
       'after',
       `

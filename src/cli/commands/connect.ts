@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../../terminal/output.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
@@ -9,9 +9,7 @@ export function connectCommand(): Command {
   const command = new Command('connect')
     .description('connect to another daemon, and remember its address')
     .argument('<address>', 'HOST:PORT, or an address as "hearsay id --addresses" prints it')
-    .action(async (address: string, _options: unknown, self: Command) =>
-      connect(address, self.optsWithGlobals<GlobalOptions>()),
-    )
+    .action(withOptions(connect))
   return withExamples(command, [
     'hearsay connect 10.0.0.5:4001',
     'hearsay connect /ip4/10.0.0.5/tcp/4001/p2p/12D3KooW…',

@@ -4,7 +4,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { pollUntilConverged } from '../../api/ask-until.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import {
   formatFleetConvergenceReport,
@@ -16,6 +16,7 @@ import { parseTimeout } from '../../terminal/durations.ts'
 import { printJson, printLine, printIfTerminal } from '../../terminal/output.ts'
 import { notifyIfSlow } from '../output/slow-notice.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
+import type { PeerNameLookup } from '../options/peer-argument.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions {
@@ -39,9 +40,7 @@ export function convergedCommand(): Command {
         'leaves',
       ]),
     )
-    .action(async (_options: unknown, self: Command) =>
-      runConverged(self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(runConverged))
     .addHelpText(
       'after',
       `
@@ -70,14 +69,8 @@ whichever member it is connected to. If leaves may be offline, use
 
 async function runConverged(options: Options): Promise<void> {
   const waitMs = parseTimeout(options.timeout) ?? 0
-  const asksLeaves = options.leaves ?? options.connectedLeaves
-  const ask = asksLeaves
-    ? checkLeavesConverged
-    : options.fleet === true
-      ? checkFleetConverged
-      : checkPeersConverged
   const askAndExplain = async (client: ControlClient): Promise<boolean> => {
-    const isYes = await ask(client, options, waitMs)
+    const isYes = await askAndPrint(client, options, waitMs)
     if (options.json === true) return isYes
     const status = await client.status().catch(() => undefined)
     const unjoined = status && describeUnjoinedMembers(status)
@@ -93,55 +86,30 @@ async function runConverged(options: Options): Promise<void> {
   throw new HearsayError('NOT_CONVERGED', waited)
 }
 
-async function checkPeersConverged(
-  client: ControlClient,
-  options: Options,
-  withinMs: number,
-): Promise<boolean> {
-  const ask = (timeoutMs: number) => client.converged({ timeoutMs })
-  const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_TIMEOUT_MS }, ask)
-  return printResult(
-    options,
-    answer,
-    formatConvergenceReport(answer, await fetchPeerNameLookup(client)),
-  )
-}
-
-async function checkFleetConverged(
-  client: ControlClient,
-  options: Options,
-  withinMs: number,
-): Promise<boolean> {
-  const ask = (timeoutMs: number) => client.convergedFleet({ timeoutMs })
-  const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
-  return printResult(
-    options,
-    answer,
-    formatFleetConvergenceReport(answer, await fetchPeerNameLookup(client)),
-  )
-}
-
-async function checkLeavesConverged(
-  client: ControlClient,
-  options: Options,
-  withinMs: number,
-): Promise<boolean> {
-  const connected = options.connectedLeaves === true
-  const ask = (timeoutMs: number) => client.convergedLeaves({ timeoutMs, connected })
-  const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
-  return printResult(
-    options,
-    answer,
-    formatLeafConvergenceReport(answer, await fetchPeerNameLookup(client)),
-  )
-}
-
-async function printResult(
-  options: Options,
-  answer: { converged: boolean },
-  lines: readonly string[],
-): Promise<boolean> {
-  if (options.json === true) await printJson(answer)
-  else for (const line of lines) await printLine(line)
-  return answer.converged
+/** Asks about the daemons that the options name. Returns whether the last answer is yes. */
+function askAndPrint(client: ControlClient, options: Options, withinMs: number): Promise<boolean> {
+  async function poll<Answer extends { converged: boolean }>(
+    firstMs: number,
+    ask: (wait: { timeoutMs: number }) => Promise<Answer>,
+    format: (answer: Answer, nameOf: PeerNameLookup) => string[],
+  ): Promise<boolean> {
+    const answer = await pollUntilConverged({ withinMs, firstMs }, (timeoutMs) =>
+      ask({ timeoutMs }),
+    )
+    if (options.json === true) await printJson(answer)
+    else for (const line of format(answer, await fetchPeerNameLookup(client))) await printLine(line)
+    return answer.converged
+  }
+  const { fleet, leaves, connectedLeaves: connected = false } = options
+  if (leaves || connected) {
+    const ask = (wait: { timeoutMs: number }) => client.convergedLeaves({ ...wait, connected })
+    return poll(CONVERGED_FLEET_TIMEOUT_MS, ask, formatLeafConvergenceReport)
+  }
+  return fleet
+    ? poll(
+        CONVERGED_FLEET_TIMEOUT_MS,
+        (wait) => client.convergedFleet(wait),
+        formatFleetConvergenceReport,
+      )
+    : poll(CONVERGED_TIMEOUT_MS, (wait) => client.converged(wait), formatConvergenceReport)
 }

@@ -27,6 +27,7 @@ import {
 } from '../../terminal/output.ts'
 import { blameFlagForBadToken, parseVersionToken } from '../options/tokens.ts'
 import { formatCount } from '../../text/quantities.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 interface Options extends GlobalOptions, EncodingOptions, WaitOptions, KeyRangeOptions {
   dryRun?: boolean
@@ -210,8 +211,7 @@ async function deleteKeysAndReport(client: ControlClient, keys: Uint8Array[], op
   if (missing.length === 0) return
   // This delete has not seen a value that arrives later, so that value stays.
   warnIfNotFullySynced((await client.ready()).completeness)
-  const more = missing.length > SHOWN_MAX ? ` and ${missing.length - SHOWN_MAX} more` : ''
-  const message = `nothing to delete: ${missing.slice(0, SHOWN_MAX).join(', ')}${more}`
+  const message = `nothing to delete: ${formatTruncatedList(missing, { shownMax: SHOWN_MAX })}`
   throw new HearsayError('NOT_FOUND', message)
 }
 

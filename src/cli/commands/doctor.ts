@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import type { Status } from '../../api/daemon.ts'
 import { formatKey } from '../../terminal/bytes.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import type { Finding } from '../../api/web-ui.ts'
 import { adminKeyCheck } from '../health/admin-key-check.ts'
@@ -26,9 +26,7 @@ export function doctorCommand(): Command {
   const command = new Command('doctor')
     .description('check everything, and say what to do; exit code 1 if something needs attention')
     .option('--all', 'at a terminal: also list the checks that are ok')
-    .action(async (_options: unknown, self: Command) =>
-      runDoctor(self.optsWithGlobals<DoctorOptions>()),
-    )
+    .action(withOptions(runDoctor))
     .addHelpText(
       'after',
       `

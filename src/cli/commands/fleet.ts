@@ -6,14 +6,14 @@ import { HearsayError } from '../../errors.ts'
 import type { Initialised, Removed } from '../../api/roster.ts'
 import type { Launch } from '../../api/launch.ts'
 import { CONFIRM_MS, MAP_BYTES, TICKET_TTL_MS } from '../../api/limits.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import { parseCount, parseSizeFlag } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag, parseTimeout } from '../../terminal/durations.ts'
 import { printJson, printLine, printToStderr, printIfTerminal } from '../../terminal/output.ts'
 import { formatRosterView } from '../output/roster-lines.ts'
 import { appendSystemdHints, RESTART, settingsFileOf } from '../output/systemd-advice.ts'
-import { formatPeerNames, LACKS_LINEAGE, RECOVERY_KEY_ADVICE } from '../../text/roster.ts'
+import { LACKS_LINEAGE, RECOVERY_KEY_ADVICE } from '../../text/roster.ts'
 import { shellQuote, shellCommandFor } from '../output/shell-words.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
@@ -26,7 +26,7 @@ import { reviewCommand } from './review.ts'
 export function fleetCommand(): Command {
   const command = new Command('fleet')
     .description('the roster: who may connect, and tickets for new machines')
-    .action(async (_options: unknown, self: Command) => runFleetStatus(self.optsWithGlobals()))
+    .action(withOptions(runFleetStatus))
     .addCommand(initCommand())
     .addCommand(inviteCommand())
     .addCommand(grantCommand())
@@ -37,7 +37,7 @@ export function fleetCommand(): Command {
       new Command('status')
         .description('who is listed, invited or removed, and what leaves are granted')
         .option('--all', 'in a fleet with leaves or maps: show more than ten of each kind')
-        .action(async (_options: unknown, self: Command) => runFleetStatus(self.optsWithGlobals())),
+        .action(withOptions(runFleetStatus)),
     )
     .addHelpText(
       'after',
@@ -75,7 +75,7 @@ function initCommand(): Command {
       '--new-key',
       'without a recovery key: replace the admin key; every machine must join again',
     )
-    .action(async (_options: unknown, self: Command) => init(self.optsWithGlobals()))
+    .action(withOptions(init))
 }
 
 function inviteCommand(): Command {
@@ -96,9 +96,7 @@ function inviteCommand(): Command {
       '--refused <id>',
       'make no new ticket: let in this id of "fleet review", or this whole ticket',
     )
-    .action(async (name: string, _options: unknown, self: Command) =>
-      runInvite(name, self.optsWithGlobals()),
-    )
+    .action(withOptions(runInvite))
 }
 
 async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void> {
@@ -282,12 +280,10 @@ export async function revoke(
   if (removed !== undefined)
     await warnIfSkippingValues(options, 'let the removed daemon join with a new ticket')
   if (unconfirmed.length === 0) return
-  const names = unconfirmed.map(({ name, joined }) => ({
-    name: joined ? name : `${name} (has not joined)`,
-  }))
+  const names = unconfirmed.map(({ name, joined }) => (joined ? name : `${name} (has not joined)`))
   throw new HearsayError(
     'TOO_FEW_PEERS',
-    `not confirmed yet by ${formatPeerNames(names)}, where ${removed?.name} may still connect. A member that has joined learns of the ` +
+    `not confirmed yet by ${formatTruncatedList(names)}, where ${removed?.name} may still connect. A member that has joined learns of the ` +
       `removal as soon as it meets one that knows. To wait again: "hearsay remove --revoke ${keepTickets ? '--keep-tickets ' : ''}${removed?.peer}"`,
   )
 }

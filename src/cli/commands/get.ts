@@ -14,7 +14,7 @@ import {
   withEncodingOptions,
 } from '../../terminal/bytes.ts'
 import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printLine, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
@@ -51,9 +51,7 @@ export function getCommand(): Command {
       '--timeout <duration>',
       'how long to wait for other daemons (10s); exit code 5 after that',
     )
-    .action(async (key: string, _options: unknown, self: Command) =>
-      get(key, self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(get))
     .addHelpText(
       'after',
       `

@@ -5,10 +5,11 @@ import type { GrantRequest } from '../../api/requests.ts'
 import type { Granted } from '../../api/roster.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
-import { describeGrant, formatPeerNames } from '../../text/roster.ts'
-import { withClient } from '../command.ts'
+import { describeGrant } from '../../text/roster.ts'
+import { withClient, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 interface Options extends GlobalOptions {
   read?: string
@@ -23,9 +24,7 @@ export function grantCommand(): Command {
     .addOption(new Option('--read <map>', 'they hold a copy of this map').conflicts('write'))
     .option('--write <map>', 'they may also change it; not for the map "default"')
     .option('--undo', 'take back exactly this grant')
-    .action(async (pattern: string, _options: unknown, self: Command) =>
-      runGrant(pattern, self.optsWithGlobals()),
-    )
+    .action(withOptions(runGrant))
 }
 
 async function runGrant(pattern: string, options: Options): Promise<void> {
@@ -56,9 +55,7 @@ function warnOfRemainingAccess(
   { withAccess, grants }: Granted,
 ): void {
   if (grants.length > 0)
-    printToStderr(
-      `still granted: ${formatPeerNames(grants.map((one) => ({ name: describeGrant(one) })))}`,
-    )
+    printToStderr(`still granted: ${formatTruncatedList(grants.map(describeGrant))}`)
   if (withAccess === 0) return
   const why = grants.length === 0 ? ', as its own map' : ''
   printToStderr(`${formatNumber(withAccess)} of these leaves may still ${access} ${map}${why}`)

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../../terminal/output.ts'
 
@@ -12,7 +12,7 @@ export function idCommand(): Command {
   const command = new Command('id')
     .description('print the peer id of the daemon')
     .option('--addresses', 'print its addresses instead, one per line, as --bootstrap takes them')
-    .action(async (_options: unknown, self: Command) => runId(self.optsWithGlobals<Options>()))
+    .action(withOptions(runId))
   return withExamples(command, [
     'hearsay id',
     'hearsayd --bootstrap "$(hearsay id --addresses | head -1)" --data /tmp/second',

@@ -5,7 +5,7 @@ import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey, formatValue, parseKey } from '../../terminal/bytes.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -66,9 +66,7 @@ export function importCommand(): Command {
     .option('--tls-ca <file>', 'rediss://: the certificate of the CA')
     .option('--tls-cert <file>', 'rediss://: the client certificate')
     .option('--tls-key <file>', 'rediss://: its private key')
-    .action(async (file: string, _options: unknown, self: Command) =>
-      runImport(file, self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(runImport))
     .addHelpText(
       'after',
       `

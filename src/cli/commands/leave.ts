@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import type { Drained } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../../terminal/output.ts'
 import { createPeerNameLookup } from '../options/peer-argument.ts'
@@ -12,9 +12,7 @@ import { formatTruncatedNames } from '../output/names.ts'
 export function leaveCommand(): Command {
   const command = new Command('leave')
     .description('hand over the last writes, leave the fleet, and stop the daemon')
-    .action(async (_options: unknown, self: Command) =>
-      runLeave(self.optsWithGlobals<GlobalOptions>()),
-    )
+    .action(withOptions(runLeave))
     .addHelpText(
       'after',
       `

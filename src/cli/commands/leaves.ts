@@ -4,7 +4,7 @@ import type { LeafList } from '../../api/leaves.ts'
 import { formatLeafRow, formatLeafProblem, adviseOnLeafProblem } from '../../text/leaves.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
@@ -21,7 +21,7 @@ export function leavesCommand(): Command {
     .description('every leaf of the fleet: its member, clock, backlog and problems')
     .option('--silent <duration>', 'only those that no member has seen for this long: 10m, 1d')
     .option('--problems', 'only those with a problem')
-    .action(async (_options: unknown, self: Command) => runLeaves(self.optsWithGlobals<Options>()))
+    .action(withOptions(runLeaves))
     .addHelpText(
       'after',
       `

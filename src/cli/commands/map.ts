@@ -5,7 +5,7 @@ import { formatSize } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatMapRow } from '../../text/maps.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseSizeFlag } from '../options/numbers.ts'
 import {
@@ -20,11 +20,9 @@ import { formatTable } from '../../terminal/table.ts'
 export function mapCommand(): Command {
   const command = new Command('map')
     .description('named maps: create, list, drop and resync them')
-    .action(async (_options: unknown, self: Command) => list(self.optsWithGlobals()))
+    .action(withOptions(list))
     .addCommand(
-      new Command('list')
-        .description('the maps that this daemon holds')
-        .action(async (_options: unknown, self: Command) => list(self.optsWithGlobals())),
+      new Command('list').description('the maps that this daemon holds').action(withOptions(list)),
     )
     .addCommand(
       singleMapCommand('create', create)
@@ -67,11 +65,7 @@ function singleMapCommand(
   name: string,
   run: (map: string, options: GlobalOptions) => Promise<void>,
 ): Command {
-  return new Command(name)
-    .argument('<name>', 'the map')
-    .action(async (map: string, _options: unknown, self: Command) =>
-      run(map, self.optsWithGlobals()),
-    )
+  return new Command(name).argument('<name>', 'the map').action(withOptions(run))
 }
 
 async function list(options: GlobalOptions): Promise<void> {

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { fetchTimedOutMembers } from '../options/peer-argument.ts'
 import { formatMemberTable } from '../output/member-lines.ts'
@@ -10,9 +10,7 @@ import { formatRosterLines } from '../../text/roster.ts'
 export function membersCommand(): Command {
   const command = new Command('members')
     .description('every known daemon of the fleet, and who is missing')
-    .action(async (_options: unknown, self: Command) =>
-      runMembers(self.optsWithGlobals<GlobalOptions>()),
-    )
+    .action(withOptions(runMembers))
     .addHelpText(
       'after',
       `

@@ -3,7 +3,7 @@ import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
 import type { HungUp, NetworkKeyView } from '../../api/membership.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { isMissing } from '../output/member-lines.ts'
 import {
@@ -49,25 +49,19 @@ function rotateCommand(): Command {
   return new Command('rotate')
     .description('take the next of three steps that rotate the secret in a key file')
     .argument('<file>', 'the key file; its comments, owner and mode are kept')
-    .action(async (file: string, _options: unknown, self: Command) =>
-      rotate(file, self.optsWithGlobals<GlobalOptions>()),
-    )
+    .action(withOptions(rotate))
 }
 
 function statusCommand(): Command {
   return new Command('status')
     .description('which secrets the members accept; exit code 1 if they differ')
-    .action(async (_options: unknown, self: Command) =>
-      runKeyStatus(self.optsWithGlobals<GlobalOptions>()),
-    )
+    .action(withOptions(runKeyStatus))
 }
 
 function reloadCommand(): Command {
   return new Command('reload')
     .description('make the daemon read its key file again, without a restart')
-    .action(async (_options: unknown, self: Command) =>
-      reload(self.optsWithGlobals<GlobalOptions>()),
-    )
+    .action(withOptions(reload))
 }
 
 async function generateKeyFile(): Promise<void> {

@@ -17,7 +17,7 @@ import {
   withEncodingOptions,
 } from '../../terminal/bytes.ts'
 import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
 import { printJson, printIfTerminal, warnIfClockSuspect } from '../../terminal/output.ts'
@@ -46,9 +46,7 @@ export function putCommand(): Command {
       '--version-token <token>',
       'replace only the values that this token names ("get --all" prints it)',
     )
-    .action(async (key: string, value: string, _options: unknown, self: Command) =>
-      put(key, value, self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(put))
   return withExamples(withWaitOptions(withEncodingOptions(command)), [
     'hearsay put greeting hello',
     'hearsay put services/api 10.0.0.5:8080 --ttl 30s',

@@ -4,7 +4,7 @@ import { Command } from 'commander'
 
 import { awaitReady } from '../../control/client/await-ready.ts'
 import { notReadyError } from '../../control/client/http.ts'
-import { daemonAddress, withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseTimeout } from '../../terminal/durations.ts'
 import { printJson, printLine } from '../../terminal/output.ts'
@@ -19,7 +19,7 @@ export function readyCommand(): Command {
   const command = new Command('ready')
     .description('has this daemon copied the map? exit code 1 if not')
     .option('--timeout <duration>', 'wait at most this long until it has: 90s, 5m or "forever"')
-    .action(async (_options: unknown, self: Command) => runReady(self.optsWithGlobals<Options>()))
+    .action(withOptions(runReady))
     .addHelpText(
       'after',
       `

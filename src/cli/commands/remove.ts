@@ -3,7 +3,7 @@ import { Command, Option } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Member } from '../../api/membership.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
 import { createMemberNameLookup } from '../output/member-lines.ts'
@@ -39,9 +39,7 @@ export function removeCommand(): Command {
       ).conflicts('ticket'),
     )
     .option('--timeout <duration>', 'with --revoke: how long to wait for the members (10s)')
-    .action(async (peer: string | undefined, _options: unknown, self: Command) =>
-      runRemovePeer(peer, self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(runRemovePeer))
     .addHelpText(
       'after',
       `

@@ -14,7 +14,7 @@ import { formatTruncatedList } from '../../text/some-of.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { encodingOf, parseKey, withEncodingOptions } from '../../terminal/bytes.ts'
 import type { EncodingOptions } from '../../terminal/bytes.ts'
-import { daemonAddress, withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { appendSystemdHints, isServiceDirectory, UNIT } from '../output/systemd-advice.ts'
@@ -81,9 +81,7 @@ export function restoreCommand(): Command {
       'with --revive: replace keys that exist, which deletes what was written to them since',
     )
     .option('--from <map>', 'with --revive and --map: take the values of this map of the backup')
-    .action(async (dir: string, _options: unknown, self: Command) =>
-      restore(dir, self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(restore))
     .addHelpText(
       'after',
       `

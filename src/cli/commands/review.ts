@@ -5,7 +5,7 @@ import { matchesMapPattern } from '../../api/maps.ts'
 import type { LostChangeView, RosterView } from '../../api/roster.ts'
 import { HearsayError } from '../../errors.ts'
 import { describeRefusal } from '../../text/roster.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
 import { formatTable } from '../../terminal/table.ts'
@@ -22,7 +22,7 @@ export function reviewCommand(): Command {
     .option('--accept <change...>', "sign it again: an id, a name, or machines such as 'pump-*'")
     .option('--dismiss <change...>', 'silence it: the same, or "all"')
     .option('--all', 'also list the dismissed changes, and let a pattern match them')
-    .action(async (_options: unknown, self: Command) => review(self.optsWithGlobals()))
+    .action(withOptions(review))
     .addHelpText(
       'after',
       `

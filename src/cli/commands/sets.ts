@@ -8,6 +8,12 @@ import { parseKey } from '../../terminal/bytes.ts'
 import { printJson, printLine, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { printCollection } from '../output/print-collection.ts'
 
+/** One operation for each argument, which is a member. */
+export function forEachMember(op: 'sadd' | 'srem' | 'zrem') {
+  return ({ key, args, form, piped }: CommandInput) =>
+    args.map((member) => ({ op, key, member: piped(member) ?? parseKey(member, form, 'MEMBER') }))
+}
+
 export const SET_COMMANDS = [
   defineWriteCommand({
     name: 'sadd',
@@ -15,12 +21,7 @@ export const SET_COMMANDS = [
     takesStdin: true,
     arguments: [['<member...>']],
     examples: ['hearsay sadd online anna', 'hearsay sadd online anna ben carla'],
-    operations: ({ key, args, form, piped }) =>
-      args.map((member) => ({
-        op: 'sadd',
-        key,
-        member: piped(member) ?? parseKey(member, form, 'MEMBER'),
-      })),
+    operations: forEachMember('sadd'),
     summary: (all, { shownKey }) => {
       const others = countAdded(all) < all.length ? '; the others were there' : ''
       return `added ${countAdded(all)} of ${all.length} to ${shownKey}${others}`
@@ -34,12 +35,7 @@ export const SET_COMMANDS = [
     notes: `Exit code 3 when none of them was there. A member that another machine adds at
 the same time stays.`,
     examples: ['hearsay srem online anna', 'hearsay del online    # the whole set'],
-    operations: ({ key, args, form, piped }) =>
-      args.map((member) => ({
-        op: 'srem',
-        key,
-        member: piped(member) ?? parseKey(member, form, 'MEMBER'),
-      })),
+    operations: forEachMember('srem'),
     notFound: ({ shownKey, args }) => `nothing to remove from ${shownKey}: ${args.join(', ')}`,
     summary: (all, { shownKey }) =>
       `removed ${formatCount(countChanged(all), 'member')} from ${shownKey}`,

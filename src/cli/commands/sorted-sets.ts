@@ -15,6 +15,7 @@ import type { CommandInput } from '../key-command.ts'
 import { parseKey } from '../../terminal/bytes.ts'
 import { parseScore } from '../options/numbers.ts'
 import { printJson, printLine, warnIfNotFullySynced } from '../../terminal/output.ts'
+import { forEachMember } from './sets.ts'
 
 export const SORTED_SET_COMMANDS = [
   defineWriteCommand<{ greater?: boolean; less?: boolean }>({
@@ -68,12 +69,7 @@ export const SORTED_SET_COMMANDS = [
     notes: `Exit code 3 when none of them was there. A member that another machine writes at
 the same time stays.`,
     examples: ['hearsay zrem scores anna'],
-    operations: ({ key, args, form, piped }) =>
-      args.map((member) => ({
-        op: 'zrem',
-        key,
-        member: piped(member) ?? parseKey(member, form, 'MEMBER'),
-      })),
+    operations: forEachMember('zrem'),
     notFound: ({ shownKey, args }) => `nothing to remove from ${shownKey}: ${args.join(', ')}`,
     summary: (all, { shownKey }) =>
       `removed ${formatCount(countChanged(all), 'member')} from ${shownKey}`,

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printJson, styleFor } from '../../terminal/output.ts'
 import { wrapForTerminal } from '../output/wrap.ts'
@@ -9,9 +9,7 @@ import { formatStatus } from '../health/status-text.ts'
 export function statusCommand(): Command {
   const command = new Command('status')
     .description('show the health of this daemon, and whether it agrees with its peers')
-    .action(async (_options: unknown, self: Command) =>
-      runStatus(self.optsWithGlobals<GlobalOptions>()),
-    )
+    .action(withOptions(runStatus))
   return withExamples(command, [
     'hearsay status',
     'watch -n 1 hearsay status',

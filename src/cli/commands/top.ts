@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import { formatDuration } from '../../config/units.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { formatErrorLine } from '../../terminal/exit.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
@@ -32,7 +32,7 @@ export function topCommand(): Command {
     .description('show this daemon and its peers live, on the full screen')
     .option('--once', 'print a single frame, for pipes and tests')
     .option('--interval <duration>', 'time between two updates', '1s')
-    .action(async (_options: unknown, self: Command) => runTop(self.optsWithGlobals<Options>()))
+    .action(withOptions(runTop))
     .addHelpText(
       'after',
       `

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import type { StoreCheck } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, printLine } from '../../terminal/output.ts'
@@ -11,7 +11,7 @@ import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantiti
 export function verifyCommand(): Command {
   const command = new Command('verify')
     .description('check the whole store now, while the daemon runs')
-    .action(async (_options: unknown, self: Command) => verify(self.optsWithGlobals()))
+    .action(withOptions(verify))
     .addHelpText(
       'after',
       `

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { daemonAddress, withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
 
@@ -20,7 +20,7 @@ export function webCommand(): Command {
     .option('--open', 'also open the web UI in the browser')
     .option('--port <number>', 'port on 127.0.0.1; any free one if 0', '0')
     .option('--read-only', 'the link can read everything, and change nothing')
-    .action(async (_options: unknown, self: Command) => runWeb(self.optsWithGlobals<Options>()))
+    .action(withOptions(runWeb))
     .addHelpText(
       'after',
       `

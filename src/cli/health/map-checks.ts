@@ -13,11 +13,12 @@ import {
   stripPeerId,
   formatTimeSpan,
 } from '../../text/quantities.ts'
-import { describeLeafNodeCounts, formatPeerNames } from '../../text/roster.ts'
+import { describeLeafNodeCounts } from '../../text/roster.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { formatTruncatedNames } from '../output/names.ts'
 import type { Check } from './check.ts'
 import { withFullStop } from './member-checks.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 /** Whether the status is of a leaf that does not hold the map `default`. It then says nothing of one map. */
 export function isLeafWithoutDefaultMap({ map }: Status): boolean {
@@ -118,7 +119,7 @@ export const leaves: Check = {
 /** One check for each kind of problem that leaves have, anywhere in the fleet. */
 export function createLeafProblemChecks({ leaves: all }: Status): Check[] {
   return (all?.problems ?? []).map(({ kind, count: many, names }) => {
-    const who = `${formatCount(many, 'leaf', 'leaves')}, ${formatNameList(names, many)}`
+    const who = `${formatCount(many, 'leaf', 'leaves')}, ${formatTruncatedList(names, { total: many })}`
     const cure = adviseOnLeafProblem(formatShellWord(names[0] ?? ''), { kind })
     const text = `${who}: ${sanitizeForTerminal(formatLeafProblem({ kind }))}. ${cure} "hearsay leaves --problems" says more.`
     return createCheckWithConstantResult(
@@ -127,13 +128,6 @@ export function createLeafProblemChecks({ leaves: all }: Status): Check[] {
       kind === 'silent' || kind === 'old-key',
     )
   })
-}
-
-function formatNameList(names: readonly string[], total: number): string {
-  return formatPeerNames(
-    names.map((name) => ({ name })),
-    total,
-  )
 }
 
 function createCheckWithConstantResult(name: string, text: string, isNote: boolean): Check {
@@ -207,7 +201,7 @@ function mapProblemToCheck(
       ? `Their keys are kept. With the admin key, "hearsay fleet grant ${formatShellWord(status.name)} --write ${map}" serves one again.`
       : advice.replaceAll('NAME', () => map)
   const why = reason === undefined ? '' : ` (${sanitizeForTerminal(reason)})`
-  const text = `${what}: ${formatCount(many, 'map')}, ${formatNameList(names, many)}${why}. ${cure}`
+  const text = `${what}: ${formatCount(many, 'map')}, ${formatTruncatedList(names, { total: many })}${why}. ${cure}`
   return createCheckWithConstantResult(
     `maps ${kind}`,
     text,

@@ -10,6 +10,7 @@ import { formatShellWord } from '../output/shell-words.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { formatPeerArgument } from '../../text/roster.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 /** Most restarts of a daemon or its machine take less time. */
 const AWAY_LONG_MS = 3 * 60_000
@@ -153,7 +154,7 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
     .slice(0, NAMED_MAX)
     .map((one, i) => `${nameOf(one)}${i === 0 ? ' has been away' : ''}${formatAbsence(one, now)}`)
   return [
-    ...(away.length === 0 ? [] : [`${each.join(', ')}${formatOmittedMemberCount(away)}.`]),
+    ...(away.length === 0 ? [] : [`${formatTruncatedList(each, { total: away.length })}.`]),
     // Behind a proxy or a web server, the cause is often not the member itself.
     ...away
       .slice(0, NAMED_MAX)
@@ -174,10 +175,6 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
 /** The names of `some`, unambiguous among `all`. */
 function formatNames(some: readonly Member[], all: readonly Member[]): string {
   return joinFirstFew(some.map(createMemberNameLookup(all)))
-}
-
-function formatOmittedMemberCount({ length }: readonly Member[]): string {
-  return length > NAMED_MAX ? ` and ${length - NAMED_MAX} more` : ''
 }
 
 export const memberChecks: readonly Check[] = [networkKey, members, versions]

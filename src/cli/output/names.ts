@@ -5,6 +5,7 @@
 import type { Status } from '../../api/daemon.ts'
 import type { PeerId } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 /** A daemon as an answer describes it. Its name is absent or empty while it is unknown. */
 interface PeerWithName {
@@ -52,8 +53,7 @@ export function peersInStatus(status: Status): Partial<PeerWithName>[] {
 
 /** The first few texts, and how many more there are. */
 export function joinFirstFew(texts: readonly string[], separator = ', '): string {
-  const more = texts.length - LISTED_MAX
-  return texts.slice(0, LISTED_MAX).join(separator) + (more > 0 ? ` and ${more} more` : '')
+  return formatTruncatedList(texts, { shownMax: LISTED_MAX, separator })
 }
 
 export function formatTruncatedNames(members: readonly Required<PeerWithName>[]): string {

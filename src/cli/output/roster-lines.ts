@@ -7,11 +7,11 @@ import {
   describeLosses,
   describeMemberState,
   OBEYS_OLD_KEY,
-  formatPeerNames,
   describeTicket,
 } from '../../text/roster.ts'
 import { styleFor } from '../../terminal/output.ts'
 import { formatTable } from '../../terminal/table.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 /** Rows of each kind, in a fleet with leaves or maps. Members are always all shown. */
 const ROWS_MAX = 10
@@ -60,9 +60,7 @@ export function formatRosterView(view: RosterView, showsAll: boolean, now: numbe
       some(grants, 'grant').map((grant) => [describeGrant(grant)]),
     ),
   ]
-  const dropped = showsAll
-    ? droppedMaps.join(', ')
-    : formatPeerNames(droppedMaps.map((name) => ({ name })))
+  const dropped = showsAll ? droppedMaps.join(', ') : formatTruncatedList(droppedMaps)
   return [
     ...sections,
     ...(dropped === '' ? [] : [`dropped maps: ${dropped}`]),

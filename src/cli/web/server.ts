@@ -27,7 +27,7 @@ import { MAP_HEADER } from '../../api/web-ui.ts'
 import { streamChanges } from './changes.ts'
 import { Guard } from './guard.ts'
 import { searchRows, listRows, addFolderCounts } from './rows.ts'
-import { readAtMost } from '../input.ts'
+import { readAtMost } from '../../util/read-at-most.ts'
 
 const HOST = '127.0.0.1'
 /** The base against which the paths of requests are parsed. */

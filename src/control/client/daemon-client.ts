@@ -48,7 +48,7 @@ import type {
   ReviewRequest,
 } from '../../api/requests.ts'
 import { CONFIRM_MS } from '../../api/limits.ts'
-import type { Call, RequestSender } from './requests.ts'
+import type { RequestSender } from './requests.ts'
 import type { LeafFilter, LeafList } from '../../api/leaves.ts'
 import { parseBytesField } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
@@ -70,39 +70,35 @@ export class DaemonClient {
   }
 
   async status(): Promise<Status> {
-    return this.#requests.json({ method: 'GET', path: '/v1/status' })
+    return this.#get('/v1/status')
   }
 
   /** Replication statistics of the last hour. */
   async lastHour(): Promise<LastHour> {
-    return this.#requests.json({ method: 'GET', path: '/v1/last-hour' })
+    return this.#get('/v1/last-hour')
   }
 
   async id(): Promise<Identity> {
-    return this.#requests.json({ method: 'GET', path: '/v1/id' })
+    return this.#get('/v1/id')
   }
 
   async peers(): Promise<PeerStatus[]> {
-    return (await this.#requests.json({ method: 'GET', path: '/v1/peers' })).peers as PeerStatus[]
+    return (await this.#get('/v1/peers')).peers as PeerStatus[]
   }
 
   /** Connects to a multiaddr and waits for the connection. Throws BAD_ADDRESS, CONNECT_FAILED. */
   async connect(address: string): Promise<PeerId> {
-    const body = JSON.stringify({ address })
-    const timeoutMs = CLIENT_NETWORK_TIMEOUT_MS
-    return (await this.#requests.json({ method: 'POST', path: '/v1/peers', body, timeoutMs }))
-      .peer as PeerId
+    return (await this.#post('/v1/peers', { address }, CLIENT_NETWORK_TIMEOUT_MS)).peer as PeerId
   }
 
   /** The address book. */
   async knownPeers(): Promise<KnownPeer[]> {
-    return (await this.#requests.json({ method: 'GET', path: '/v1/peers/known' }))
-      .peers as KnownPeer[]
+    return (await this.#get('/v1/peers/known')).peers as KnownPeer[]
   }
 
   /** Every known daemon. Missing ones come first. */
   async members(): Promise<Member[]> {
-    return (await this.#requests.json({ method: 'GET', path: '/v1/members' })).members as Member[]
+    return (await this.#get('/v1/members')).members as Member[]
   }
 
   /** Disconnects a peer and removes it from the address book. `fleet`: every member does. Throws UNKNOWN_PEER. */
@@ -124,24 +120,23 @@ export class DaemonClient {
 
   /** The members, with what needs attention in the roster if there is one. */
   async membersAndRoster(): Promise<{ members: Member[]; roster?: RosterSummary }> {
-    return this.#requests.json({ method: 'GET', path: '/v1/members' })
+    return this.#get('/v1/members')
   }
 
   /** All leaves of the fleet, whichever member they are connected to. Throws NOT_A_MEMBER. */
   async leaves({ silentMs: silent, problems }: LeafFilter = {}): Promise<LeafList> {
     const path = `/v1/leaves${formatQueryString({ silent, problems })}`
-    return this.#requests.json({ method: 'GET', path })
+    return this.#get(path)
   }
 
   /** Throws NO_ROSTER. */
   async roster(): Promise<RosterView> {
-    return this.#requests.json({ method: 'GET', path: '/v1/roster' })
+    return this.#get('/v1/roster')
   }
 
   /** Throws ROSTER_EXISTS. */
   async initRoster(options: { newKey?: boolean } = {}): Promise<Initialised> {
-    const call: Call = { method: 'POST', path: '/v1/roster', body: JSON.stringify(options) }
-    return this.#requests.json(call)
+    return this.#post('/v1/roster', options)
   }
 
   /** For a backup. Undefined without a roster. */
@@ -153,76 +148,63 @@ export class DaemonClient {
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT. */
   async setRecoveryKey(request: RecoveryKeyRequest): Promise<RosterView> {
-    const body = JSON.stringify(request)
-    return this.#requests.json({ method: 'POST', path: '/v1/roster/recovery-key', body })
+    return this.#post('/v1/roster/recovery-key', request)
   }
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT, BUSY, ROSTER_FULL. */
   async changeAdminKey(request: KeyChangeRequest = {}): Promise<KeyChanged> {
     // A small machine takes long to sign thousands of records.
     const timeoutMs = this.#requests.timeoutMs + 120_000
-    const body = JSON.stringify(request)
-    return this.#requests.json({ method: 'POST', path: '/v1/roster/admin-key', body, timeoutMs })
+    return this.#post('/v1/roster/admin-key', request, timeoutMs)
   }
 
   /** Accepts or dismisses lost changes. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, ROSTER_FULL. */
   async reviewRoster(request: ReviewRequest): Promise<RosterView> {
-    const body = JSON.stringify(request)
     const timeoutMs = this.#requests.timeoutMs + CONFIRM_MS.usual
-    return this.#requests.json({ method: 'POST', path: '/v1/roster/review', body, timeoutMs })
+    return this.#post('/v1/roster/review', request, timeoutMs)
   }
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT. */
   async invite(request: InviteRequest): Promise<Invited> {
-    const call: Call = { method: 'POST', path: '/v1/roster/tickets', body: JSON.stringify(request) }
-    return this.#requests.json(call)
+    return this.#post('/v1/roster/tickets', request)
   }
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT. */
   async removeMember(request: RemoveRequest): Promise<Removed> {
     const timeoutMs = this.#requests.timeoutMs + (request.timeoutMs ?? CONFIRM_MS.usual)
-    const body = JSON.stringify(request)
-    const call: Call = { method: 'POST', path: '/v1/roster/removals', body, timeoutMs }
-    return this.#requests.json(call)
+    return this.#post('/v1/roster/removals', request, timeoutMs)
   }
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP, BAD_ARGUMENT. */
   async grant(request: GrantRequest): Promise<Granted> {
-    const body = JSON.stringify(request)
-    return this.#requests.json({ method: 'POST', path: '/v1/roster/grants', body })
+    return this.#post('/v1/roster/grants', request)
   }
 
   /** The maps that the daemon holds. */
   async maps(): Promise<HeldMap[]> {
-    return (await this.#requests.json({ method: 'GET', path: '/v1/maps' })).maps as HeldMap[]
+    return (await this.#get('/v1/maps')).maps as HeldMap[]
   }
 
   /** The maps that the daemon should hold, also those that it has not opened. */
   async mapNames(): Promise<string[]> {
     type Maps = { maps: HeldMap[]; unopened?: string[] }
-    const { maps, unopened = [] } = await this.#requests.json<Maps>({
-      method: 'GET',
-      path: '/v1/maps',
-    })
+    const { maps, unopened = [] } = await this.#get<Maps>('/v1/maps')
     return [...maps.map(({ name }) => name), ...unopened]
   }
 
   /** For a map that exists, it can only raise the size. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT. */
   async createMap(request: MapRequest): Promise<MapChanged> {
-    const body = JSON.stringify(request)
-    return this.#requests.json({ method: 'POST', path: '/v1/roster/maps', body })
+    return this.#post('/v1/roster/maps', request)
   }
 
   /** Every daemon deletes the map. Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP. */
   async dropMap(name: string): Promise<MapChanged> {
-    const body = JSON.stringify({ name })
-    return this.#requests.json({ method: 'POST', path: '/v1/roster/drops', body })
+    return this.#post('/v1/roster/drops', { name })
   }
 
   /** Each reader of the map resyncs once. Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP. */
   async resyncMap(name: string): Promise<MapChanged> {
-    const body = JSON.stringify({ name })
-    return this.#requests.json({ method: 'POST', path: '/v1/roster/resyncs', body })
+    return this.#post('/v1/roster/resyncs', { name })
   }
 
   /** Resyncs this reader now. Throws BAD_REQUEST on any other daemon, and TIMEOUT or NOT_READY without a complete member. */
@@ -232,20 +214,17 @@ export class DaemonClient {
   }
 
   async allowList(): Promise<AllowView> {
-    return this.#requests.json({ method: 'GET', path: '/v1/allow' })
+    return this.#get('/v1/allow')
   }
 
   /** Throws BAD_ARGUMENT, ALLOW_LIST_NOT_IN_FORCE. */
   async changeAllowList(change: AllowChange): Promise<AllowView & HungUp> {
-    const call: Call =
-      'off' in change
-        ? { method: 'DELETE', path: '/v1/allow' }
-        : { method: 'POST', path: '/v1/allow', body: JSON.stringify(change) }
-    return this.#requests.json(call)
+    if ('off' in change) return this.#requests.json({ method: 'DELETE', path: '/v1/allow' })
+    return this.#post('/v1/allow', change)
   }
 
   async networkKey(): Promise<NetworkKeyView> {
-    return this.#requests.json({ method: 'GET', path: '/v1/network-key' })
+    return this.#get('/v1/network-key')
   }
 
   /** The daemon reads its key file again. Throws BAD_KEY_FILE. */
@@ -255,41 +234,31 @@ export class DaemonClient {
 
   /** Runs one repair now, with one peer or with every connected peer. Throws UNKNOWN_PEER. */
   async repair(peer?: PeerId): Promise<RepairReceipt[]> {
-    const body = JSON.stringify(peer === undefined ? {} : { peer })
-    const timeoutMs = CLIENT_NETWORK_TIMEOUT_MS
-    const answer = await this.#requests.json({
-      method: 'POST',
-      path: '/v1/repair',
-      body,
-      timeoutMs,
-    })
+    const answer = await this.#post('/v1/repair', { peer }, CLIENT_NETWORK_TIMEOUT_MS)
     return answer.receipts as RepairReceipt[]
   }
 
   /** Whether every connected peer has all that was written before this call. `timeoutMs`: how long to wait for the peers. */
   async converged({ timeoutMs }: { timeoutMs: number }): Promise<Converged> {
     const path = `/v1/converged${formatQueryString({ timeout: timeoutMs })}`
-    const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
-    return this.#requests.json(call)
+    return this.#get(path, this.#requests.timeoutMs + timeoutMs)
   }
 
   /** Whether every daemon that can be reached, directly or through others, has all that was written before this call. */
   async convergedFleet({ timeoutMs }: { timeoutMs: number }): Promise<ConvergedFleet> {
     const path = `/v1/converged/fleet${formatQueryString({ timeout: timeoutMs })}`
-    const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
-    return this.#requests.json(call)
+    return this.#get(path, this.#requests.timeoutMs + timeoutMs)
   }
 
   /** `converged`, and then whether each leaf that holds the map has it all. Each step may take `timeoutMs`. Throws NOT_A_MEMBER. */
   async convergedLeaves({ timeoutMs, connected }: LeavesWaitOptions): Promise<ConvergedLeaves> {
     const path = `/v1/converged/leaves${formatQueryString({ timeout: timeoutMs, connected })}`
-    const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + 2 * timeoutMs }
-    return this.#requests.json(call)
+    return this.#get(path, this.#requests.timeoutMs + 2 * timeoutMs)
   }
 
   /** The mass removals that are quarantined until an operator calls `decideRemovals`. */
   async removals(): Promise<HeldRemovals> {
-    const answer = await this.#requests.json({ method: 'GET', path: '/v1/removals' })
+    const answer = await this.#get('/v1/removals')
     const { held, keys } = answer as unknown as { held: number; keys: JsonObject[] }
     return {
       held,
@@ -302,9 +271,7 @@ export class DaemonClient {
 
   /** Approves or refuses the removals that are held back. Returns the number of their keys. */
   async decideRemovals(decision: RemovalDecision): Promise<number> {
-    const body = JSON.stringify({ decision })
-    const answer = await this.#requests.json({ method: 'POST', path: '/v1/removals', body })
-    return answer.keys as number
+    return (await this.#post('/v1/removals', { decision })).keys as number
   }
 
   /** Reads the whole store and checks it. A damaged store is written again from memory. */
@@ -325,6 +292,18 @@ export class DaemonClient {
   }
 
   async openapi(): Promise<JsonObject> {
-    return this.#requests.json({ method: 'GET', path: '/v1/openapi.json' })
+    return this.#get('/v1/openapi.json')
+  }
+
+  #get<T = JsonObject>(path: string, timeoutMs = this.#requests.timeoutMs): Promise<T> {
+    return this.#requests.json({ method: 'GET', path, timeoutMs })
+  }
+
+  #post<T = JsonObject>(
+    path: string,
+    request: object,
+    timeoutMs = this.#requests.timeoutMs,
+  ): Promise<T> {
+    return this.#requests.json({ method: 'POST', path, body: JSON.stringify(request), timeoutMs })
   }
 }

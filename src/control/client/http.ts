@@ -22,6 +22,8 @@ import { LineSplitter, type Line } from '../format/lines.ts'
 import { VERSION } from '../../version.ts'
 import { isRateLimited, ProxyError } from './proxy-error.ts'
 import { RequestTimeout } from './request-timeout.ts'
+import { isJson } from '../../util/is-json.ts'
+import { readAtMost } from '../../util/read-at-most.ts'
 
 /** How often a remote stream is checked for silence, milliseconds. */
 const SILENCE_CHECK_MS = 5000
@@ -298,16 +300,9 @@ function versionMismatchError(error: HearsayError, running = ''): HearsayError |
 
 /** Reads the whole body of a response. */
 export async function readBody(answer: Answer): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of readBodyChunks(answer)) {
-    length += chunk.length
-    if (length > ANSWER_BYTES_MAX) {
-      throw new HearsayError('DAEMON_FAILED', `the answer is longer than ${ANSWER_BYTES_MAX} bytes`)
-    }
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks)
+  const body = await readAtMost(readBodyChunks(answer), ANSWER_BYTES_MAX)
+  if (body !== undefined) return body
+  throw new HearsayError('DAEMON_FAILED', `the answer is longer than ${ANSWER_BYTES_MAX} bytes`)
 }
 
 /** The lines of the body without heartbeats. Throws the error that a failure line contains. */
@@ -349,15 +344,6 @@ async function* readLines(
     // Streams without an end marker can be truncated unnoticed, also within a line.
     if (!isJson(line.text)) throw connectionLostError(undefined)
     yield lineTextOrThrow(line)
-  }
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
   }
 }
 

@@ -5,7 +5,7 @@ import type { Agent, AgentOptions, ClientRequest } from 'node:http'
 import type { TLSSocket } from 'node:tls'
 import type { HttpAddress } from '../../config/find-daemon.ts'
 import { readTokens, describeTokenFileError } from '../../config/token-file.ts'
-import { HearsayError } from '../../errors.ts'
+import { badArgumentError, HearsayError } from '../../errors.ts'
 import { trustAnchorOptions, USER_AGENT } from '../../util/outbound.ts'
 import { END_MARKER_HEADER, SENT_PATH_HEADER } from '../format/headers.ts'
 import type { Endpoint, Outgoing } from './http.ts'
@@ -128,8 +128,4 @@ export function readCa(file: string): Buffer {
   } catch (error) {
     throw badArgumentError(`the CA file ${file}: ${(error as Error).message}`)
   }
-}
-
-function badArgumentError(message: string): HearsayError {
-  return new HearsayError('BAD_ARGUMENT', message)
 }

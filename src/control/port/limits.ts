@@ -1,5 +1,5 @@
 /** The limits of the TCP port. Those of `../format/limits.ts` apply too, and are counted apart from the unix sockets. */
-import { readFileSync } from 'node:fs'
+import { openFilesLimit } from '../../store/open-files.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -33,14 +33,5 @@ const DESCRIPTOR_SHARE = 1 / 4
 
 /** `connectionsMax`, or less if this process may open only few files. */
 export function capConnectionsByFileLimit(connectionsMax: number): number {
-  return Math.min(connectionsMax, Math.floor(openFilesMax() * DESCRIPTOR_SHARE))
-}
-
-function openFilesMax(): number {
-  try {
-    const limits = readFileSync('/proc/self/limits', 'utf8')
-    return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity)
-  } catch {
-    return Infinity
-  }
+  return Math.min(connectionsMax, Math.floor(openFilesLimit() * DESCRIPTOR_SHARE))
 }

@@ -7,6 +7,7 @@ import { evictOldest } from '../../core/base/evict-oldest.ts'
 import type { SessionOutcome, SessionPosition } from '../../core/contract/query-results.ts'
 import { HearsayError } from '../../errors.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 /** How many members an error message names. */
 const NAMED_MAX = 5
@@ -142,6 +143,5 @@ function explain(
   if (lacksWrite) return `a write of ${last} has not arrived`
   const others = unconfirmed.filter((peer) => peer !== issuer).map(nameOf)
   if (others.length === 0) return `${last} has not answered`
-  const more = others.length > NAMED_MAX ? ` and ${others.length - NAMED_MAX} more` : ''
-  return `${last} has not answered, and writes of ${others.slice(0, NAMED_MAX).join(', ')}${more} may be missing here`
+  return `${last} has not answered, and writes of ${formatTruncatedList(others, { shownMax: NAMED_MAX })} may be missing here`
 }

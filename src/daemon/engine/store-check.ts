@@ -21,6 +21,7 @@ import type { Log } from '../../log.ts'
 import { errorCodeOf } from '../../store/durable-files.ts'
 import type { Store } from '../../store/store.ts'
 import { REWRITTEN } from './load-engine.ts'
+import { stoppingError } from './core-driver.ts'
 
 /** Records that are checked without a pause: about a millisecond for small records. */
 const STEP_RECORDS = 128
@@ -225,8 +226,4 @@ export function createPacer(bytesPerSecond: number, signal: AbortSignal): Pace {
 function unreadableStoreError(cause: unknown): HearsayError {
   const message = `the store cannot be read: ${(cause as Error).message}. Check the disk`
   return new HearsayError('STORE_FAILED', message, { cause })
-}
-
-function stoppingError(): HearsayError {
-  return new HearsayError('STOPPING', 'the daemon is stopping')
 }

@@ -7,6 +7,7 @@ import { measureVolume } from '../../store/volume.ts'
 import type { EventLoopMonitor } from './event-loop-monitor.ts'
 import { PeerMonitor } from './peer-monitor.ts'
 import type { PeerStateDurations } from './peer-monitor.ts'
+import { settlesWithin } from '../../util/settles-within.ts'
 
 /** How long a status waits for the sizes on the disk. */
 const SIZES_TIMEOUT_MS = 1_000
@@ -54,14 +55,7 @@ export class HealthMonitor {
    * whoever asks then has to learn what else is wrong.
    */
   async diskSizes(data: Pick<StoreDirectory, 'store' | 'path'>): Promise<DiskSizes> {
-    const reading = this.measureDisk(data)
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, SIZES_TIMEOUT_MS)
-      void reading.finally(() => {
-        clearTimeout(timer)
-        resolve()
-      })
-    })
+    await settlesWithin(this.measureDisk(data), SIZES_TIMEOUT_MS)
     return this.#disk
   }
 

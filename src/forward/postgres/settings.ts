@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { userInfo } from 'node:os'
 
-import { HearsayError } from '../../errors.ts'
+import { badArgumentError } from '../../errors.ts'
 import { inHome, readParameters } from './parameters.ts'
 import type { Parameters } from './parameters.ts'
 
@@ -38,13 +38,13 @@ export function readSettings(url: string, env: NodeJS.ProcessEnv): Settings {
   const trustsSystem = parameters.sslrootcert === 'system'
   const sslmode = parameters.sslmode ?? (trustsSystem ? 'verify-full' : 'prefer')
   if (trustsSystem && sslmode !== 'verify-full')
-    throw refusal('sslrootcert=system needs sslmode=verify-full')
+    throw badArgumentError('sslrootcert=system needs sslmode=verify-full')
   if (parameters.sslnegotiation === 'direct' && !/^(?:require|verify)/.test(sslmode))
-    throw refusal('sslnegotiation=direct needs sslmode=require, verify-ca or verify-full')
+    throw badArgumentError('sslnegotiation=direct needs sslmode=require, verify-ca or verify-full')
   if (/^[^/]+:/.test(parameters.sslkey ?? '') && !existsSync(parameters.sslkey!))
-    throw refusal('sslkey: hearsay does not support the keys of an OpenSSL engine')
+    throw badArgumentError('sslkey: hearsay does not support the keys of an OpenSSL engine')
   const seconds = Number(parameters.connect_timeout ?? 0)
-  if (!Number.isInteger(seconds)) throw refusal('connect_timeout: expected whole seconds')
+  if (!Number.isInteger(seconds)) throw badArgumentError('connect_timeout: expected whole seconds')
   return {
     ...parameters,
     servers: listServers(parameters),
@@ -72,13 +72,15 @@ function listServers({ host, hostaddr, port }: Parameters): Server[] {
   const ports = (port ?? '').split(',')
   const length = addresses.length || hosts.length || 1
   if (hosts.length > 0 && hosts.length !== length)
-    throw refusal(`host has ${hosts.length} entries, but hostaddr has ${length}`)
+    throw badArgumentError(`host has ${hosts.length} entries, but hostaddr has ${length}`)
   if (ports.length > 1 && ports.length !== length)
-    throw refusal(`port has ${ports.length} entries, but host has ${length}`)
+    throw badArgumentError(`port has ${ports.length} entries, but host has ${length}`)
   return Array.from({ length }, (_, i) => {
-    if (addresses[i] && isIP(addresses[i]) === 0) throw refusal('hostaddr: expected an IP address')
+    if (addresses[i] && isIP(addresses[i]) === 0)
+      throw badArgumentError('hostaddr: expected an IP address')
     const address = addresses[i] || hosts[i] || DEFAULT_SOCKET_DIRECTORY
-    if (address.startsWith('@')) throw refusal('host: hearsay does not support abstract sockets')
+    if (address.startsWith('@'))
+      throw badArgumentError('host: hearsay does not support abstract sockets')
     return { host: hosts[i] || address, address, port: parsePort(ports[i] ?? ports[0]!) }
   })
 }
@@ -86,7 +88,9 @@ function listServers({ host, hostaddr, port }: Parameters): Server[] {
 function parsePort(text: string): number {
   const port = text === '' ? 5432 : /^\s*\d+\s*$/.test(text) ? Number(text) : 0
   if (port >= 1 && port <= 65_535) return port
-  throw refusal('port: expected 1 to 65535. Are the special characters of the URL percent-encoded?')
+  throw badArgumentError(
+    'port: expected 1 to 65535. Are the special characters of the URL percent-encoded?',
+  )
 }
 
 function systemUser(env: NodeJS.ProcessEnv): string {
@@ -94,10 +98,6 @@ function systemUser(env: NodeJS.ProcessEnv): string {
     return userInfo().username
   } catch {
     if (env['USER']) return env['USER']
-    throw refusal('name the user of PostgreSQL in the URL, or in PGUSER')
+    throw badArgumentError('name the user of PostgreSQL in the URL, or in PGUSER')
   }
-}
-
-function refusal(message: string): HearsayError {
-  return new HearsayError('BAD_ARGUMENT', message)
 }

@@ -62,10 +62,6 @@ class Cursor {
   }
 }
 
-function numberToBuffer(number: number | bigint): Buffer {
-  return Buffer.from(String(number), 'latin1')
-}
-
 const END = 0xff
 /** The count in a header if there are too many elements for that field. */
 const UNCOUNTED = 0xffff
@@ -146,4 +142,8 @@ export function decodeIntset(bytes: Buffer): Buffer[] {
   const [width, length] = [header.readUInt32LE(0), header.readUInt32LE(4)]
   cursor.requireWellFormed([2, 4, 8].includes(width) && 8 + width * length === bytes.length)
   return Array.from({ length }, () => cursor.readIntegerAsDecimalText(width))
+}
+
+export function numberToBuffer(number: number | bigint): Buffer {
+  return Buffer.from(String(number), 'latin1')
 }

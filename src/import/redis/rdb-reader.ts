@@ -7,7 +7,7 @@ import { readSync } from 'node:fs'
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { HearsayError } from '../../errors.ts'
 import { badFileError } from '../file-key.ts'
-import { Malformed, decompressLzf } from './rdb-encodings.ts'
+import { decompressLzf, Malformed, numberToBuffer } from './rdb-encodings.ts'
 
 /** An open file, as far as it was written when it was opened. */
 export interface OpenFile {
@@ -163,9 +163,6 @@ export class RdbReader {
   }
 }
 
-function numberToBuffer(number: number): Buffer {
-  return Buffer.from(String(number), 'latin1')
-}
 
 /** CRC-64/Jones, reflected. It works on two halves, because bigints are too slow for each byte of a file. */
 class Crc64 {

@@ -3,7 +3,7 @@ import { isIP } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 
 import { describeFileError } from '../../config/yaml-file.ts'
-import { HearsayError } from '../../errors.ts'
+import { badArgumentError } from '../../errors.ts'
 import { trustAnchorOptions } from '../../util/outbound.ts'
 import { readTextFile } from '../../util/decode-text.ts'
 
@@ -105,8 +105,4 @@ function readFlagFile(file: string, flag: string): string {
   } catch (error) {
     throw badArgumentError(`${flag}: ${describeFileError(error)}`)
   }
-}
-
-function badArgumentError(message: string): HearsayError {
-  return new HearsayError('BAD_ARGUMENT', message)
 }

@@ -10,7 +10,6 @@
  */
 import type { MessageStream } from '@libp2p/interface'
 import type { MapRole } from '../../api/maps.ts'
-import { protocolViolationError } from '../link/frames.ts'
 import { Link, MEMBER_LIMITS } from '../link/link.ts'
 import type { LinkLimits, LinkProgress, LinkTuning } from '../link/link.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
@@ -23,6 +22,7 @@ import {
   ENVELOPE_BYTES_MAX,
 } from './messages.ts'
 import type { ChannelMessage, MemberStatus, Payload, LeafProcessInfo } from './messages.ts'
+import { protocolViolationError } from '../../errors.ts'
 
 /** Offers that are kept: more than a roster has room for maps. */
 const CHANNELS_MAX = 65_536

@@ -21,9 +21,9 @@
  */
 import * as varint from 'uint8-varint'
 import type { MapRole } from '../../api/maps.ts'
-import { protocolViolationError } from '../link/frames.ts'
 import { GOSSIP_BYTES_MAX } from '../transport.ts'
 import type { PeerId } from '../transport.ts'
+import { protocolViolationError } from '../../errors.ts'
 
 export interface Payload {
   kind: 'gossip' | 'pubsub'

@@ -4,12 +4,12 @@ import { ChannelLink } from '../channels/channel-link.ts'
 import type { Channels } from '../channels/channels.ts'
 import type { MemberImpairment } from '../channels/messages.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
-import { protocolViolationError } from '../link/frames.ts'
 import type { LeafRosterPort, RosterReceiver } from '../roster-port.ts'
 import { createTransportCounters } from '../transport.ts'
 import type { Neighbour, PeerId } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 import type { LeafLink, LeafObserver, ReportSession } from '../leaf-observer.ts'
+import { protocolViolationError } from '../../errors.ts'
 
 /** A few round trips on a bad link. A leaf whose earlier connection is half-open waits this long. */
 const PING_MS = 3_000

@@ -26,7 +26,7 @@
 import { decode, encode } from 'it-length-prefixed'
 import * as varint from 'uint8-varint'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { HearsayError } from '../../errors.ts'
+import { protocolViolationError } from '../../errors.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane } from '../transport.ts'
 import { CODECS, inflateMessagePiece } from './compression.ts'
@@ -197,8 +197,4 @@ export class FrameAssembler {
     this.#unfinished[lane] = { pieces: [], size: 0 }
     return { lane, bytes }
   }
-}
-
-export function protocolViolationError(what: string): HearsayError {
-  return new HearsayError('PROTOCOL_VIOLATION', `the peer sent ${what}`)
 }

@@ -7,7 +7,7 @@
 import type { ReviewRequest } from '../../api/requests.ts'
 import type { LostChangeView, RosterView } from '../../api/roster.ts'
 import { formatSize } from '../../config/units.ts'
-import { HearsayError } from '../../errors.ts'
+import { badArgumentError, HearsayError } from '../../errors.ts'
 import type { PeerId } from '../../net/transport.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { describeGrant } from '../../text/roster.ts'
@@ -30,9 +30,6 @@ import { assertMapName, assertMapSize, planMapCreation } from '../records/map-ch
 import type { Loss, LostChange, Statement } from '../records/records.ts'
 import type { Roster } from '../records/roster.ts'
 import type { Admin } from '../tickets/tickets.ts'
-
-const badArgumentError = (message: string): HearsayError =>
-  new HearsayError('BAD_ARGUMENT', message)
 
 const viewIdOf = (loss: Loss): string => shortIdOf(subjectOf(loss))
 

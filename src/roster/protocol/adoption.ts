@@ -26,15 +26,9 @@ import {
 import { parseRecord } from '../records/records.ts'
 import type { LostChange } from '../records/records.ts'
 import { Roster } from '../records/roster.ts'
-import {
-  keyFromText,
-  labelOf,
-  parseJson,
-  protocolViolationError,
-  Signed,
-  verify,
-} from '../records/signed.ts'
+import { keyFromText, labelOf, parseJson, Signed, verify } from '../records/signed.ts'
 import { keptOutPeers } from '../files/standing.ts'
+import { protocolViolationError } from '../../errors.ts'
 
 /** `proof` is the record that lists the sender in its own roster. */
 const Offer = z.object({ endorsements: Endorsements, proof: Signed.optional() })

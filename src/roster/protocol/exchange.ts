@@ -19,7 +19,8 @@ import { LOST_CHANGES_MAX, OFFER_BYTES_MAX, PARENTS_MAX, ROUNDS_MAX } from '../r
 import { Certificate } from '../records/lineage.ts'
 import { LostChange } from '../records/records.ts'
 import type { Roster, MembershipState } from '../records/roster.ts'
-import { Hash, parseJson, Signed, sizeOf, protocolViolationError } from '../records/signed.ts'
+import { Hash, parseJson, Signed, sizeOf } from '../records/signed.ts'
+import { protocolViolationError } from '../../errors.ts'
 
 const Message = z.object({
   /** The fingerprint of the sender's admin key, which is its roster's `label`. */

@@ -11,7 +11,7 @@ import { StreamChannel } from './channel.ts'
 import type { Channel } from './channel.ts'
 import { MESSAGE_BYTES_MAX, MESSAGE_MS } from '../records/limits.ts'
 import type { Roster } from '../records/roster.ts'
-import { protocolViolationError } from '../records/signed.ts'
+import { protocolViolationError } from '../../errors.ts'
 
 /** A member updates at most 100 leaves a second, so that a change of the roster does not starve its clients. */
 const STEP_MS = 50

@@ -14,11 +14,11 @@ import {
   keyToText,
   labelOf,
   parseJson,
-  protocolViolationError,
   sign,
   Signed,
   verify,
 } from './signed.ts'
+import { protocolViolationError } from '../../errors.ts'
 
 /** The pattern fixes a certificate's length, so an endorsement that contains one fits `ENDORSEMENT_LENGTH_MAX`. */
 const CERTIFICATE = /^\{"key":"([0-9a-f]{64})"\}$/

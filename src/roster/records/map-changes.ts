@@ -7,14 +7,11 @@ import { DEFAULT_MAP, isMapName, isMapPattern, matchesMapPattern, OWN_MAP } from
 import type { GrantRequest, MapRequest } from '../../api/requests.ts'
 import type { Granted } from '../../api/roster.ts'
 import { formatSize } from '../../config/units.ts'
-import { HearsayError } from '../../errors.ts'
+import { badArgumentError, HearsayError } from '../../errors.ts'
 import { NAME_LENGTH_MAX } from './limits.ts'
 import type { MapStatement } from './records.ts'
 import { assertRosterCanGrow, assertRecordsFitRoster, assertRemovalFitsRoster } from './capacity.ts'
 import type { Roster } from './roster.ts'
-
-const badArgumentError = (message: string): HearsayError =>
-  new HearsayError('BAD_ARGUMENT', message)
 
 /** Throws BAD_ARGUMENT if the name is invalid for a map, or belongs to a dropped map. */
 export function assertMapName({ maps }: Roster, name: string): void {

@@ -13,16 +13,9 @@ import { certifiedKeyOf, Lineage } from './lineage.ts'
 import { MapAccessTable } from './map-access-table.ts'
 import { isNewer, parseReceipt, parseRecord } from './records.ts'
 import type { RemovalReceipt, RosterRecord, Statement, StatementOf } from './records.ts'
-import {
-  hashOf,
-  keyFingerprint,
-  keyToText,
-  sign,
-  sizeOf,
-  verify,
-  protocolViolationError,
-} from './signed.ts'
+import { hashOf, keyFingerprint, keyToText, sign, sizeOf, verify } from './signed.ts'
 import type { Signed } from './signed.ts'
+import { protocolViolationError } from '../../errors.ts'
 
 export type MembershipState = 'member' | 'leaf' | 'removed' | 'unlisted'
 

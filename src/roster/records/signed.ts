@@ -6,7 +6,7 @@ import { hash } from 'node:crypto'
 import { publicKeyFromRaw } from '@libp2p/crypto/keys'
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import * as z from 'zod'
-import { HearsayError } from '../../errors.ts'
+import { protocolViolationError } from '../../errors.ts'
 import { BODY_LENGTH_MAX } from './limits.ts'
 
 /** The purpose is part of the signed bytes, so that a signature for one purpose is never valid for another. */
@@ -68,10 +68,6 @@ export function parseJson<T>(schema: z.ZodType<T>, text: string | Uint8Array, wh
   } catch {
     throw protocolViolationError(`a malformed ${what}`)
   }
-}
-
-export function protocolViolationError(what: string): HearsayError {
-  return new HearsayError('PROTOCOL_VIOLATION', `the peer sent ${what}`)
 }
 
 /** The label of a key, which is its public name: 16 hexadecimal digits of its hash. */

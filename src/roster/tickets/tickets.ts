@@ -6,7 +6,7 @@
  */
 import { hkdfSync, randomBytes } from 'node:crypto'
 import type { PrivateKey } from '@libp2p/interface'
-import { HearsayError } from '../../errors.ts'
+import { badArgumentError, HearsayError } from '../../errors.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { InviteRequest } from '../../api/requests.ts'
 import type { RosterState } from '../files/files.ts'
@@ -80,9 +80,6 @@ export function withPeerIdSuffix(name: string, peer: PeerId): string {
   const kept = Array.from(name).slice(0, NAME_LENGTH_MAX - ID_END_LENGTH - 1)
   return `${kept.join('')}-${peer.slice(-ID_END_LENGTH)}`
 }
-
-const badArgumentError = (message: string): HearsayError =>
-  new HearsayError('BAD_ARGUMENT', message)
 
 /** A daemon that has the admin key. */
 export interface Admin {

@@ -8,6 +8,7 @@ import { formatNumber } from '../../text/quantities.ts'
 import { addressInMap, usePolling } from '../hooks.ts'
 import { fetchJson } from '../server.ts'
 import { Sign } from '../signs.tsx'
+import { Table } from './table.tsx'
 
 const EVERY_MS = 3_000
 const PAGE_ROWS = 200
@@ -84,22 +85,7 @@ export function MapsView() {
           </button>
         </p>
       )}
-      <div class="scroll">
-        <table>
-          <thead>
-            <tr>
-              <th scope="col">Name</th>
-              {COLUMNS.map(([key, title]) => (
-                <th key={key} scope="col">
-                  {title}
-                </th>
-              ))}
-              <th scope="col">Problems</th>
-            </tr>
-          </thead>
-          <tbody>{rows}</tbody>
-        </table>
-      </div>
+      <Table titles={['Name', ...COLUMNS.map(([, title]) => title), 'Problems']}>{rows}</Table>
     </section>
   )
 }

@@ -4,6 +4,7 @@ import { formatCount, formatNumber, formatTimeSpan } from '../../text/quantities
 import type { RosterSummary } from '../../api/roster.ts'
 import type { Level } from './member-state.ts'
 import { Sign } from '../signs.tsx'
+import { Table } from './table.tsx'
 
 interface Row {
   name: string
@@ -48,28 +49,17 @@ export function Roster({ roster, now }: { roster: RosterSummary; now: number }) 
         </span>
       </h3>
       {rows.length > 0 && (
-        <div class="scroll">
-          <table class="members">
-            <thead>
-              <tr>
-                <th scope="col">Name</th>
-                <th scope="col">State</th>
-                <th scope="col">Details</th>
-              </tr>
-            </thead>
-            <tbody>
-              {rows.map(({ name, level, state, detail }, at) => (
-                <tr key={at} class={level}>
-                  <th scope="row">{name}</th>
-                  <td class="state">
-                    <Sign level={level} /> {state}
-                  </td>
-                  <td class="details">{detail}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
+        <Table titles={['Name', 'State', 'Details']} class="members">
+          {rows.map(({ name, level, state, detail }, at) => (
+            <tr key={at} class={level}>
+              <th scope="row">{name}</th>
+              <td class="state">
+                <Sign level={level} /> {state}
+              </td>
+              <td class="details">{detail}</td>
+            </tr>
+          ))}
+        </Table>
       )}
     </section>
   )

@@ -1,4 +1,5 @@
 /** Pretty-prints JSON. Only white space changes, so large numbers, escapes and repeated names stay as they were written. */
+import { isJson } from '../../util/is-json.ts'
 
 /** Indentation grows with the square of the depth. */
 const DEPTH_MAX = 40
@@ -21,13 +22,4 @@ export function prettyPrintJson(text: string): string | undefined {
     else result += token === ':' ? ': ' : token
   }
   return result
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
-  }
 }

@@ -33,11 +33,6 @@ export class RowPages {
     return this.#pages.size > 0
   }
 
-  /** Whether more rows may follow. */
-  get mayHaveMore(): boolean {
-    return !this.#pages.has(this.#starts.length - 1)
-  }
-
   at(index: number): Row | undefined {
     return this.#pages.get(Math.floor(index / PAGE_ROWS))?.[index % PAGE_ROWS]
   }
