@@ -72,8 +72,8 @@ export const KeyConflict = z.strictObject({
   rival: text
     .describe('The label of the admin key that it obeyed, if that came from a rival change.')
     .exactOptional(),
-  removed: z.array(NamedPeer).describe('Machines that it knew as removed, and that are listed.'),
-  dropped: texts.describe('Maps that it knew as dropped, and that exist.'),
+  removed: z.array(NamedPeer).describe('Always empty: see `lostChanges`.'),
+  dropped: texts.describe('Always empty too. The command line of 0.9.0 reads both.'),
 })
 export type KeyConflict = z.infer<typeof KeyConflict>
 

@@ -4,7 +4,6 @@
  */
 import path from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { multiaddr } from '@multiformats/multiaddr'
 import type * as z from 'zod'
 
 import type { Launch } from '../api/launch.ts'
@@ -22,6 +21,7 @@ import { formatSize } from './units.ts'
 import { readEnvAssignments } from './variables.ts'
 import type { Assignment } from './variables.ts'
 import { readYamlFile } from './yaml-file.ts'
+import { isLoopback } from '../net/address/addresses.ts'
 
 export { envVariableName } from './variables.ts'
 export type { Assignment } from './variables.ts'
@@ -210,10 +210,4 @@ function checkCombinations(config: DaemonConfig): void {
         `(${formatSize(limits.valueBytes)}): a value of the largest allowed size could never be written; raise the first or lower the second`,
     )
   }
-}
-
-function isLoopback(address: string): boolean {
-  const host = multiaddr(address).getComponents()[0]
-  if (host?.name === 'ip4') return host.value?.startsWith('127.') === true
-  return host?.name === 'ip6' && host.value === '::1'
 }

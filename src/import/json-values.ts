@@ -3,15 +3,13 @@
  * The text is divided first, and each part is parsed by itself, so that an error can name the line.
  */
 import { BadLine } from './file-key.ts'
+import { findValueEnd } from '../control/format/json-ends.ts'
 
 export interface JsonValue {
   line: number
   column: number
   text: string
 }
-
-const QUOTE = 0x22
-const BACKSLASH = 0x5c
 
 export function* splitJsonValues(text: string): Generator<JsonValue> {
   const lines = new Lines(text)
@@ -69,41 +67,4 @@ function skipWhitespace(text: string, from: number): number {
   let at = from
   while (at < text.length && /\s/.test(text.charAt(at))) at++
   return at
-}
-
-/**
- * The position after the value that begins at `from`; undefined if the value does not end. The JSON parser checks the value
- * itself.
- */
-function findValueEnd(text: string, from: number): number | undefined {
-  let depth = 0
-  let at = from
-  while (at < text.length) {
-    const code = text.charCodeAt(at)
-    if (code === QUOTE) {
-      const end = findStringEnd(text, at)
-      if (end === undefined) return undefined
-      at = end
-      if (depth === 0) return at
-      continue
-    }
-    const character = text.charAt(at)
-    if (character === '{' || character === '[') depth++
-    else if (character === '}' || character === ']') {
-      if (--depth <= 0) return depth === 0 ? at + 1 : Math.max(at, from + 1)
-    } else if (depth === 0 && at > from && /[\s,]/.test(character)) return at
-    at++
-  }
-  return depth === 0 ? at : undefined
-}
-
-function findStringEnd(text: string, from: number): number | undefined {
-  let end = text.indexOf('"', from + 1)
-  while (end !== -1) {
-    let before = end
-    while (text.charCodeAt(before - 1) === BACKSLASH) before--
-    if ((end - before) % 2 === 0) return end + 1
-    end = text.indexOf('"', end + 1)
-  }
-  return undefined
 }

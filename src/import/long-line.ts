@@ -9,6 +9,7 @@ import type { ImportedKey, ImportedValue } from '../control/format/import-json.t
 import { badFileError } from './file-key.ts'
 import type { JsonForm, SkipReport } from './file-key.ts'
 import { readKeyInFormat } from './json-document.ts'
+import { findValueEnd } from '../control/format/json-ends.ts'
 
 /** The first long value begins after it. Inside a key, its quotation marks would have backslashes. */
 const VALUES = '"siblings":['
@@ -16,12 +17,9 @@ const VALUES = '"siblings":['
 /** The key and the version token come before the values. */
 const HEAD_BYTES_MAX = 64 * 1024
 
-const QUOTE = 0x22
 const COMMA = 0x2c
-const BACKSLASH = 0x5c
 const END_OF_LIST = 0x5d
 const OPEN = 0x7b
-const CLOSE = 0x7d
 
 export function parseOversizedExportLine(
   line: Buffer,
@@ -36,7 +34,7 @@ export function parseOversizedExportLine(
   let at = found + VALUES.length
   const head = decodeUtf8Slice(line, 0, at)
   while (line[at] !== END_OF_LIST) {
-    const end = findObjectEnd(line, at)
+    const end = findValueEnd(line, at)
     if (end === undefined) throw badFileError('the line is truncated')
     // Each value is read like a separate key, so that the same code checks all of them.
     const one = readKeyInFormat(
@@ -58,30 +56,4 @@ function decodeUtf8Slice(line: Buffer, from: number, to: number): string {
   const part = line.subarray(from, to)
   if (isUtf8(part)) return part.toString('utf8')
   throw badFileError('not UTF-8 text')
-}
-
-/** The position after the object that begins at `from`; undefined if the object does not end. */
-function findObjectEnd(line: Buffer, from: number): number | undefined {
-  let depth = 0
-  for (let at = from; at < line.length; at++) {
-    const byte = line[at]
-    if (byte === QUOTE) {
-      at = findClosingQuote(line, at)
-      if (at === -1) return undefined
-    } else if (byte === OPEN) depth++
-    else if (byte === CLOSE && --depth <= 0) return at + 1
-  }
-  return undefined
-}
-
-/** The position of the closing quotation mark; -1 if there is none. */
-function findClosingQuote(line: Buffer, from: number): number {
-  let end = line.indexOf(QUOTE, from + 1)
-  while (end !== -1) {
-    let before = end
-    while (line[before - 1] === BACKSLASH) before--
-    if ((end - before) % 2 === 0) return end
-    end = line.indexOf(QUOTE, end + 1)
-  }
-  return -1
 }

@@ -50,7 +50,7 @@ export function describeGrant({ pattern, access, map }: Grant): string {
 
 export const OBEYS_OLD_KEY = 'obeys an old admin key'
 
-/** Undefined unless the member has left a rival key. Its removals and drops are among the lost changes. */
+/** Undefined unless the member has left a rival key. */
 function describeRivalKey({ member, rival }: KeyConflict): string | undefined {
   return (
     rival &&

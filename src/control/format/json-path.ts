@@ -3,6 +3,7 @@
  * of an array unless it names an index, and the wrappers of Extended JSON stand for the scalar inside them.
  */
 import type { JsonObject } from './json.ts'
+import { runAllSteps } from '../../util/run-all-steps.ts'
 
 export type JsonPath = readonly string[]
 
@@ -43,12 +44,6 @@ const HEAP_BYTES = { element: 40, containerOrMember: 100, wrapper: 250 }
 export type Steps<Result> = Generator<number, Result>
 
 export const TOO_MANY_NODES = Symbol('too many nodes')
-
-export function runAllSteps<Result>(steps: Steps<Result>): Result {
-  let step = steps.next()
-  while (step.done !== true) step = steps.next()
-  return step.value
-}
 
 /** Like `JSON.parse`, but a member or element that a double may round becomes a `$numberDecimal`. Undefined if the text is not JSON. */
 export function parseExactJson(text: string): unknown {

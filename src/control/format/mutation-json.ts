@@ -30,6 +30,7 @@ import {
 import type { BytesName, JsonObject } from './json.ts'
 import { LINE_BYTES_MAX } from './limits.ts'
 import { LineSplitter } from './lines.ts'
+import { findStringEnd } from './json-ends.ts'
 
 type Op = Operation['op']
 
@@ -152,17 +153,8 @@ export function requireFewJsonTokens(json: string, max: number): void {
   for (let found = sign.exec(json); found !== null; found = sign.exec(json)) {
     if (++tokenCount > max)
       throw badRequest('the line has too many fields or elements for one write')
-    if (found[0] === '"') sign.lastIndex = endOfString(json, found.index) + 1
+    if (found[0] === '"') sign.lastIndex = findStringEnd(json, found.index) ?? json.length
   }
-}
-
-function endOfString(json: string, start: number): number {
-  for (let at = json.indexOf('"', start + 1); at !== -1; at = json.indexOf('"', at + 1)) {
-    let backslashes = 0
-    while (json[at - backslashes - 1] === '\\') backslashes++
-    if (backslashes % 2 === 0) return at
-  }
-  return json.length
 }
 
 /** One write on each line. An error names its line. */

@@ -15,7 +15,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { pipe } from 'it-pipe'
 import type { Connection, MessageStream, Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { HearsayError } from '../../errors.ts'
+import { HearsayError, protocolViolationError as badFrame } from '../../errors.ts'
 import { FailureDetector } from '../failure-detection/failure-detector.ts'
 import { CODECS, Compressor } from './compression.ts'
 import type { Codec } from './compression.ts'
@@ -28,7 +28,6 @@ import {
   PIECE_BYTES,
   PIECE_BYTES_MIN,
   splitFrames,
-  protocolViolationError as badFrame,
 } from './frames.ts'
 import type { Ack } from './frames.ts'
 import { timeoutSignal, setPauseAwareTimeout } from '../deadlines.ts'

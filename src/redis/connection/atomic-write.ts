@@ -18,6 +18,7 @@ import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { TimeBudget } from '../scripts/lua.ts'
 import { KeyspaceHitStats } from '../monitoring/stats.ts'
+import { runAllSteps } from '../../util/run-all-steps.ts'
 
 export class AtomicWrite {
   readonly client: Client
@@ -83,12 +84,5 @@ export function catchAsErrorReply(run: () => Reply): Reply {
     const failure = toRecoverableFailure(error)
     if (failure === undefined) throw error
     return failure
-  }
-}
-
-function runAllSteps(steps: Generator<void, Reply>): Reply {
-  for (;;) {
-    const step = steps.next()
-    if (step.done === true) return step.value
   }
 }

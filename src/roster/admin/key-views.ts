@@ -17,8 +17,6 @@ import { ROSTER_BYTES_MAX } from '../records/limits.ts'
 import type { LaterKey } from '../protocol/adoption.ts'
 import { lostChangeViews } from './review.ts'
 import type { RosterState } from '../files/files.ts'
-import { idOf } from '../records/lost-changes.ts'
-import type { Loss } from '../records/records.ts'
 import type { Roster } from '../records/roster.ts'
 import type { RosterFleet } from '../host.ts'
 import { hashOf, labelOf } from '../records/signed.ts'
@@ -95,25 +93,10 @@ function isSoleMemberByTakeOver(roster: Roster): boolean {
   return false
 }
 
-/**
- * What a member has announced about its switch to the current roster: a competing admin key that it gave up, and the
- * removals of peers and drops of maps that it knew and this roster lacks. A removal or drop is left out once the
- * operator has repeated or dismissed it.
- */
+/** The competing admin key that a member gave up for the current one, as its receipt says. */
 function conflictOf(roster: Roster, member: NamedPeer): KeyConflict[] {
-  const losses = roster.removalReceiptOf(member.peer)?.losses
-  if (losses === undefined) return []
-  const { rival } = losses
-  const isOpen = (loss: Loss): boolean =>
-    !roster.dismissed.has(idOf({ ...loss, from: roster.label }))
-  const removed = roster
-    .memberAndLeafNodes()
-    .filter((one) => losses.removed.includes(one.peer) && isOpen({ kind: 'removal', ...one }))
-  const dropped = losses.dropped.filter(
-    (map) => roster.maps.has(map) && isOpen({ kind: 'drop', map }),
-  )
-  if (rival === undefined && removed.length + dropped.length === 0) return []
-  return [{ member: member.name, ...(rival !== undefined && { rival }), removed, dropped }]
+  const rival = roster.removalReceiptOf(member.peer)?.losses?.rival
+  return rival === undefined ? [] : [{ member: member.name, rival, removed: [], dropped: [] }]
 }
 
 /**

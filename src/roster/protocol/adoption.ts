@@ -14,7 +14,7 @@ import type { Channel } from './channel.ts'
 import { exchangeRoster } from './exchange.ts'
 import type { Exchanged } from './exchange.ts'
 import type { RosterState } from '../files/files.ts'
-import { LOSSES_MAX, REFUSALS_MAX } from '../records/limits.ts'
+import { REFUSALS_MAX } from '../records/limits.ts'
 import { certifiedKeyOf, Endorsements, isCertified, Lineage } from '../records/lineage.ts'
 import type { Certified } from '../records/lineage.ts'
 import {
@@ -309,21 +309,13 @@ export function stateAfterAdoption(
       ? [one.peer]
       : [],
   )
-  const dropped = unsettled.flatMap((one) =>
-    one.kind === 'drop' && successor.maps.has(one.map) ? [one.map] : [],
-  )
-  const losses = {
-    rival: isRival ? roster.label : undefined,
-    removed: [...new Set(removed)].slice(0, LOSSES_MAX),
-    dropped: [...new Set(dropped)].slice(0, LOSSES_MAX),
-  }
   return {
     ...state,
     roster: successor,
     wasRemoved: undefined,
     lacksLineage: undefined,
     lostChanges,
-    losses: isRival || removed.length + dropped.length > 0 ? losses : undefined,
+    losses: isRival ? { rival: roster.label, removed: [], dropped: [] } : undefined,
     keptOut: lineage.hasSameRecovery(roster.lineage) ? [...new Set(removed)] : undefined,
   }
 }

@@ -171,7 +171,7 @@ function* derivedChanges(roster: Roster, saved: readonly LostChange[]): Generato
   // A grant that was lost and then accepted has two records, and its revocation may have named only one of them.
   for (const id of roster.maps.undoneGrants.keys())
     if (roster.maps.grantsById().has(id)) yield { kind: 'ungrant', id, from: ANY_ROSTER }
-  // A receipt, the signed state that a member publishes, has its losses even while that member is away.
+  // A stored receipt of 0.7.0 may be the only report of a lost change.
   for (const receipt of roster.receiptsWithLosses()) {
     const { removed, dropped } = receipt.losses!
     const knownBy = roster.nameOf(receipt.peer)

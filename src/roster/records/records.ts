@@ -170,13 +170,14 @@ export type Loss = z.infer<typeof Loss>
 export const LostChange = z.intersection(Loss, z.object({ from: Label, knownBy: Name.optional() }))
 export type LostChange = z.infer<typeof LostChange>
 
-/** The part of a member's lost changes that is copied into its receipt (A8 report-losses). */
+/** What a member's receipt says of its last adoption (A8 report-losses). */
 export const Losses = z.object({
   /**
    * The fingerprint of the member's previous admin key, if the current key does not descend from it, but has won
    * against it after two concurrent key changes.
    */
   rival: Label.optional(),
+  /** Written empty. Receipts up to 0.9.0 have lost removals and drops here. */
   removed: z.array(Peer).max(LOSSES_MAX),
   dropped: z.array(NamedMap).max(LOSSES_MAX),
 })

@@ -246,11 +246,7 @@ export class Roster {
     return this.#records.size
   }
 
-  /**
-   * The receipts that have `losses`. A new admin key's roster has only what its signer knew, so a member that switches
-   * to it lists in `losses`, for the operator to review, the removals of peers and drops of maps that are missing. It
-   * also names its previous admin key if that was made concurrently with the new one.
-   */
+  /** The receipts of members that have lost something by adopting an admin key. */
   receiptsWithLosses(): RemovalReceipt[] {
     return [...this.#receipts.values()].filter(({ losses }) => losses !== undefined)
   }

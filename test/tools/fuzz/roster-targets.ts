@@ -28,7 +28,7 @@ function accepts(run: (input: Uint8Array) => unknown): (input: Uint8Array) => bo
 }
 
 export function rosterTargets() {
-  const hello = { admin: ID, digests: [HASH, HASH], you: 'member', have: [HASH] }
+  const hello = { admin: ID, origin: ID, digests: [HASH, HASH], you: 'member', have: [HASH] }
   const records = [signed({ type: 'remove', peer: PEER, name: 'a', at: 1, parents: [HASH] })]
   const receipts = [signed({ peer: PEER, removals: 1, latest: [], addresses: [], version: 1 })]
   const addresses = ['/ip4/192.0.2.1/tcp/4001', '/dns/host.example/tcp/4001']

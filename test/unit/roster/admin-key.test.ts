@@ -25,6 +25,7 @@ import {
 import { redeemableTickets, takeOverJoinTickets } from '../../../src/roster/tickets/tickets.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, MemoryChannel } from './machines.ts'
+import { openChanges, subjectOf } from '../../../src/roster/records/lost-changes.ts'
 
 const LEAF = { leaf: true, ownMap: true }
 const createMap = () => Promise.resolve()
@@ -336,7 +337,7 @@ describe('a change of the admin key', () => {
     await second.remove(hub)
     const [ofHub, ofSecond] = channels()
     const send = ofSecond.send.bind(ofSecond)
-    ofSecond.send = (message) => send({ ...message, origin: undefined })
+    ofSecond.send = (message) => send({ ...message, origin: 'unrelated' })
     const [{ standing, wasRemoved }] = await Promise.all([
       hub.exchanger.exchange(hub.roster, second.peer, ofHub, 'no receipts'),
       exchangeRoster(second.roster, hub.peer, ofSecond, 'no receipts'),
@@ -501,18 +502,21 @@ describe('a change of the admin key', () => {
     await second.roster.append(second.admin, { type: 'drop', map: 'pump' })
     await rotate(hub)
     await connect(hub, second)
-    assert.deepEqual(second.state.losses, {
-      rival: undefined,
-      removed: [pump.peer],
-      dropped: ['pump'],
-    })
+    const lost = () => openChanges(second.state).map(subjectOf).sort()
+    const expected = ['drop pump', `removal ${pump.peer}`]
+    assert.deepEqual([lost(), second.state.losses], [expected, undefined])
     for (const _ of [1, 2]) await rotate(third)
     await connect(third, second)
     const { keptOut, losses } = second.state
-    assert.deepEqual(
-      [keptOut, losses?.dropped, losses?.rival],
-      [[pump.peer], ['pump'], hub.roster.label],
-    )
+    assert.deepEqual([keptOut, lost(), losses?.rival], [[pump.peer], expected, hub.roster.label])
+  })
+
+  it('is reported as lacking what only a stored receipt of 0.7.0 names (A8)', async () => {
+    await rotate(hub)
+    const losses = { removed: [pump.peer], dropped: ['pump'] }
+    const body = { peer: second.peer, removals: 0, latest: [], addresses: [], version: 1, losses }
+    await hub.roster.mergeRemovalReceipt(await sign(second.identity, 'receipt', body))
+    assert.deepEqual(openChanges(hub.state).map(subjectOf), [`removal ${pump.peer}`, 'drop pump'])
   })
 
   it('keeps the secret and the uses of an open ticket, but only if the change is planned (A11)', async () => {

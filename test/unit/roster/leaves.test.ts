@@ -182,7 +182,7 @@ describe('the signed membership roster', () => {
     const digests = ['d'.repeat(43), 'd'.repeat(43)]
     let rounds = 0
     const sending = (records: Signed[]) => {
-      const message = { admin: first.roster.label, digests, you: 'member', records }
+      const message = { admin: first.roster.label, origin: '', digests, you: 'member', records }
       const receive = () => Promise.resolve(Buffer.from(JSON.stringify(message)))
       return exchangeRoster(first.roster, shop.peer, { send: () => void rounds++, receive })
     }

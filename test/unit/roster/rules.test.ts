@@ -70,6 +70,7 @@ describe('the signed membership roster', () => {
   it('aborts a sync with a peer that never stops sending (F4)', async () => {
     const message = {
       admin: first.roster.label,
+      origin: first.roster.lineage.origin,
       digests: ['d'.repeat(43), 'd'.repeat(43)],
       you: 'member',
       records: allOf(first),
