@@ -3,7 +3,7 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { parseDurationFlag } from '../../terminal/durations.ts'
+import { parseDurationFlag, parseTimeout } from '../../terminal/durations.ts'
 import type { Timing } from './react.ts'
 
 /**
@@ -50,9 +50,6 @@ export function parseTimingFlags(
       ? {}
       : { commandTimeoutMs: parseDurationFlag('--command-timeout', commandTimeout, limits) }),
     debounceMs: parseDurationFlag('--debounce', debounce, { like: '200ms or 5s', most: 3_600_000 }),
-    timeoutMs:
-      timeout === undefined
-        ? Infinity
-        : parseDurationFlag('--timeout', timeout, { like: '30s or 5m' }),
+    timeoutMs: parseTimeout(timeout) ?? Infinity,
   }
 }

@@ -86,9 +86,7 @@ function removeCommand(): Command {
 function disableAllowListCommand(): Command {
   return new Command('off')
     .description('remove the list: every peer that has the network key may connect')
-    .action(async (_options: unknown, self: Command) =>
-      changeAllowList(self.optsWithGlobals<GlobalOptions>(), { off: true }),
-    )
+    .action(withOptions((options: GlobalOptions) => changeAllowList(options, { off: true })))
 }
 
 async function printAllowList(options: GlobalOptions): Promise<void> {

@@ -1,4 +1,4 @@
-import { StringDecoder } from 'node:string_decoder'
+import { Readable } from 'node:stream'
 import { Command } from 'commander'
 
 import type { ControlClient, ExportOptions } from '../../control/client/client.ts'
@@ -92,7 +92,8 @@ async function writeMaps(
   for (const name of names) {
     const bytes = await client.map(name).exportBytes(range)
     states.push(bytes.completeness)
-    for await (const text of addMapNameToLines(name, decodeUtf8Stream(bytes))) {
+    const lines = Readable.from(bytes, { objectMode: false }).setEncoding('utf8')
+    for await (const text of addMapNameToLines(name, lines)) {
       const chunk = Buffer.from(text)
       await write(chunk)
       counter.add(chunk)
@@ -100,11 +101,6 @@ async function writeMaps(
   }
   warnIfNotFullySynced(worstCompleteness(states.map((state) => ({ completeness: () => state }))))
   return counter.keys
-}
-
-async function* decodeUtf8Stream(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  const decoder = new StringDecoder()
-  for await (const chunk of chunks) yield decoder.write(chunk)
 }
 
 async function writeKeys(

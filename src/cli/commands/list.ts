@@ -23,7 +23,7 @@ import {
 import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
 import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
-import { withClient, withExamples } from '../command.ts'
+import { withClient, withExamples, withOptions } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import {
@@ -90,9 +90,7 @@ export function listCommand(): Command {
     .option('--fields', 'with each FIELD=VALUE of a hash, after a tab')
     .addOption(new Option('--count', 'print only how many').conflicts(['values', 'fields']))
     .option('--database <n>', 'keys that Redis clients wrote after SELECT n')
-    .action(async (prefix: string | undefined, _options: unknown, self: Command) =>
-      list(prefix ?? '', self.optsWithGlobals<Options>()),
-    )
+    .action(withOptions(list))
     .addHelpText('after', `\n${JSON_CONDITIONS}\n\n${PIPED_VALUES}`)
   return withExamples(withEncodingOptions(command), [
     'hearsay list',
@@ -107,7 +105,7 @@ export function listCommand(): Command {
   ])
 }
 
-async function list(prefix: string, options: Options): Promise<void> {
+async function list(prefix = '', options: Options): Promise<void> {
   const form = encodingOf(options)
   const { after, limit, delimiter, reverse, where, whereJson, values, fields } = options
   const start = parseDatabasePrefix(options.database)

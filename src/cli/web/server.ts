@@ -2,9 +2,10 @@
  * The server of `hearsay web`: the files of the web UI, and a proxy to the control socket. It listens on loopback only,
  * and `guard.ts` decides whom it answers. It proxies only what the web UI needs.
  */
+import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { unescape } from 'node:querystring'
@@ -83,7 +84,10 @@ export async function startWeb(
 ): Promise<Web> {
   const inMap = createConnectionFactory(daemon)
   const server = createServer()
-  await listen(server, port)
+  await once(server.listen(port, HOST), 'listening').catch((cause: Error) => {
+    const message = `the web UI cannot listen on ${HOST}:${port}: ${cause.message}. Choose another --port`
+    throw new HearsayError('LISTEN_FAILED', message, { cause })
+  })
   const { port: own } = server.address() as AddressInfo
   const guard = new Guard()
   server.on('request', (request, response) => {
@@ -102,16 +106,6 @@ export async function startWeb(
         server.closeAllConnections()
       }),
   }
-}
-
-function listen(server: Server, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause) => {
-      const message = `the web UI cannot listen on ${HOST}:${port}: ${cause.message}. Choose another --port`
-      reject(new HearsayError('LISTEN_FAILED', message, { cause }))
-    })
-    server.listen(port, HOST, resolve)
-  })
 }
 
 interface Connection {

@@ -91,11 +91,7 @@ export interface RosterState {
   lostChanges?: LostChange[] | undefined
   /** The roster was created from an `admin.key` that did not say whether it has a lineage (A15 tolerant-key-files). */
   lacksLineage?: true | undefined
-  /**
-   * The removals of peers and drops of maps that this member knew and that the successor lacked when the member
-   * switched to it. If two key changes were concurrent, it also names the admin key that the member gave up. The member
-   * announces these to the other members.
-   */
+  /** The admin key that this member gave up, if two key changes were concurrent. Its receipt announces that. */
   losses?: Losses | undefined
   /**
    * The peers that this daemon refuses although the roster lists them, because an earlier roster had removed them.

@@ -19,6 +19,7 @@ const REMOVED = [
   'commands: fleet remove',
   'commands: forget',
   'commands: ready --wait',
+  'errorCodes: NEEDS_UPGRADE',
   'settings: upgrade.format',
   'http: Roster.leaves[].tooOld',
   'http: RosterMade.leaves[].tooOld',

@@ -18,7 +18,7 @@ describe('packaging:', () => {
   it('the man pages contain the same flags, examples and topics as the CLI help', () => {
     const pages = renderManPages('/installed')
     const page = (file: string): string => pages.get(file)!.replaceAll('\\-', '-')
-    assert.match(page('man1/hearsayd.1'), /^\.TP\n\\fB--join <ticket>\\fR\njoin a fleet/m)
+    assert.match(page('man1/hearsayd.1'), /^\.TP\n\\fB--join <ticket>\\fR\njoin with a ticket/m)
     assert.match(page('man1/hearsay.1'), /^\.SS hearsay fleet invite [^]*--own-map/m)
     assert.match(page('man1/hearsay.1'), /^ {2}hearsay fleet grant \\\(aqshop-\*\\\(aq/m)
     assert.match(page('man7/hearsay-config.7'), /^ {2}\/installed\/config\/lan\.yaml$/m)

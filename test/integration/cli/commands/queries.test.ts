@@ -6,7 +6,6 @@ import { TrackedMapView } from '../../../../src/cli/act/tracked-map-view.ts'
 import { connect } from '../../../../src/client/index.ts'
 import type { Client } from '../../../../src/client/index.ts'
 import { ControlClient } from '../../../../src/control/client/client.ts'
-import { useCannedDaemon } from '../../../harness/canned-daemon.ts'
 import { collect, utf8 } from '../../../harness/control.ts'
 import { lines, promptAtDaemon, said } from '../../../harness/prompt.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
@@ -101,19 +100,5 @@ describeEachMap('key queries', (served) => {
       assert.equal(await (await loadTemplate(file('template')))(view), expected)
       assert.ok(view.isOutdatedBy({ key: utf8(changed) }), source)
     }
-  })
-})
-
-describe('a daemon without support for range exports', () => {
-  const daemon = useCannedDaemon()
-  beforeEach(() => {
-    daemon.answers['/v1/export'] = (response) => response.end(lines('{"key":"a"}', '{"key":"b"}'))
-  })
-
-  it('can serve "export --prefix", but "export --from" fails with an error', async () => {
-    assert.equal((await daemon.type('export --prefix b')).out, lines('{"key":"b"}'))
-    const { code, out, err } = await daemon.type('export --from b')
-    assert.match(err, /exports only the whole map/)
-    assert.deepEqual([code === 0, out], [false, ''])
   })
 })

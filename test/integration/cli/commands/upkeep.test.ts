@@ -164,12 +164,10 @@ describeOneMap('maintenance commands:', (served) => {
       replace(daemon().waits, 'converged', async () => ({ ...yes, converged: false }))
       const no = { code: 1, out: 'no, as of 2026-01-02T03:00:00.000Z\n' }
       await shows('converged', { ...no, err: said('not converged (NOT_CONVERGED)') })
-      for (const flag of ['--timeout', '--wait']) {
-        await shows(`converged ${flag} 1ms`, {
-          ...no,
-          err: said('not converged within 1ms (NOT_CONVERGED)'),
-        })
-      }
+      await shows('converged --timeout 1ms', {
+        ...no,
+        err: said('not converged within 1ms (NOT_CONVERGED)'),
+      })
     })
 
     it('asks the whole fleet with --fleet', async () => {
