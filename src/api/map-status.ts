@@ -45,6 +45,7 @@ export const LeavesStatus = z.strictObject({
   listed: count.describe('In the roster.'),
   connected: count.describe('To this member. The others are offline, or with another member.'),
   connectedMax: count.describe('The setting `connections.leaves`.'),
+  olderMembers: z.array(NamedPeer).describe('Always empty. The command line of 0.9.0 reads it.'),
   problems: z
     .array(
       z.strictObject({

@@ -59,6 +59,8 @@ export interface ReadOptions {
   unescape?: boolean
   /** etcd: takes an export in which no key has a value. */
   emptyValues?: boolean
+  /** The file is called `*.properties`. Options that imply another format win. */
+  isPropertiesFile?: boolean
   /** What the caller will put before each key. */
   prefix?: Uint8Array
   /** Called periodically while a snapshot is checked. */

@@ -137,12 +137,12 @@ function isJsonFormat(format: Format): format is JsonFormat {
 
 /** The format that the options name or imply. */
 function formatFromOptions(
-  { format, key, document }: ReadOptions,
+  { format, key, document, literal, isPropertiesFile }: ReadOptions,
   head: Buffer,
 ): Format | undefined {
   if (format !== undefined) return format
   if (document !== undefined) return 'yaml'
-  if (key === undefined) return undefined
+  if (key === undefined) return isPropertiesFile && literal === undefined ? 'properties' : undefined
   return /^\s*(?:\{\s*"|\[\s*(?:[{["\]]|$))|^\s*\{\s*$/.test(head.toString('latin1'))
     ? 'json'
     : 'csv'
@@ -210,8 +210,12 @@ function readText(
     const table = readCsv(text, skipReport, key, options.unescape)
     return { ...table, form: 'CSV', keys: rejectDuplicateKeys(table.keys, ofRows) }
   }
-  if (format === 'properties')
-    return { form: 'Java properties', keys: rejectDuplicateKeys(readProperties(text, skipReport)) }
+  if (format === 'properties') {
+    const keys = rejectDuplicateKeys(readProperties(text, skipReport))
+    const hasQuotes = options.format === undefined && /^[^#!\n]*[=:] *(["']).*\1\s*$/m.test(text)
+    const warning = 'quotation marks stay in values, as in Java; --format env removes them'
+    return { form: 'Java properties', keys, ...(hasQuotes && { warning }) }
+  }
   const read = { form: 'a .env file', keys: readEnvFile(text, skipReport, literal) }
   if (options.format !== undefined || !hasJavaEscapes(text)) return read
   const warning =

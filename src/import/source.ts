@@ -159,11 +159,8 @@ export class ImportSource {
   /** Throws if there is nothing to read, before anything is read. */
   async #createReader(options: SourceOptions): Promise<() => Promise<FileKeys>> {
     const [argument, skipReport] = [this.#argument, this.skipReport]
-    const isChosen =
-      (options.format ?? options.key ?? options.document ?? options.literal) !== undefined
-    const byName = !isChosen &&
-      /\.properties(?:\.gz)?$/i.test(argument) && { format: 'properties' as const }
-    const text = () => readKeys(this.#readChunks(), skipReport, { ...options, ...byName })
+    const isPropertiesFile = /\.properties(?:\.gz)?$/i.test(argument)
+    const text = () => readKeys(this.#readChunks(), skipReport, { ...options, isPropertiesFile })
     if (argument === '-') return text
     const found = isServerUrl(argument) ? undefined : await this.#stat()
     // Standard input can be a socket, too, but no server listens there.

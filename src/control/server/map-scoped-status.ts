@@ -46,7 +46,7 @@ const PASSED_ON = (Object.keys(SCOPES) as (keyof Status)[]).filter(
 
 // prettier-ignore
 const ALLOWED = {
-  leaves: ['listed', 'connected', 'connectedMax'],
+  leaves: ['listed', 'connected', 'connectedMax', 'olderMembers'],
   link: ['peer', 'name', 'address', 'direction', 'connectedAt', 'linkedMs', 'gossip', 'repairing'],
   member: [
     'peer', 'name', 'release', 'state', 'addresses', 'configuredAt', 'lastSeen', 'cause', 'reason',

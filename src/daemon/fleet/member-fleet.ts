@@ -206,6 +206,7 @@ export class MemberFleet implements Fleet {
       problems: summariseLeafProblems(this.#listLeaves(holders).leaves),
       connected: this.#transport.connectedLeaves().length,
       connectedMax: this.#config.connections.leaves ?? LEAVES_MAX,
+      olderMembers: [],
     }
   }
 

@@ -118,6 +118,7 @@ describeOneMap('hearsay import', (served) => {
   }
 
   const warned: [what: string, content: string, name: string, line: string, advice: string][] = [
+    ['a quoted value in a .properties file', 'a="x"\n', 'app.properties', 'a|"x"', '--format env'],
     ['values that look like base64', CONSUL, 'file', 'city|QmVybg==', '--format consul'],
     [
       'a Unicode escape in NAME=value lines',
@@ -141,7 +142,6 @@ describeOneMap('hearsay import', (served) => {
       assert.equal(lines.at(-1), 'a|${b}')
       assert.doesNotMatch(err, /warning/)
     }
-    assert.deepEqual((await shown('a="x"\n', '', 'app.properties')).lines, ['a|"x"'])
     assert.deepEqual((await shown('a="x"\n', '--format env', 'app.properties')).lines, ['a|x'])
   })
 

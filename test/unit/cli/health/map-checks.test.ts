@@ -48,6 +48,7 @@ describe('the advice of doctor', () => {
         listed: 1,
         connected: 1,
         connectedMax: 9,
+        olderMembers: [],
         problems: full('pump-1'),
       },
     })
