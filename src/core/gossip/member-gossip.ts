@@ -59,9 +59,7 @@ export class MemberGossip {
   constructor(engine: EngineContext, list: MemberList) {
     this.#list = list
     this.#engine = engine
-    // The list outlives a restart of the engine within the process, but the links do not. So have
-    // the list recompute which members are reachable.
-    list.isUnsettled = true
+    list.unlinkAll()
   }
 
   /** Starts the exchange with a peer whose hello has just arrived. */

@@ -88,6 +88,8 @@ interface Entry extends MemberEntry {
 
 export class MemberList {
   readonly #options: MemberListOptions
+  /** Neighbours are heard, so none times out while it waits for the exchange of lists. */
+  readonly #linked = new Set<string>()
   readonly #entries = new Map<string, Entry>()
   readonly #byShortId = new Map<string, Entry>()
   readonly #self: Entry
@@ -353,6 +355,8 @@ export class MemberList {
   /** Records that a neighbour's link has closed. `heardAt`: when it was last heard (monotonic). */
   linkLost(peer: string, heardAt: number, now: Now): void {
     const entry = this.#entries.get(peer)
+    this.#linked.delete(peer)
+    this.revision++
     this.isUnsettled = true
     if (entry === undefined) return
     entry.lost = { at: now.mono, heardAt }
@@ -361,8 +365,17 @@ export class MemberList {
       this.#setLastSeen(entry, Math.round(now.mono - heardAt), now)
   }
 
+  /** The list outlives a restart of the engine within the process, but the links do not. */
+  unlinkAll(): void {
+    this.#linked.clear()
+    this.revision++
+    this.isUnsettled = true
+  }
+
   /** Records that a link to a member has opened. */
   linked(peer: string): void {
+    this.#linked.add(peer)
+    this.revision++
     const entry = this.#entries.get(peer)
     if (entry !== undefined) {
       delete entry.lost
@@ -371,11 +384,15 @@ export class MemberList {
     this.isUnsettled = true
   }
 
+  #isSilent({ isReachable, record }: MemberEntry): boolean {
+    return !isReachable && !this.#linked.has(record.peer)
+  }
+
   /** Monotonic time when `expire` finds the next member overdue. */
   nextTimeoutAt(): number {
     let seenAt = Infinity
     for (const entry of this.#entries.values()) {
-      if (!entry.isReachable && !entry.isOverdue) seenAt = Math.min(seenAt, entry.seenAt)
+      if (this.#isSilent(entry) && !entry.isOverdue) seenAt = Math.min(seenAt, entry.seenAt)
     }
     return seenAt + this.#options.forgetAfterMs + 1
   }
@@ -387,7 +404,7 @@ export class MemberList {
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) this.#unforgetIfRunning(entry, mono)
     const old = this.#entriesNotTimedOut().filter(
-      ({ isReachable, seenAt }) => !isReachable && mono - seenAt > this.#options.forgetAfterMs,
+      (entry) => this.#isSilent(entry) && mono - entry.seenAt > this.#options.forgetAfterMs,
     )
     for (const entry of old) entry.isOverdue = true
     this.revision += old.length

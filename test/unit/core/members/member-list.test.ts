@@ -349,6 +349,16 @@ describe('the member list', () => {
     assert.deepEqual([list.expire(at(1.5)), list.expire(at(2))], [[], ['b']])
   })
 
+  it('does not give up a member whose link is open, although the lists are not exchanged yet', () => {
+    const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
+    const list = new MemberList(listOptions('a', HOUR_MS), [], at(0))
+    list.merge(makeRecord(emptyMemberFields('b'), hash), { knownMs: 0, silentMs: 0 }, at(0))
+    list.linked('b')
+    assert.deepEqual([list.nextTimeoutAt(), list.expire(at(1.1))], [Infinity, []])
+    list.linkLost('b', at(1.1).mono, at(1.2))
+    assert.deepEqual([list.expire(at(2)), list.expire(at(2.2))], [[], ['b']])
+  })
+
   it('remembers only the latest of many members that it has dropped', () => {
     const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
     const list = new MemberList(listOptions('me', HOUR_MS), [], at(0))
