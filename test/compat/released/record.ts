@@ -5,7 +5,7 @@
  *
  * It writes `test/compat/released/VERSION/`: `surface.json`; `data/`, the data directory of a daemon that was stopped; `backup/`, a
  * backup of the same map; `map.jsonl`, its export; `fleet.key`, the network key that both were made with; `default.yaml`, all
- * settings. Then add the release to `releases.ts`.
+ * settings; and `fleet/` (see `fleets.ts`). Then add the release to `releases.ts`.
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,24 +14,38 @@ import path from 'node:path'
 import type { ControlClient } from '../../../src/control/client/client.ts'
 import { program } from '../../harness/program.ts'
 import { ProcessCluster, PROJECT_ROOT, bytes } from '../../harness/daemons.ts'
+import { recordFleet } from './record-fleet.ts'
+import { exported, keep, prune } from './stored.ts'
 import { surfaceOf } from './surface.ts'
 
 const FOR_EVER = Date.UTC(2200, 0, 1)
 
-const { checkout } = program('record', 'Keeps what a release offers and stores, for later ones.')
+const { checkout, onlyFleet } = program(
+  'record',
+  'Keeps what a release offers and stores, for later ones.',
+)
   .option('--checkout <dir>', 'another built checkout', PROJECT_ROOT)
+  .option('--only-fleet', 'leave the rest of the folder as it is')
   .parse()
-  .opts<{ checkout: string }>()
+  .opts<{ checkout: string; onlyFleet?: true }>()
 const root = path.resolve(checkout)
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as {
   version: string
 }
 const target = path.join(PROJECT_ROOT, 'test/compat/released', version)
-rmSync(target, { recursive: true, force: true })
-mkdirSync(target, { recursive: true })
 
-const fleet = new ProcessCluster()
-try {
+for (const record of [...(onlyFleet ? [] : [recordDaemon]), recordFleet]) {
+  const fleet = new ProcessCluster()
+  try {
+    await record(fleet, root, version)
+  } finally {
+    await fleet.close()
+  }
+}
+
+async function recordDaemon(fleet: ProcessCluster): Promise<void> {
+  rmSync(target, { recursive: true, force: true })
+  mkdirSync(target, { recursive: true })
   const { file } = fleet.networkKey()
   const daemon = await fleet.start({
     name: 'kept',
@@ -58,20 +72,16 @@ try {
   await daemon.restart()
   await put('second run', 'of the same daemon')
 
-  const lines: string[] = []
-  for await (const line of await client.export()) lines.push(line)
-  writeFileSync(path.join(target, 'map.jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
+  writeFileSync(path.join(target, 'map.jsonl'), await exported(client))
   const surface = await surfaceOf(root, client)
   writeFileSync(path.join(target, 'surface.json'), `${JSON.stringify(surface, undefined, 1)}\n`)
-  const isNoLog = (one: string): boolean => !/\/LOG(\.old)?$/.test(one)
   const backup = [path.join(root, 'bin/hearsay'), '--socket', daemon.socket, 'backup']
   execFileSync(process.execPath, [...backup, path.join(target, 'backup')])
   await daemon.stop()
-  cpSync(daemon.data, path.join(target, 'data'), { recursive: true, filter: isNoLog })
+  prune(path.join(target, 'backup'))
+  keep(daemon.data, path.join(target, 'data'))
   cpSync(file, path.join(target, 'fleet.key'))
   cpSync(path.join(root, 'config/default.yaml'), path.join(target, 'default.yaml'))
-} finally {
-  await fleet.close()
 }
 
 /** Every data type: without a TTL, with one, with one that was removed, and after a reset. */

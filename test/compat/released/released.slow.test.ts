@@ -12,7 +12,7 @@ import { Home } from '../../harness/cli.ts'
 import { clockMovedBy, PROJECT_ROOT, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { VERSIONS } from './releases.ts'
-import { exported, privateCopy, values } from './stored.ts'
+import { exported, privateCopy, values, withoutWriter } from './stored.ts'
 
 const RELEASES = path.join(PROJECT_ROOT, 'test/compat/released')
 const HOUR_MS = 3_600_000
@@ -106,6 +106,3 @@ function filesOf(directory: string): Map<string, string> {
   const files = names.sort().filter((name) => statSync(path.join(directory, name)).isFile())
   return new Map(files.map((name) => [name, hashOf(readFileSync(path.join(directory, name)))]))
 }
-
-/** A daemon shows a hash for writers that it does not know. */
-const withoutWriter = (text: string): string => text.replaceAll(/"writer":"\w+"/g, '')

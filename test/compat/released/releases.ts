@@ -13,6 +13,11 @@ export const RELEASES = [
 
 export const VERSIONS = RELEASES.map(({ version }) => version)
 
+/** A version that is being released is not listed yet, and is the latest. */
+export function rankOf(version: string): number {
+  return VERSIONS.includes(version) ? VERSIONS.indexOf(version) : VERSIONS.length
+}
+
 export function isAtLeast(version: string, least: string): boolean {
-  return VERSIONS.indexOf(version) >= VERSIONS.indexOf(least)
+  return rankOf(version) >= rankOf(least)
 }
