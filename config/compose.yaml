@@ -33,7 +33,6 @@ x-daemon: &daemon
     HEARSAY_REDIS_LISTEN: 0.0.0.0:6379
     HEARSAY_REDIS_ALLOW_REMOTE: 'true'
     HEARSAY_REDIS_PASSWORD_FILE: /run/secrets/redis-password
-    HEARSAY_REDIS_LOADING_UNTIL_READY: 'true'
   healthcheck:
     test: [CMD, hearsay, ready]
     interval: 10s

@@ -72,8 +72,8 @@ redis:
   # Its unencrypted private key in PEM, as private as passwordFile.
   tlsKeyFile:
   # true: until the daemon has copied the map, commands are answered with LOADING, as by a Redis that is starting.
-  # false: they are answered at once, and a missing key may still arrive. So SETNX can replace the value that the fleet shows.
-  loadingUntilReady: false
+  # false: they are answered at once, and a missing key may still arrive. Only SETNX and the other writes with NX get LOADING.
+  loadingUntilReady: true
   # true: FLUSHDB may delete all keys of a database, on all machines.
   allowFlush: false
   # The keyspace events of every map, in the letters of Redis's notify-keyspace-events, such as KEA. CONFIG SET changes them

@@ -35,7 +35,6 @@ spec:
             # The sockets get the group fsGroup from their directory.
             - { name: HEARSAY_SOCKET_MODE, value: '0660' }
             - { name: HEARSAY_METRICS_LISTEN, value: '0.0.0.0:9464' }
-            - { name: HEARSAY_REDIS_LOADING_UNTIL_READY, value: 'true' }
           ports:
             - { name: peers, containerPort: 4001 }
             - { name: metrics, containerPort: 9464 }

@@ -82,7 +82,6 @@ spec:
             - { name: HEARSAY_REDIS_LISTEN, value: '0.0.0.0:6379' }
             - { name: HEARSAY_REDIS_ALLOW_REMOTE, value: 'true' }
             - { name: HEARSAY_REDIS_PASSWORD_FILE, value: /etc/hearsay/redis-password }
-            - { name: HEARSAY_REDIS_LOADING_UNTIL_READY, value: 'true' }
           ports:
             - { name: peers, containerPort: 4001 }
             - { name: redis, containerPort: 6379 }

@@ -40,7 +40,7 @@ export async function cheaperThan(map: Client, price: number): Promise<Product[]
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
-  const map = await connect({ waitForReady: true })
+  const map = await connect()
   await update(map, new Map([[17, { name: 'Tea', price: 3.5 }]]))
   console.log(await product(map, 17))
 }

@@ -53,7 +53,7 @@ export async function mostLiked(map: Client, day: string): Promise<string[]> {
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
-  const map = await connect({ waitForReady: true })
+  const map = await connect()
   const first = await post(map, 'anna', 'We sail tomorrow')
   await like(map, first)
   for (const line of await feed(map)) console.log(line)

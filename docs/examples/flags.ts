@@ -44,7 +44,7 @@ export async function applied(map: Client, name: string): Promise<string> {
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
-  const map = await connect({ waitForReady: true })
+  const map = await connect()
   const flags = new Flags(map, 'web-1')
   const stop = new AbortController()
   const following = flags.follow(stop.signal)

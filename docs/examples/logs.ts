@@ -33,7 +33,7 @@ export async function* since(map: Client, from: Date): AsyncGenerator<string, vo
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
-  const map = await connect({ waitForReady: true })
+  const map = await connect()
   await log(map, 'web-1', 'order 17 is paid')
   for await (const line of since(map, new Date(Date.now() - 60_000))) console.log(line)
 }

@@ -75,7 +75,7 @@ export function versionsOf(session: Session, user: string, field: string): Promi
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
-  const map = await connect({ waitForReady: true })
+  const map = await connect()
   const first = sessionOf(map)
   await setField(first, 'anna', 'bio', 'Sailor')
   const [cookie] = cookiesOf(first)

@@ -30,7 +30,7 @@ export async function* addresses(map: Client, service: string): AsyncGenerator<s
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
-  const map = await connect({ waitForReady: true })
+  const map = await connect()
   const lease = await announce(map, 'api', '10.0.0.1:8080')
   for await (const known of addresses(map, 'api')) {
     console.log(`api: ${known.join(', ') || 'nobody'}`)

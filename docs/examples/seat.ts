@@ -20,7 +20,7 @@ export async function sell(map: Client, seat: string, passenger: string): Promis
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
-  const map = await connect({ waitForReady: true })
+  const map = await connect()
   await sell(map, '7A', 'anna')
   await sell(map, '7A', 'ben')
 }

@@ -30,7 +30,7 @@ export async function* readings(
 
 // Runs only if this file is the program, not if it is imported. HEARSAY_MAP chooses the map.
 if (process.argv[1] === import.meta.filename) {
-  const map = await connect({ waitForReady: true })
+  const map = await connect()
   await record(map, new Date(), 19.5)
   for await (const { at, value } of readings(map)) console.log(at.toISOString(), value)
 }

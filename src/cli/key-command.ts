@@ -7,6 +7,7 @@ import type { SentOperation } from '../control/format/mutation-json.ts'
 import { HearsayError } from '../errors.ts'
 import { withClient, withExamples } from './command.ts'
 import type { GlobalOptions } from './command.ts'
+import { afterFirstSync } from './first-sync.ts'
 import { readStdinArgument } from './input-value.ts'
 import { formatKey, encodingOf, parseKey, withEncodingOptions } from '../terminal/bytes.ts'
 import type { Encoding, EncodingOptions } from '../terminal/bytes.ts'
@@ -156,12 +157,12 @@ export function writeBatch(
 ): Promise<Written[]> {
   return withClient(
     options,
-    (client) => client.batch(operations, parseConfirmOptions(options)),
+    (client) => afterFirstSync(() => client.batch(operations, parseConfirmOptions(options))),
     describeAwaitedCondition(options),
   )
 }
 
-/** Warns if the daemon is syncing: what arrives later was not seen by the write, and stays. */
+/** Warns if the daemon may lack recent writes: what arrives later was not seen by the write, and stays. */
 async function failNotFound(options: GlobalOptions, message: string): Promise<never> {
   await withClient(options, async (client) =>
     warnIfNotFullySynced((await client.ready()).completeness),

@@ -1,5 +1,6 @@
 /** The client through which a program uses a daemon's map. Leases, appends and watches are loaded on first use. */
 import type { EntryView, Operation } from '../api/daemon.ts'
+import { notReadyError } from '../control/client/http.ts'
 import { joinSessionToken, splitSessionToken } from '../api/session-token.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import type {
@@ -216,7 +217,12 @@ export class Client extends DataTypesClient {
     return this.#calls.update(
       name,
       options,
-      (control, waits) => control.getAll(name, waits),
+      async (control, waits) => {
+        const found = await control.getAll(name, waits)
+        // Even without `waitForReady`: the merge of no values would replace the fleet's value.
+        if (found.completeness.state === 'syncing') throw notReadyError()
+        return found
+      },
       async ({ entry }) => {
         const values = decodeSiblings(key, entry, options.as)
         const merged = encodeValue(await merge(values as never[]), 'the result of merge')

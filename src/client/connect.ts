@@ -27,11 +27,11 @@ export interface ConnectOptions extends UrlOptions, MapOptions {
    */
   retryTimeoutMs?: number
   /**
-   * No read is answered from a map that is still syncing. `connect` waits until the daemon has copied the map. If the daemon
-   * later syncs again, as with a new disk, reads wait for `retryTimeoutMs` and then throw NOT_READY.
+   * True if absent: no read is answered from a map that is still syncing. `connect` waits until the daemon has copied the map. If the daemon
+   * later gets a new disk, reads wait for `retryTimeoutMs` and then throw NOT_READY.
    */
   waitForReady?: boolean
-  /** With `waitForReady`: `connect` throws NOT_READY after this time. If absent, it waits forever. */
+  /** How long `connect` waits for the first sync before it throws NOT_READY. If absent, it waits forever. */
   readyTimeoutMs?: number
   /** The default deadline of the client's calls. */
   deadlineMs?: number
@@ -45,7 +45,7 @@ export async function connect(...args: unknown[]): Promise<Client> {
   const [options = {}] = validateArguments('connect', CONNECT, args) as [ConnectOptions?]
   const {
     socket: named,
-    waitForReady = false,
+    waitForReady = true,
     readyTimeoutMs = Infinity,
     retryTimeoutMs,
     deadlineMs,
@@ -71,7 +71,12 @@ export async function connect(...args: unknown[]): Promise<Client> {
     // If the daemon does not hold the map, `connect` fails here, and not the first call.
     if (address.map !== undefined) await attempt.ready()
     const answer = waitForReady ? await awaitReady(attempt, readyTimeoutMs, signal) : undefined
-    if (answer?.ready === false) throw notReadyError(answer)
+    // A removed daemon still has its map. Only a caller that asks for readiness is refused.
+    if (
+      answer?.ready === false &&
+      (options.waitForReady ?? answer.completeness.state === 'syncing')
+    )
+      throw notReadyError(answer)
   } catch (error) {
     signal?.throwIfAborted()
     throw error instanceof HearsayError && error.code === 'NO_DAEMON' && 'socketPath' in address

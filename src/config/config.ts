@@ -268,7 +268,7 @@ export function defaultConfig(
     socket: { path: defaultSocket(at, dir), mode: 0o600 },
     extraSockets: [],
     http: { tokens: [], behindTlsProxy: false, allowOrigins: [] },
-    redis: { allowRemote: false, loadingUntilReady: false, allowFlush: false },
+    redis: { allowRemote: false, loadingUntilReady: true, allowFlush: false },
     metrics: {},
     // Loopback: no other machine can connect until the owner has chosen an address and a network key. Port 0: any free
     // port, so that several daemons can start on one machine without settings.

@@ -81,6 +81,8 @@ interface ImportOptions {
   /** Whether the source has lines at which an import can resume. */
   lines: boolean
   existing: Exclude<ExistingKeyPolicy, 'extend'>
+  /** Whether keys that only seem absent during the first sync are written. */
+  force?: boolean | undefined
   /** Called for each key that is skipped because it exists. */
   onExists?: (key: Uint8Array) => void
   onWarning?: (text: string) => void
@@ -151,7 +153,10 @@ export class ImportRun {
   /** How many keys were written. Throws BAD_IMPORT_LINE, or the code of the daemon's refusal, naming the line. */
   async run(keys: Keys, progressed: (keys: number) => void): Promise<number> {
     try {
-      for await (const answer of this.#client.restoreKeys(this.#generateRestores(keys))) {
+      for await (const answer of this.#client.restoreKeys(
+        this.#generateRestores(keys),
+        this.#options.force,
+      )) {
         this.#onResponse(answer)
         progressed(this.#keys)
       }

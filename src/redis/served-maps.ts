@@ -41,7 +41,7 @@ export class ServedMaps {
     const known = this.#served.get(driver)
     if (known !== undefined) return known.state
     const isLoading = this.#shared.loadsUntilReady ? isSyncing : undefined
-    const own = { map: mapName, driver, fleet, publishPubsub, isSyncing, isLoading, wasRemoved }
+    const own = { driver, fleet, publishPubsub, isSyncing, isLoading, wasRemoved }
     const state = new ServerState({ ...this.#shared, ...own })
     const stop = map.onChange((names) => {
       state.events.publishChanges(names, () => committedView(driver.map, Date.now()))

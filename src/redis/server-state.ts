@@ -25,9 +25,6 @@ export const CLIENTS_MAX = 10_000
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024
 const ARGUMENTS_MAX = 1024 * 1024
 
-const WRITE_IF_ABSENT =
-  'a Redis client sent a write if absent, such as SETNX, during the first sync: the fleet may have a value that is not here yet, and this write can replace it as the value that every daemon shows. Set redis.loadingUntilReady to make clients wait'
-
 export interface ServerStateOptions {
   driver: MapPort
   password: Password | undefined
@@ -38,8 +35,6 @@ export interface ServerStateOptions {
   isSyncing?: (() => boolean) | undefined
   /** Whether the daemon was removed from its fleet. */
   wasRemoved?: (() => boolean) | undefined
-  /** The name of the map, for the log. */
-  map?: string
   valueBytesMax: number
   /** How much memory the daemon may use. */
   memoryBytes: number
@@ -57,6 +52,7 @@ export class ServerState implements Shared {
   readonly password: Password | undefined
   readonly allowFlush: boolean
   readonly isLoading: () => boolean
+  readonly isSyncing: () => boolean
   readonly wasRemoved: () => boolean
   readonly driver: MapPort
   readonly memoryBytes: number
@@ -80,7 +76,6 @@ export class ServerState implements Shared {
   readonly subscriptions = new Subscriptions(() => this.messages.onSubscriptionsChanged())
   readonly messages: PubsubGossip
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
-  readonly warnIfSyncing: Shared['warnIfSyncing']
   tcpPort = 0
   #nextId = 1
 
@@ -91,6 +86,7 @@ export class ServerState implements Shared {
     this.allowFlush = options.allowFlush
     this.events.enabledEventFlags = this.accessEvents.letters = options.notifyKeyspaceEvents ?? ''
     this.isLoading = options.isLoading ?? (() => false)
+    this.isSyncing = options.isSyncing ?? (() => false)
     this.wasRemoved = options.wasRemoved ?? (() => false)
     this.driver = options.driver
     this.memory = options.driver.map.memory.requests
@@ -100,11 +96,6 @@ export class ServerState implements Shared {
     this.backlogs = this.memory.ledger.backlogs
     this.disconnects = new ThrottledLog(log)
     this.scriptLog = new ThrottledLog(log)
-    const syncLog = new ThrottledLog(log)
-    this.warnIfSyncing = (command) => {
-      if (options.isSyncing?.() === true)
-        syncLog.warn('if absent', { command, map: options.map }, WRITE_IF_ABSENT)
-    }
     this.refusals = new RefusalLog(log)
     this.messages = new PubsubGossip({
       send: publishPubsub,

@@ -88,7 +88,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     password,
     allowFlush: redis.allowFlush === true,
     notifyKeyspaceEvents: redis.notifyKeyspaceEvents,
-    loadsUntilReady: redis.loadingUntilReady === true,
+    loadsUntilReady: redis.loadingUntilReady !== false,
     valueBytesMax: limits.valueBytes,
     memoryBytes: options.memoryBytes,
     clientsMax,

@@ -57,6 +57,7 @@ export class ProcessCluster {
     }
     await Promise.all(daemons.map((one) => one.start()))
     await linked(daemons)
+    await synced(daemons)
     return daemons
   }
 
@@ -160,6 +161,12 @@ export async function linked(daemons: readonly TestDaemon[]): Promise<void> {
       })
     }
   }
+}
+
+/** Until its first sync has ended, a daemon refuses Redis clients, exports and deletes. */
+export async function synced(daemons: readonly TestDaemon[]): Promise<void> {
+  for (const one of daemons)
+    await until(`${one.name} to sync`, async () => (await one.client.ready()).ready)
 }
 
 /** The `wrap` of a daemon whose wall clock is ahead by the milliseconds in `file`: see `moved-clock.ts`. */

@@ -1,6 +1,7 @@
 import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
+import { notReadyError } from '../../control/client/http.ts'
 import { formatBytesField } from '../../control/format/json.ts'
 import type { KeyRange, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
@@ -17,6 +18,7 @@ import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { EXIT } from '../../terminal/exit.ts'
+import { afterFirstSync } from '../first-sync.ts'
 import { confirm } from '../input.ts'
 import {
   LineWriter,
@@ -104,7 +106,11 @@ async function runDeleteRange(keys: string[], options: Options): Promise<void> {
     if (range[name].length === 0) throw new HearsayError('BAD_ARGUMENT', `--${name} is empty`)
   }
   const task = async (client: ControlClient): Promise<void> => {
-    warnIfNotFullySynced((await client.ready()).completeness)
+    await afterFirstSync(async () => {
+      const { completeness } = await client.ready()
+      if (completeness.state === 'syncing' && options.dryRun !== true) throw notReadyError()
+      warnIfNotFullySynced(completeness)
+    })
     if (!(await confirmOpenRangeDelete(client, range, options))) {
       process.exitCode = EXIT.failed
       return printToStderr('nothing was deleted')
@@ -217,9 +223,10 @@ async function deleteKeysAndReport(client: ControlClient, keys: Uint8Array[], op
 
 function deleteOne(client: ControlClient, key: Uint8Array, options: Options): Promise<Written> {
   const token = options.versionToken
-  const deleted = client.delete(key, {
+  const request = {
     ...(token === undefined ? {} : { token: parseVersionToken('--version-token', token) }),
     ...parseConfirmOptions(options),
-  })
+  }
+  const deleted = afterFirstSync(() => client.delete(key, request))
   return blameFlagForBadToken('--version-token', deleted)
 }

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { Command } from 'commander'
 
-import type { ControlClient, ExportOptions } from '../../control/client/client.ts'
+import type { ControlClient, Stream } from '../../control/client/client.ts'
 import { isKeyRangeRestricted } from '../../control/format/headers.ts'
 import type { Completeness } from '../../api/daemon.ts'
 import { matchesMapPattern } from '../../api/maps.ts'
@@ -10,13 +10,17 @@ import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
+import { afterFirstSync } from '../first-sync.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
 import { print, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import type { Write } from '../output/output-file.ts'
 import { Progress } from '../output/progress.ts'
 import { formatCount } from '../../text/quantities.ts'
 
-type Options = GlobalOptions & KeyRangeOptions & { allowIncomplete?: boolean }
+type Options = GlobalOptions & KeyRangeOptions & { allowIncomplete?: boolean; timeout?: string }
+
+type Open = (client: ControlClient) => Promise<Stream<Uint8Array>>
 
 const LINE_FEED = 0x0a
 
@@ -25,17 +29,20 @@ export function exportCommand(): Command {
     .description('write every key with all its values, one JSON object per line')
     .argument('[file]', '"-", the default, is standard output', '-')
     .option('--prefix <prefix>', 'only the keys that "list PREFIX" shows')
-    .option('--allow-incomplete', 'leave out the hidden types of keys that have several')
+    .option('--allow-incomplete', 'do not wait for the first sync, and leave out hidden types')
+    .option('--timeout <duration>', 'how long to wait for a daemon that is syncing (1m)')
     .action(async (file: string, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
       const range = { ...parseKeyRange(options, 'text'), allowIncomplete: options.allowIncomplete }
+      const timeoutMs = parseDurationFlag('--timeout', options.timeout ?? '1m', { like: '90s' })
+      const open: Open = (client) => afterFirstSync(() => client.exportBytes(range), timeoutMs)
       const chosen = { ...options, takesPattern: true }
       const { map } = daemonAddress(chosen)
       await withClient(chosen, (client) =>
         runExport(file, (write) =>
           map?.endsWith('*') === true
-            ? writeMaps(client, map, write, range)
-            : writeKeys(client, write, range),
+            ? writeMaps(client, map, write, open)
+            : writeKeys(client, write, open, isKeyRangeRestricted(range)),
         ),
       )
     })
@@ -45,7 +52,8 @@ export function exportCommand(): Command {
 The export keeps expiry times and concurrent values, and "import" reads them. A
 new file gets its name when it is complete, and only you can read it. Links are
 followed, and pipes and devices are written to. The export is no snapshot: a key
-that changes meanwhile is written with its value at that time.
+that changes meanwhile is written with its value at that time. It waits for the
+first sync of a new daemon; after --timeout the exit code is 5.
 
 If concurrent writes gave a key several types, the export fails and names the
 key. --allow-incomplete writes only the type that "get" shows. "get --all" shows
@@ -77,7 +85,7 @@ async function writeMaps(
   client: ControlClient,
   pattern: string,
   write: Write,
-  range: ExportOptions,
+  open: Open,
 ): Promise<number> {
   // Loaded only here, because their schemas would slow down the start of every command.
   const { addMapNameToLines } = await import('../../control/server/many-maps.ts')
@@ -90,7 +98,7 @@ async function writeMaps(
   const counter = new KeyCounter()
   const states: Completeness[] = []
   for (const name of names) {
-    const bytes = await client.map(name).exportBytes(range)
+    const bytes = await open(client.map(name))
     states.push(bytes.completeness)
     const lines = Readable.from(bytes, { objectMode: false }).setEncoding('utf8')
     for await (const text of addMapNameToLines(name, lines)) {
@@ -106,12 +114,13 @@ async function writeMaps(
 async function writeKeys(
   client: ControlClient,
   write: Write,
-  range: ExportOptions,
+  open: Open,
+  isRange: boolean,
 ): Promise<number> {
-  const bytes = await client.exportBytes(range)
+  const bytes = await open(client)
   warnIfNotFullySynced(bytes.completeness)
   const bar = process.stderr.isTTY && !process.stdout.isTTY
-  const total = bar && !isKeyRangeRestricted(range) ? (await client.status()).keys : undefined
+  const total = bar && !isRange ? (await client.status()).keys : undefined
   const progress = bar ? new Progress('exporting', total) : undefined
   const counter = new KeyCounter()
   try {

@@ -5,9 +5,8 @@
 import type { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import { SyncedMapReader } from '../act/synced-map-reader.ts'
+import { FIRST_SYNC_WAIT_MS } from '../first-sync.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
-
-const TIMEOUT_MS = 60_000
 
 export interface WholeMapOptions {
   timeout?: string
@@ -26,7 +25,9 @@ export function createInitialSyncWaiter({
   force,
 }: WholeMapOptions): (client: ControlClient) => Promise<void> {
   const timeoutMs =
-    timeout === undefined ? TIMEOUT_MS : parseDurationFlag('--timeout', timeout, { like: '90s' })
+    timeout === undefined
+      ? FIRST_SYNC_WAIT_MS
+      : parseDurationFlag('--timeout', timeout, { like: '90s' })
   return async (client) => {
     if (force !== true)
       await new SyncedMapReader(client, timeoutMs).readWhenSynced(() => Promise.resolve())

@@ -81,7 +81,7 @@ async function writeKeys(
   client: ControlClient,
   backup: Backup,
   sorter: KeySorter,
-  { prefix, existing }: ReviveOptions,
+  { prefix, existing, force }: ReviveOptions,
 ): Promise<Revived> {
   const accumulating = new KeyFilter()
   const left = { expired: 0 }
@@ -104,6 +104,7 @@ async function writeKeys(
   const run = new ImportRun(client, backup.directory, {
     lines: false,
     existing,
+    force,
     onExists(key) {
       const name = toBinaryString(key)
       if (accumulating.mayHave(name)) sorter.note(name)

@@ -14,7 +14,7 @@ hearsay
   ${EXIT.noDaemon}   no daemon answers on the socket, or at the URL
   ${EXIT.waited}   other daemons did not confirm in time (--wait, --after,
       --max-staleness, "leave", "remove --revoke"); your write is durable here.
-      Or the daemon is still syncing ("render", "import", "restore --revive")
+      Or the daemon is still syncing, and the command needs the whole map
   "register" and "render" pass on the exit code of their command. 126 and 127
   mean that it could not start, and 124 that --command-timeout ended it.
 

@@ -64,7 +64,7 @@ export type { Found } from './requests.ts'
 export type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 
 export interface ExportOptions extends KeyRange {
-  /** Without it, the export ends with WRONG_KIND if a key has hidden values of another type. */
+  /** Without it, the export throws NOT_READY during the first sync, and WRONG_KIND if a key has a hidden type. */
   allowIncomplete?: boolean | undefined
 }
 
@@ -491,8 +491,9 @@ export class ControlClient extends DaemonClient {
   /** As `writeBlocks`, for whole keys with their TTLs. */
   restoreKeys(
     restores: AsyncIterable<KeyRestore> | Iterable<KeyRestore>,
+    force?: boolean,
   ): AsyncIterable<GroupedWriteResult> {
-    return this.#write(restores, { wholeKeys: true, decode: parseGroupedWriteResponse })
+    return this.#write(restores, { wholeKeys: true, force, decode: parseGroupedWriteResponse })
   }
 
   /** Whether the daemon is reached at a URL, where a proxy may limit the size of a request. */

@@ -49,8 +49,8 @@ export type Repeatable = 'read' | 'idempotent' | 'write'
  * acted, so only an idempotent write is repeated after it. After a broken connection only a read is.
  */
 export function mayRepeat(kind: Repeatable, error: unknown): boolean {
-  if (failedBeforeDaemonActed(error) || hasCode(error, 'OVERLOADED')) return true
-  if (kind === 'read') return hasCode(error, 'DAEMON_FAILED', 'NOT_READY')
+  if (failedBeforeDaemonActed(error) || hasCode(error, 'OVERLOADED', 'NOT_READY')) return true
+  if (kind === 'read') return hasCode(error, 'DAEMON_FAILED')
   return kind === 'idempotent' && isGatewayError(error)
 }
 

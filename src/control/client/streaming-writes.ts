@@ -31,12 +31,13 @@ export interface WritesOptions {
 export interface WriteCall<A> extends WritesOptions {
   blocks?: true
   wholeKeys?: true
+  force?: boolean | undefined
   decode: (line: string) => A
 }
 
 export function writeRequestPath(call: WriteCall<unknown>): string {
-  const { anySiblings, wait, timeoutMs: timeout, blocks, wholeKeys } = call
-  return `/v1/write${formatQueryString({ 'any-siblings': anySiblings, wait, timeout, blocks, 'whole-keys': wholeKeys })}`
+  const { anySiblings, wait, timeoutMs: timeout, blocks, wholeKeys, force } = call
+  return `/v1/write${formatQueryString({ 'any-siblings': anySiblings, wait, timeout, blocks, 'whole-keys': wholeKeys, force })}`
 }
 
 export function formatWriteLine(write: BlockOperation): string {

@@ -13,6 +13,7 @@ import { COMPLETENESS_HEADERS, ndjsonOrErrorResponse, componentRef } from '../sc
 import { awaitConfirmations } from '../server/confirm.ts'
 import { outOfMemoryError } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
+import { admitWrites } from '../server/first-sync.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
 /** Heap for one write, from its line to its answer. */
@@ -53,6 +54,7 @@ export function batchRoute(app: App, context: ControlContext): void {
       }
       const mutations = parseMutationLines(body).map(startTtl)
       const map = context.mapOf(request)
+      admitWrites(map, mutations)
       const done = await map.write(mutations)
       // The last one that changed anything stands for all.
       const last = Math.max(

@@ -28,6 +28,7 @@ import {
 import { awaitConfirmations } from '../server/confirm.ts'
 import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE } from '../format/routes.ts'
+import { admitWrites } from '../server/first-sync.ts'
 import { parseRequestKey } from '../server/key-path.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
@@ -117,9 +118,13 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const written = await context
-        .mapOf(request)
-        .delete(parseRequestKey(request), ifMatchToken(request))
+      const [map, key, token] = [
+        context.mapOf(request),
+        parseRequestKey(request),
+        ifMatchToken(request),
+      ]
+      admitWrites(map, [{ op: 'delete', key, ...token }])
+      const written = await map.delete(key, token)
       return sendWriteResult(context, request, reply, written)
     },
   )

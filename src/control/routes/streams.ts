@@ -45,6 +45,7 @@ import {
 } from '../schemas/responses.ts'
 import { parseWhereFilter } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
+import { requireFirstSync } from '../server/first-sync.ts'
 import type { ValueHolder } from '../server/held-values.ts'
 import { rejectUnsupportedQueryParameters } from '../server/ignored-parameters.ts'
 import { decodeCursor, streamListingPage } from '../server/listing-page.ts'
@@ -280,7 +281,9 @@ export function streamRoutes(app: App, context: ControlContext): void {
         querystring: z.looseObject({
           ...RANGE,
           'allow-incomplete': flag
-            .describe('do not end with WRONG_KIND if a key has hidden values of another type')
+            .describe(
+              'answer during the first sync, and leave out hidden types instead of ending with WRONG_KIND',
+            )
             .exactOptional(),
         }),
         response: ndjsonOrErrorResponse(
@@ -296,6 +299,8 @@ export function streamRoutes(app: App, context: ControlContext): void {
     (request, reply) => {
       const map = context.mapOf(request)
       const range = parseKeyRange(request.originalUrl)
+      const allowsIncomplete = request.query['allow-incomplete'] === true
+      if (!allowsIncomplete) requireFirstSync(map, 'an export')
       const holder = context.createValueHolder(reply)
       const kinds = holder.holdingElements(map.kinds)
       const incomplete = new Set<string>()
@@ -304,7 +309,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
         return formatExportLines({ kinds }, entry)
       }
       const onEnd = (): void => {
-        if (incomplete.size === 0 || request.query['allow-incomplete'] === true) return
+        if (incomplete.size === 0 || allowsIncomplete) return
         const message = `concurrent writes gave several types to ${formatTruncatedList([...incomplete])}, and an export has only the one that is shown. "hearsay get KEY --all" shows the others: write the key again, or leave them out with --allow-incomplete`
         throw new HearsayError('WRONG_KIND', message)
       }

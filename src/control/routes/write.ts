@@ -70,6 +70,9 @@ export function writeRoute(app: App, context: ControlContext): void {
           'whole-keys': flag
             .describe('each line is a KeyRestore object; answered as with blocks; not with wait')
             .exactOptional(),
+          force: flag
+            .describe('during the first sync, also take writes that depend on absence')
+            .exactOptional(),
         }),
         description:
           'Request lines are Mutation objects, answer lines WriteAnswer objects; with `blocks` also WrittenRun objects.',
@@ -85,6 +88,7 @@ export function writeRoute(app: App, context: ControlContext): void {
         'any-siblings': anySiblings = false,
         blocks = false,
         'whole-keys': wholeKeys = false,
+        force = false,
         ...waiting
       } = request.query
       if ((blocks || wholeKeys) && waiting.wait !== undefined)
@@ -110,6 +114,7 @@ export function writeRoute(app: App, context: ControlContext): void {
         anySiblings,
         inBlocks: blocks,
         wholeKeys,
+        force,
         waiting,
         isBounded,
         memory: context.createMemoryReservation(reply),

@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { BlockOperation, DaemonMap, Operation, Written } from '../../api/daemon.ts'
 import type { ByteQuota, MemoryReservation } from '../../core/memory/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
+import { admitWrites } from './first-sync.ts'
 import { WriteResponseBacklog } from './write-response-backlog.ts'
 import { awaitConfirmations } from './confirm.ts'
 import type { WaitQuery } from '../schemas/parameters.ts'
@@ -53,6 +54,8 @@ interface Parts {
   inBlocks?: boolean
   /** Whether each line is a whole key. Such lines are written in blocks. */
   wholeKeys?: boolean
+  /** Whether writes that depend on absence are taken during the first sync. */
+  force?: boolean
   /** How many peers must confirm each line. */
   waiting: WaitQuery
   request: IncomingMessage
@@ -214,6 +217,7 @@ export class StreamingWrite {
     try {
       if (line.fault !== undefined) throw lineFaultError(line.fault)
       mutation = (this.#parts.wholeKeys === true ? parseRestoreJson : parseMutationJson)(line.text)
+      if (this.#parts.force !== true) admitWrites(this.#parts.map, [mutation])
     } catch (error) {
       this.#submitBulkWrite()
       return this.#fail(this.#addLineToResponse(this.#enqueuePendingResponse(), line), error)

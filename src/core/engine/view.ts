@@ -127,6 +127,11 @@ export class EngineView {
     return this.#components.links.completeness(now)
   }
 
+  /** Whether a state of `syncing` is not the first sync. */
+  get hasBeenSynced(): boolean {
+    return this.#engine.completeness.hasBeenSynced
+  }
+
   /**
    * The status of the guarantee that other daemons' writes are applied atomically and in order:
    * kept, catching up or off, and which members are the cause.

@@ -18,7 +18,8 @@
  *
  * A withdrawal is stored. A daemon that is configured as the first assumes again after a restart.
  * A *founder* has no such setting: it has created a named map, or began a roster alone. So its
- * withdrawn assumption is stored too. Otherwise a restart could leave no fully synced replica.
+ * withdrawn assumption is stored too. Otherwise a restart could leave no fully synced replica. So is
+ * that of a daemon that has met a new member, whose clients would otherwise wait after a restart.
  *
  * With `bootstrapExpect`, no daemon is the first. Instead, every daemon makes the assumption when
  * the expected number of daemons have connected (`daemon/members/formation.ts`).
@@ -71,6 +72,12 @@ export class CompletenessTracker {
   #finishedPull: SyncTarget | undefined
   #assumption: 'none' | 'waits' | 'holds' | 'withdrawn'
   #isFounder: boolean
+  /**
+   * Whether clients have been served as by a synced replica. It outlasts a withdrawn assumption and
+   * a resync, so that they never wait a second time.
+   */
+  hasBeenSynced: boolean
+  #hasMetNewPeer = false
 
   /** Whether peer discovery has dialled each known peer address once. */
   #isDiscoveryDone: boolean
@@ -112,6 +119,7 @@ export class CompletenessTracker {
     this.#members = options.members
     this.#syncedNoLaterThan = mono
     this.#storedAsOf = completeAsOf
+    this.hasBeenSynced = completeAsOf > 0 || format2?.founderAsOf !== undefined
     if (assumesSynced && knowsMembers && !expectsFleet) this.#assumeOnlyEarlierSync(wall)
     this.#assumption = assumesSynced ? 'waits' : 'none'
     this.#isFounder = !hasPeers && options.hasRoster === true
@@ -181,7 +189,18 @@ export class CompletenessTracker {
 
   /** While a founder's assumption is withdrawn, the sync time that it will assume again. */
   get founderAsOf(): number | undefined {
-    return this.#isFounder && this.#assumption === 'withdrawn' ? this.#assumedAsOf?.wall : undefined
+    const isKept = (this.#isFounder || this.#hasMetNewPeer) && this.#assumption === 'withdrawn'
+    return isKept ? this.#assumedAsOf?.wall : undefined
+  }
+
+  /**
+   * A synced peer that has most of the map, and has not started from this replica, shows that the
+   * assumption was a mistake, as after a disk replacement. The first sync is then still to come.
+   */
+  onPeerCompared(isSynced: boolean, hasMostOfMap: boolean): void {
+    this.#hasMetNewPeer ||= !isSynced
+    if (hasMostOfMap && !this.#hasMetNewPeer && this.#assumption !== 'none')
+      this.hasBeenSynced = false
   }
 
   /**
@@ -256,6 +275,7 @@ export class CompletenessTracker {
 
   markFullySyncedAsOf({ wall, mono }: SyncTime): void {
     this.syncedAsOf = Math.max(this.syncedAsOf, wall)
+    this.hasBeenSynced = true
     this.#assumption = 'none'
     if (mono === undefined) return
     this.#confirmedAt = Math.max(this.#confirmedAt ?? mono, mono)

@@ -40,8 +40,8 @@ export interface Shared {
   readonly accessEvents: AccessEvents
   /** Detects concurrent values of keys that SET NX created. */
   readonly claims: { trackWrittenValue(key: string, value: Uint8Array): void }
-  /** For a write that depends on something being absent, which it may only seem to be. */
-  warnIfSyncing(command: string): void
+  /** During the first sync, what is absent may only seem so. */
+  readonly isSyncing: () => boolean
   readonly driver: Pick<MapPort, 'map'>
   readonly stats: Stats
   readonly scripts: Scripts

@@ -87,6 +87,9 @@ export function checkReadOnlyAccess(name: string, { does }: Command): Failure | 
 
 /** The LOADING error, unless all these commands are allowed. It is no `Refusal`: clients ask again until it ends, and the log need not name that. */
 export function errorIfForbiddenWhileLoading(commandNames: readonly string[]): Failure | undefined {
-  if (commandNames.every((name) => WHILE_LOADING.has(name))) return undefined
+  return commandNames.every((name) => WHILE_LOADING.has(name)) ? undefined : loadingError()
+}
+
+export function loadingError(): Failure {
   return new Failure('LOADING Redis is loading the dataset in memory')
 }

@@ -217,7 +217,7 @@ export class Execution {
     const { isReadOnly, transaction } = this.client
     const refusal = isReadOnly ? checkReadOnlyAccess(name, command) : undefined
     if (refusal !== undefined || !this.#serverState.isLoading()) return refusal
-    // The first daemon of a fleet syncs again when it meets a peer that has more.
+    // A daemon that took itself for the first begins its first sync when it meets the fleet.
     const queued = name === 'exec' ? (transaction?.queue ?? []) : []
     return errorIfForbiddenWhileLoading([name, ...queued.map((one) => one.name)])
   }

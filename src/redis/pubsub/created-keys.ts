@@ -3,9 +3,10 @@ import type { Arguments } from '../commands/arguments.ts'
 import type { Shared, Write, WriteCommand } from '../commands/command.ts'
 import { keyPositions } from '../commands/keys.ts'
 import { isSetIfAbsent, isWriteIfAbsent } from '../commands/if-absent.ts'
+import { loadingError } from '../connection/access.ts'
 import { keyExists } from '../db/values.ts'
 
-type Host = Pick<Shared, 'accessEvents' | 'claims' | 'warnIfSyncing'>
+type Host = Pick<Shared, 'accessEvents' | 'claims' | 'isSyncing'>
 
 export class CreatedKeys {
   readonly #host: Host
@@ -18,7 +19,11 @@ export class CreatedKeys {
   /** Wraps a write so that it records the keys that it creates. It returns the write itself if nobody needs them. */
   trackCreatedKeys(command: WriteCommand, args: Arguments, write: Write): Write {
     const needsAbsence = isWriteIfAbsent(command, args)
-    if (needsAbsence) this.#host.warnIfSyncing(args.upperCase(0))
+    if (needsAbsence && this.#host.isSyncing()) {
+      return () => {
+        throw loadingError()
+      }
+    }
     const claims = needsAbsence && isSetIfAbsent(command, args)
     if (!claims && !this.#host.accessEvents.isEnabled('new')) return write
     let absent: number[] | undefined

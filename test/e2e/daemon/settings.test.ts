@@ -99,6 +99,7 @@ describe('daemon settings:', () => {
           listen: `/ip4/127.0.0.1/tcp/${redisPort}`,
           passwordFile,
           allowFlush: true,
+          loadingUntilReady: false,
           notifyKeyspaceEvents: 'En$',
         },
         announce: [announced],

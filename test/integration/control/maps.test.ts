@@ -96,6 +96,7 @@ describe('map selection:', () => {
     const main = { ...defaultConfig(fleet.path('wind')).socket, map: 'own' }
     const wind = await fleet.join({ name: 'wind', leaf: true, ownMap: true }, { socket: main })
     await new ControlClient({ socketPath: main.path }).put(utf8('http'), utf8('1'))
+    await until('its first sync', () => wind.map('wind').completeness().state !== 'syncing')
     const redis = new WireClient(fleet.path('wind', 'hearsay-redis.sock'))
     assert.equal(await redis.say('INCR http'), ':2')
     redis.end()

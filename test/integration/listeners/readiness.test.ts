@@ -1,17 +1,24 @@
 /** How probes, programs and Redis clients learn that a daemon has not copied the map yet. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { Redis } from 'ioredis'
 import { connect } from '../../../src/client/index.ts'
 import { resolveConfig } from '../../../src/config/resolve.ts'
+import { ControlClient } from '../../../src/control/client/client.ts'
+import { formatNetworkKey, newNetworkKey } from '../../../src/index.ts'
+import type { Daemon } from '../../../src/index.ts'
+import { Responder } from '../../../src/core/anti-entropy/responder.ts'
 import { startMetricsPort } from '../../../src/listeners/metrics-port.ts'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
-import { utf8 } from '../../harness/control.ts'
+import { collect, utf8 } from '../../harness/control.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { deadAddress, freePort } from '../../harness/free-port.ts'
 import { RedisWorld, shown } from '../../harness/redis.ts'
+import { replacements } from '../../harness/replacements.ts'
+import { typingAt } from '../../harness/typing.ts'
+import { until } from '../../harness/waits.ts'
 
 async function get(port: number, path: string, method = 'GET'): Promise<string> {
   const answer = await fetch(`http://127.0.0.1:${port}${path}`, { method })
@@ -45,7 +52,7 @@ describe('during its initial sync, a daemon', () => {
     assert.equal(await get(port, '/healthz'), '200 ok')
     assert.equal(await get(port, '/readyz'), '503 syncing')
     await sync()
-    await connect({ socket: socket(), waitForReady: true })
+    await connect({ socket: socket() })
     assert.equal(await get(port, '/readyz?verbose'), '200 ready')
     assert.equal(await get(port, '/readyz', 'HEAD'), '200')
     const metrics = await get(port, '/metrics')
@@ -63,9 +70,9 @@ describe('during its initial sync, a daemon', () => {
     await assert.rejects(get(port, '/healthz'), /fetch failed/)
   })
 
-  it('answers reads at once by default, while ready() returns false', async () => {
-    const { sync } = await start()
-    const map = await connect({ socket: socket() })
+  it('answers reads at once if a client does not wait, while ready() returns false', async () => {
+    const { sync } = await start({ redis: { loadingUntilReady: false } })
+    const map = await connect({ socket: socket(), waitForReady: false })
     assert.deepEqual([await map.ready(), await map.get('blocked')], [false, undefined])
     assert.equal(await world.client(redisSocket()).say('GET blocked'), '$-1')
     assert.equal(await map.ready({ waitMs: 1 }), false)
@@ -74,18 +81,61 @@ describe('during its initial sync, a daemon', () => {
     assert.deepEqual([isReady, await map.get('blocked')], [true, 'secret-value'])
   })
 
-  it('accepts SETNX by default, even if the key already exists on a peer', async () => {
-    const { sync } = await start()
-    const client = world.client(redisSocket())
-    assert.equal(await client.say('SETNX blocked mine'), ':1')
-    await sync()
-    await connect({ socket: socket(), waitForReady: true })
-    assert.equal(await client.say('HEARSAY.SIBLINGS blocked'), '*["secret-value" "mine"]')
+  it('holds back what depends on absence in a client that does not wait', async () => {
+    const { sync } = await start({ redis: { loadingUntilReady: false } })
+    assert.match(await world.client(redisSocket()).say('SETNX blocked mine'), /^-LOADING/)
+    const hasty = await connect({ socket: socket(), waitForReady: false, retryTimeoutMs: 0 })
+    for (const write of [
+      () => hasty.update('blocked', () => 'default'),
+      () => hasty.delete('blocked'),
+      () => hasty.hdel('h', 'f'),
+      () => hasty.lpop('l'),
+      () => hasty.expire('blocked', 60_000),
+      () =>
+        hasty.batch([
+          { op: 'put', key: 'k', value: 'v' },
+          { op: 'delete', key: 'blocked' },
+        ]),
+    ]) {
+      await assert.rejects(write, { code: 'NOT_READY' }, String(write))
+    }
+    assert.equal(await hasty.count(), 0)
+    await hasty.put('own', 'v')
+    await hasty.expire('own', 60_000)
+    await hasty.delete('own')
+    const patient = await connect({ socket: socket(), waitForReady: false })
+    await Promise.all([patient.delete('blocked'), sync()])
+    assert.deepEqual([await patient.ready(), await patient.count()], [true, 0])
   })
 
-  it('serves no reads to a client that sets waitForReady, even after a disk replacement', async () => {
+  it('makes export and del wait, and keeps the old file of an export that gives up', async () => {
     const { daemon, sync } = await start()
-    const options = { socket: socket(), waitForReady: true, retryTimeoutMs: 0 }
+    const hearsay = typingAt(socket())
+    const file = daemons.path('nightly')
+    writeFileSync(file, 'yesterday')
+    assert.equal((await hearsay(`export ${file} --timeout 1ms`)).code, 5)
+    assert.equal(readFileSync(file, 'utf8'), 'yesterday')
+    assert.equal((await hearsay('export --allow-incomplete')).code, 0)
+    const [{ code, out }] = await Promise.all([hearsay('del --prefix block --json'), sync()])
+    assert.deepEqual([code, daemon.get(utf8('blocked'))], [0, undefined], out)
+  })
+
+  it('refuses a whole key that would keep an existing one, unless it is forced', async () => {
+    await start()
+    const control = new ControlClient({ socketPath: socket() })
+    const key = { op: 'restore', key: utf8('k'), kind: 'register', existing: 'keep' } as const
+    const restore = async (force: boolean) => {
+      const [answer] = await collect(
+        control.restoreKeys([{ ...key, parts: [{ value: utf8('v') }] }], force),
+      )
+      return 'error' in answer! ? answer.error.code : 'written'
+    }
+    assert.deepEqual([await restore(false), await restore(true)], ['NOT_READY', 'written'])
+  })
+
+  it('serves no reads to a Node client, even after a disk replacement', async () => {
+    const { daemon, sync } = await start()
+    const options = { socket: socket(), retryTimeoutMs: 0 }
     await assert.rejects(connect({ ...options, readyTimeoutMs: 1 }), { code: 'NOT_READY' })
     const reading = connect(options).then(async (map) => [map, await map.get('blocked')] as const)
     await sync()
@@ -105,8 +155,8 @@ describe('during its initial sync, a daemon', () => {
     }
   })
 
-  it('makes Redis clients wait with a LOADING error if redis.loadingUntilReady is set', async () => {
-    const { sync } = await start({ redis: { loadingUntilReady: true } })
+  it('makes Redis clients wait with a LOADING error', async () => {
+    const { sync } = await start()
     const client = world.client(redisSocket())
     for (const [name, { does, arity }] of Object.entries(COMMANDS)) {
       if (does === 'connection' && name !== 'ping') continue
@@ -125,6 +175,53 @@ describe('during its initial sync, a daemon', () => {
       redis.disconnect()
     }
     assert.match(await client.say('INFO persistence'), /^loading:0\r$/m)
+  })
+})
+
+describe('a daemon that has served clients as the only one', () => {
+  const daemons = new EmbeddedCluster()
+  const { replace, restore } = replacements()
+  afterEach(async () => {
+    restore()
+    await daemons.end()
+  })
+
+  /** Fills a peer, which then meets "a", and sends it nothing but its digest. */
+  async function meetPeer(settings: object): Promise<{ a: Daemon; networkKey: string }> {
+    const networkKey = daemons.path('key')
+    writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    const a = await daemons.start('a', { networkKey })
+    const b = await daemons.start('b', { networkKey, ...settings })
+    await a.put(utf8('k'), utf8('v'))
+    await b.writeBlock(
+      Array.from({ length: 5000 }, (_, at) => ({
+        op: 'put',
+        key: utf8(`${at}`),
+        value: utf8('v'),
+      })),
+    )
+    replace(Responder.prototype, 'sendChunk', () => ({ bytes: 2 ** 40, keys: 0 }))
+    await b.connect((await a.status()).addresses[0]!)
+    await until('it has noticed', async () => (await a.status()).completeness.state === 'syncing')
+    await b.stop()
+    return { a, networkKey }
+  }
+
+  it('stays ready when a new member has older writes, also after a restart', async () => {
+    const { a, networkKey } = await meetPeer({ bootstrap: [await deadAddress()], drainTimeout: 0 })
+    const read = async (): Promise<unknown> => {
+      const socket = daemons.path('a', 'hearsay.sock')
+      return (await connect({ socket, readyTimeoutMs: 1, retryTimeoutMs: 0 })).get('k')
+    }
+    assert.equal(await read(), 'v')
+    await a.stop()
+    await daemons.start('a', { networkKey })
+    assert.equal(await read(), 'v')
+  })
+
+  it('begins its first sync when it meets a fleet that has most of the map', async () => {
+    const { a } = await meetPeer({ drainTimeout: 0 })
+    assert.equal(a.completeness().state, 'syncing')
   })
 })
 

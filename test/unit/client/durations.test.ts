@@ -8,7 +8,8 @@ const WRITTEN = '{"line":1,"written":{"dot":{},"token":"t"}}\n'
 
 describe('Node client: durations', () => {
   const daemon = new ScriptedSocket()
-  const open = () => daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+  const open = () =>
+    daemon.answer(connect({ socket: daemon.socketPath, waitForReady: false }), '{}')
 
   async function answer(status: number, body: string): Promise<Record<string, unknown>> {
     const { request, response } = await daemon.next()

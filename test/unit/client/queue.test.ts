@@ -22,7 +22,7 @@ const WRITTEN = { token: 't', superseded: 0 }
 describe('Node client: writes of one key', () => {
   const daemon = new ScriptedSocket()
   const open = (options?: ConnectOptions) =>
-    daemon.answer(connect({ socket: daemon.socketPath, ...options }), '{}')
+    daemon.answer(connect({ socket: daemon.socketPath, waitForReady: false, ...options }), '{}')
 
   /** The next request, with the values that it puts. */
   async function next() {
@@ -122,7 +122,10 @@ describe('Node client: deadlines and signals', () => {
     it(`end ${name} at a daemon that does not answer`, async () => {
       const client = new AbortController()
       const { signal } = client
-      const map = await daemon.answer(connect({ socket: daemon.socketPath, signal }), '{}')
+      const map = await daemon.answer(
+        connect({ socket: daemon.socketPath, waitForReady: false, signal }),
+        '{}',
+      )
       const late = { code: 'TIMEOUT', message: /deadline of 5 ms/ }
       await assert.rejects(call(map, { deadlineMs: 5 }), late)
       await assert.rejects(call(map.session(null, { deadlineMs: 5 }), {}), late)
@@ -141,7 +144,10 @@ describe('Node client: deadlines and signals', () => {
   }
 
   it('take any timeoutMs on a call that waits for no other daemon', async () => {
-    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const map = await daemon.answer(
+      connect({ socket: daemon.socketPath, waitForReady: false }),
+      '{}',
+    )
     for (const timeoutMs of [Infinity, NaN, -1, 0.5, 2 ** 40]) {
       assert.deepEqual(await daemon.answer(map.hgetall('k', { timeoutMs }), ''), {})
       assert.equal(
@@ -152,7 +158,10 @@ describe('Node client: deadlines and signals', () => {
   })
 
   it('give a session and a wait for peers each their own timeoutMs', async () => {
-    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const map = await daemon.answer(
+      connect({ socket: daemon.socketPath, waitForReady: false }),
+      '{}',
+    )
     const position = 'A'.repeat(28)
     const call = map.session(position, { timeoutMs: 5_000 }).get('k', { after: 't', timeoutMs: 7 })
     const { request, response } = await daemon.next()
@@ -165,7 +174,10 @@ describe('Node client: deadlines and signals', () => {
   })
 
   it('deduct the wait of a refused write from the timeouts of later writes in its session', async () => {
-    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const map = await daemon.answer(
+      connect({ socket: daemon.socketPath, waitForReady: false }),
+      '{}',
+    )
     const session = map.session('A'.repeat(28), { timeoutMs: 5 })
     const writes = ['a', 'b'].map((key) => outcome(session.put(key, 'v')))
     const timeouts: unknown[] = []
@@ -181,7 +193,7 @@ describe('Node client: deadlines and signals', () => {
 
   it('reject an invalid number before sending a request, and name its option', async () => {
     const socket = daemon.socketPath
-    const map = await daemon.answer(connect({ socket }), '{}')
+    const map = await daemon.answer(connect({ socket, waitForReady: false }), '{}')
     const calls: [string, (value: number) => Promise<unknown>, number[]][] = [
       [
         'timeoutMs',

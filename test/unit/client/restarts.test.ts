@@ -43,7 +43,10 @@ describe('Node client with default settings', () => {
   const time = useStoppedTime()
 
   it('repeats a write for longer than the default drain of a daemon takes', async () => {
-    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const map = await daemon.answer(
+      connect({ socket: daemon.socketPath, waitForReady: false }),
+      '{}',
+    )
     const write = map.put('k', 'v')
     for (const ms of [100, defaultConfig('').drainTimeout! + 5_000, 100]) {
       await daemon.answer(Promise.resolve(), '{"code":"STOPPING","message":"later"}', 503)
@@ -61,7 +64,10 @@ describe('Node client on Deno', () => {
 
   it('sends no write on a reused connection, where the runtime would repeat it', async () => {
     process.versions['deno'] = '2.9.6'
-    const map = await daemon.answer(connect({ socket: daemon.socketPath }), '{}')
+    const map = await daemon.answer(
+      connect({ socket: daemon.socketPath, waitForReady: false }),
+      '{}',
+    )
     const sockets = new Set<unknown>()
     for (const call of [
       () => map.get('k'),
@@ -100,13 +106,16 @@ describe('Node client: connect', () => {
   it('waits for the daemon only if retryTimeoutMs is set', async () => {
     const socket = daemon.socketPath
     await assert.rejects(refuse(connect({ socket })), stopping)
-    const patient = connect({ socket, retryTimeoutMs: 60_000 })
+    const patient = connect({ socket, waitForReady: false, retryTimeoutMs: 60_000 })
     await refuse(Promise.resolve())
     assert.equal((await daemon.answer(patient, '{}')).socket, socket)
   })
 
   it('passes its retry timeout on to later calls', async () => {
-    const map = await daemon.answer(connect({ socket: daemon.socketPath, retryTimeoutMs: 0 }), '{}')
+    const map = await daemon.answer(
+      connect({ socket: daemon.socketPath, waitForReady: false, retryTimeoutMs: 0 }),
+      '{}',
+    )
     await assert.rejects(refuse(map.get('k')), stopping)
   })
 })

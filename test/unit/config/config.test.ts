@@ -197,7 +197,7 @@ describe('config:', () => {
         'redis.passwordFile': ['/f', '/e', '/e'],
         'redis.tlsCertFile': ['/f.crt', '/e.crt', '/e.crt'],
         'redis.tlsKeyFile': ['/f.key', '/e.key', '/e.key'],
-        'redis.loadingUntilReady': ['false', 'true', true],
+        'redis.loadingUntilReady': ['true', 'false', false],
         'redis.allowFlush': ['false', 'true', true],
         'redis.notifyKeyspaceEvents': ['KEA', 'Ex$', 'Ex$'],
         'metrics.listen': ['127.0.0.1:1', '127.0.0.1:2', '/ip4/127.0.0.1/tcp/2'],

@@ -51,7 +51,7 @@ class Upload {
       return new Promise((resolve) => this.#commits.push(resolve))
     }
     new StreamingWrite({
-      map: { waits, write } as DaemonMap,
+      map: { waits, write, completeness: () => ({ state: 'complete' }) } as DaemonMap,
       input: this.input,
       memory: new MemoryReservation(new RequestMemoryBudget()),
       backlogMemory: new MemoryReservation(new RequestMemoryBudget()),

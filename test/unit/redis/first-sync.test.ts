@@ -1,10 +1,8 @@
 /** During the initial sync, a conditional write may miss a key that the fleet already has. */
 import assert from 'node:assert/strict'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
-import { CollectedLog } from '../../harness/collected-log.ts'
 import { RedisWorld } from '../../harness/redis.ts'
 
-const WARNING = /during the first sync.*redis\.loadingUntilReady/
 const CONDITIONAL = [
   'SET k v EX 9 nx',
   'SETNX k v',
@@ -22,20 +20,23 @@ describe('conditional (NX) Redis writes:', () => {
   const world = new RedisWorld()
   afterEach(() => world.end())
 
-  async function logOf(lines: string, isSyncing = true): Promise<CollectedLog> {
-    const log = new CollectedLog()
-    const { socket } = await world.start({}, { log: log.logger, isSyncing: () => isSyncing })
+  /** The last answer, and whether k exists then. */
+  async function resultOf(lines: string, isSyncing = true): Promise<[string, string]> {
+    const { socket } = await world.start(
+      { loadingUntilReady: false },
+      { isSyncing: () => isSyncing },
+    )
     const client = world.client(socket)
-    for (const line of `SET old v; ${lines}`.split('; '))
-      assert.doesNotMatch(await client.say(line), /^-/, line)
-    return log
+    let answer = ''
+    for (const line of `SET old v; ${lines}`.split('; ')) answer = await client.say(line)
+    return [answer, await client.say('EXISTS k')]
   }
 
   for (const line of CONDITIONAL) {
-    it(`before the initial sync finishes, "${line}" logs a warning once`, async () => {
-      const log = await logOf(`${line}; DEL k l; SET old v; ${line}`)
-      log.take('warn', WARNING)
-      assert.equal(log.has(WARNING), false)
+    it(`during the first sync, "${line}" gets LOADING even if other commands do not`, async () => {
+      const [answer, exists] = await resultOf(line)
+      assert.match(answer, /LOADING/)
+      assert.equal(exists, ':0')
     })
   }
 
@@ -47,9 +48,15 @@ describe('conditional (NX) Redis writes:', () => {
       )
   })
 
-  it('no warning is logged after the initial sync, or for other kinds of write', async () => {
-    assert.equal((await logOf('SETNX k v', false)).has(WARNING), false)
-    const others = 'SET nx nx; SET old w XX; ZADD z 1 nx; COPY old k REPLACE; EXPIRE k 9'
-    assert.equal((await logOf(others)).has(WARNING), false)
+  it('they are taken after the first sync, and other kinds of write during it', async () => {
+    assert.deepEqual(await resultOf('SETNX k v', false), [':1', ':1'])
+    for (const line of [
+      'SET nx nx',
+      'SET old w XX',
+      'ZADD z 1 nx',
+      'COPY old k REPLACE',
+      'EXPIRE old 9',
+    ])
+      assert.doesNotMatch((await resultOf(line))[0], /^-/, line)
   })
 })

@@ -60,9 +60,11 @@ describeEachMap('hearsay export', (served) => {
     assert.deepEqual(disk.names(), [])
   })
 
-  it('warns if the daemon is still syncing', async () => {
+  it('waits for a daemon that is still syncing, unless it may be incomplete', async () => {
     replace(served.map, 'completeness', () => ({ state: 'syncing' }))
-    assert.match((await hearsay('export')).err, /still syncing/)
+    const { code, out } = await hearsay('export --timeout 1ms')
+    assert.deepEqual([code, out], [5, ''])
+    assert.match((await hearsay('export --allow-incomplete')).err, /still syncing/)
   })
 
   it('shows its progress on a terminal, unless the exported data is printed to that terminal', async () => {

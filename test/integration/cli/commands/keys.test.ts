@@ -145,8 +145,9 @@ describeEachMap('CLI commands for keys', (served) => {
     for (const line of ['get k', 'list', 'del nobody']) {
       replace(daemon(), 'completeness', () => ({ state: 'complete-as-of', asOf: 0 }))
       assert.match((await hearsay(line)).err, /complete as of 1970-01-01T00:00:00.000Z/, line)
-      replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
-      assert.match((await hearsay(line)).err, /still syncing/, line)
     }
+    replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
+    for (const line of ['get k', 'list'])
+      assert.match((await hearsay(line)).err, /still syncing/, line)
   })
 })

@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { formatClockWarning } from '../../../../src/control/format/clock-warning.ts'
+import { setImmediate } from 'node:timers/promises'
 import { LINE_BYTES_MAX } from '../../../../src/control/format/limits.ts'
 import { VALUE_BYTES_MAX } from '../../../../src/api/limits.ts'
 import type { Written } from '../../../../src/api/daemon.ts'
 import { utf8 } from '../../../harness/control.ts'
-import { lines, promptAtDaemon, said, SYNCING } from '../../../harness/prompt.ts'
+import { lines, promptAtDaemon, said } from '../../../harness/prompt.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
 import { HOUR_MS } from '../../../harness/status-fixture.ts'
 
@@ -212,13 +213,20 @@ describeEachMap('write commands', (served) => {
     })
   }
 
-  it('warn during the initial sync that a missing key may still arrive', async () => {
-    replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
-    await shows('srem s a b', {
-      code: 3,
-      err: said(SYNCING, 'nothing to remove from s: a, b (NOT_FOUND)'),
+  for (const line of ['srem s a', 'del s', 'expire s 1h']) {
+    it(`such as "${line}" wait for the first sync, and then act on what has arrived`, async () => {
+      let arrival: Promise<unknown> | undefined
+      let state: 'syncing' | 'complete' = 'syncing'
+      const add = () => daemon().write([{ op: 'sadd', key: utf8('s'), member: utf8('a') }])
+      replace(daemon(), 'completeness', () => {
+        arrival ??= setImmediate()
+          .then(add)
+          .then(() => (state = 'complete'))
+        return { state }
+      })
+      await shows(line, { err: said('waiting for the daemon to finish syncing') })
     })
-  })
+  }
 
   describe('on a daemon with suspected clock skew', () => {
     const clockDoubt = 'peers are 1h ahead'

@@ -45,6 +45,7 @@ export class Workload {
   #readers: Client[] = []
   /** One for each map, which moves between its daemons. */
   readonly #sessions = new Map<string, Session>()
+  readonly #synced = new WeakSet<Client>()
   readonly #writers = new Map<Client, Step>()
   /** Of each daemon: writes and questions, and reads and watches. */
   readonly #loops = new Map<string, Record<'active' | 'passive', Loops>>()
@@ -214,12 +215,17 @@ export class Workload {
     return this.clients.filter(({ replica }) => replica.map === map)
   }
 
-  /** Records an error instead of throwing it. */
-  async attempt({ replica }: Client, request: () => Promise<unknown>): Promise<void> {
+  /** Records an error instead of throwing it. A daemon may refuse a request only until it has been seen synced. */
+  async attempt(client: Client, request: () => Promise<unknown>): Promise<void> {
+    const { replica, http } = client
     const start = now()
+    let isSynced = this.#synced.has(client)
     try {
+      isSynced ||= (await http.ready()).completeness.state !== 'syncing'
+      if (isSynced) this.#synced.add(client)
       await request()
     } catch (error) {
+      if (!isSynced && /LOADING|is still copying/.test(String(error))) return
       if (this.#loops.get(replica.daemon)!.passive.signal.aborted) return
       this.#history.add('error', { ...replica, message: String(error) }, start)
     }

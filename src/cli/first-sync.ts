@@ -1,0 +1,32 @@
+/** Commands whose request the daemon refuses during its first sync wait for the end of that. */
+import { retry } from '../control/client/retries.ts'
+import { HearsayError } from '../errors.ts'
+import { printToStderr } from '../terminal/output.ts'
+import { formatTimeSpan } from '../text/quantities.ts'
+import { once } from '../util/once.ts'
+
+export const FIRST_SYNC_WAIT_MS = 60_000
+
+const isNotReady = (error: unknown): error is HearsayError =>
+  error instanceof HearsayError && error.code === 'NOT_READY'
+
+/** Repeats `ask` while it throws NOT_READY. Throws NOT_HERE_YET after the timeout. */
+export async function afterFirstSync<T>(
+  ask: () => Promise<T>,
+  timeoutMs = FIRST_SYNC_WAIT_MS,
+): Promise<T> {
+  const say = once(() => printToStderr('waiting for the daemon to finish syncing'))
+  const isRepeatable = (error: unknown): boolean => {
+    if (isNotReady(error)) say()
+    return isNotReady(error)
+  }
+  try {
+    return await retry(timeoutMs, isRepeatable, ask)
+  } catch (error) {
+    if (!isNotReady(error)) throw error
+    throw new HearsayError(
+      'NOT_HERE_YET',
+      `nothing was done in ${formatTimeSpan(timeoutMs)}: ${error.message}`,
+    )
+  }
+}
