@@ -44,6 +44,7 @@ export const ERROR_CODES = [
   'OVERLOADED',
   'STOPPING',
   'NOT_READY',
+  'CLOCK_NOT_SET',
   'STORE_FAILED',
   'MEMORY_FULL',
   'WATCH_OVERFLOW',
@@ -94,6 +95,9 @@ export type ErrorCode = (typeof ERROR_CODES)[number]
 /** The log, the checks and the clients all give this advice. */
 export const REMOVED_FROM_FLEET =
   'this daemon was removed from the fleet, so its writes stay here. Keep its data directory: "hearsayd --join TICKET" with a new ticket brings it back with them'
+
+export const CLOCK_NOT_SET =
+  'the clock of this machine is not set, and no linked member has the time, so a TTL would end at once. Set the clock, or write without a TTL'
 
 export const NO_ROSTER_ADVICE =
   'this daemon has no roster. If a member has one, join it with a ticket of "hearsay fleet invite" and "hearsayd --join"; if none has, "hearsay fleet init" makes one'

@@ -388,6 +388,8 @@ export interface DaemonMap {
   order(): OrderState
   /** How many bytes local writes may still add. `size` is present if the size of a named map is the limit, and `isOnDisk` if the disk is. Otherwise it is the daemon's memory. */
   room(): { free: number; size?: number; isOnDisk?: true }
+  /** @internal The time from which a relative TTL counts. Throws CLOCK_NOT_SET. */
+  ttlStart(): number
   /** @internal The producer of a position has stored a batch, or has found nothing to store. */
   noteAppendProgress(producerId: string): void
   status(): Promise<Status>

@@ -408,7 +408,13 @@ export const Status = z.strictObject({
       'Peers reported changes which are not here yet. After two minutes a change that no peer has is no longer counted.',
     ),
   }),
-  clock: z.strictObject({ doubt: flag, reason: text.exactOptional() }),
+  clock: z.strictObject({
+    doubt: flag,
+    reason: text.exactOptional(),
+    behindMs: count
+      .describe("How far the fleet's time, from which a relative TTL counts, is ahead.")
+      .exactOptional(),
+  }),
   store: z.strictObject({
     sizeBytes: count,
     freeBytes: count.describe(

@@ -36,6 +36,8 @@ export class ImportSource {
   /** The line of the latest key. */
   lines = 0
   expired = 0
+  /** How far the fleet's time is ahead of this clock. */
+  clockBehindMs = 0
   readonly #argument: string
   readonly #options: SourceOptions
   #read: FileKeys = { form: '', keys: [] }
@@ -126,7 +128,7 @@ export class ImportSource {
       if (!allowIncomplete) this.throwIfIncomplete(this.isLineOriented ? line : undefined)
       if (line < fromLine) continue
       // All lines of a large collection share one moment, so that it is kept or left out as a whole.
-      if (key.continued !== true || readAt === undefined) readAt = Date.now()
+      if (key.continued !== true || readAt === undefined) readAt = Date.now() + this.clockBehindMs
       const now = readAt
       const siblings = key.siblings
         .map((one) => (ttlMs === undefined ? one : { expiresAt: now + ttlMs, ...one }))

@@ -51,3 +51,8 @@ export class MapFleet extends EmbeddedCluster {
     return new ControlClient({ socketPath, ...(map === undefined ? {} : { map }) })
   }
 }
+
+/** A value can arrive before the first sync has ended, and until then Redis clients get LOADING. */
+export async function hasSynced(daemon: Daemon, map: string): Promise<void> {
+  await until(`the first sync of ${map}`, () => daemon.map(map).completeness().state !== 'syncing')
+}

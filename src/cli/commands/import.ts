@@ -3,7 +3,7 @@ import { Command, Option } from 'commander'
 import type { Part } from '../../api/data-types.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import { HearsayError } from '../../errors.ts'
+import { CLOCK_NOT_SET, HearsayError } from '../../errors.ts'
 import { formatKey, formatValue, parseKey } from '../../terminal/bytes.ts'
 import { withClient, withExamples, withOptions } from '../command.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
@@ -20,6 +20,7 @@ import { LineWriter, printJson, printToStderr, warnIfClockSuspect } from '../../
 import { Progress } from '../output/progress.ts'
 import { createInitialSyncWaiter, withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
+import { EARLIEST_DATE } from '../../version.ts'
 import { formatCount } from '../../text/quantities.ts'
 
 interface Options
@@ -137,7 +138,7 @@ async function runImport(file: string, options: Options): Promise<void> {
       options.dryRun === true
         ? await previewKeys(source, options)
         : await withClient(options, (client) =>
-            importIntoDaemon(client, source, () => waitForInitialSync(client)),
+            importIntoDaemon(client, source, ttl !== undefined, () => waitForInitialSync(client)),
           )
   } finally {
     source.close()
@@ -209,6 +210,7 @@ async function openSource(source: ImportSource): Promise<void> {
 async function importIntoDaemon(
   client: ControlClient,
   source: ImportSource,
+  hasTtl: boolean,
   waitForInitialSync: () => Promise<void>,
 ): Promise<number> {
   await client.ready()
@@ -219,6 +221,11 @@ async function importIntoDaemon(
   )
   try {
     await openSource(source)
+    if (hasTtl) {
+      source.clockBehindMs = (await client.status()).clock.behindMs ?? 0
+      if (Date.now() + source.clockBehindMs < EARLIEST_DATE)
+        throw new HearsayError('CLOCK_NOT_SET', CLOCK_NOT_SET)
+    }
     run = new ImportRun(client, source.name, {
       lines: source.isLineOriented,
       existing: 'replace',

@@ -59,6 +59,8 @@ const MEANINGS: Record<ErrorCode, string> = {
     'This daemon does not hold that map. "hearsay map list" shows the maps that it holds. A leaf holds only those that "hearsay fleet grant" has given it.',
   NOT_READY:
     'The daemon is still copying the map for the first time. "hearsay ready --timeout forever" waits for it, and "hearsay status" says what it waits for.',
+  CLOCK_NOT_SET:
+    'The clock shows a date before this release, and no linked member has the time. A write with a relative TTL is refused, because the other machines would take it for expired. Run NTP, or wait for a link.',
   OVERLOADED:
     'The daemon is too busy, and nothing was done. Try again after a moment. The message names the limit.',
   STOPPING: 'The daemon is being stopped. Try again when it is back.',

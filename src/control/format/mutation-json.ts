@@ -11,7 +11,7 @@
  */
 import { getArgumentValue, OPERATIONS, parseScoreText, formatScore } from '../../api/data-types.ts'
 import type { ArgumentType, OperationName } from '../../api/data-types.ts'
-import type { Operation } from '../../api/daemon.ts'
+import type { DaemonMap, Operation } from '../../api/daemon.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { checkBytes } from '../../util/check-bytes.ts'
@@ -40,11 +40,11 @@ export type SentOperation =
   | (Omit<Extract<Operation, { op: 'put' }>, 'expiresAt'> & { ttlMs: number })
   | { op: 'expire'; key: Uint8Array; ttlMs: number }
 
-/** Turns a duration into an expiry by the clock of this machine. */
-export function startTtl(sent: SentOperation): Operation {
+/** Turns a duration into an expiry by the time that `map` knows. Throws CLOCK_NOT_SET. */
+export function startTtl(sent: SentOperation, map: Pick<DaemonMap, 'ttlStart'>): Operation {
   if (!('ttlMs' in sent) || sent.ttlMs === undefined) return sent as Operation
   const { ttlMs, ...rest } = sent
-  return { ...rest, expiresAt: Date.now() + ttlMs }
+  return { ...rest, expiresAt: map.ttlStart() + ttlMs }
 }
 
 const KEY = ['op', 'key', 'keyBase64']
@@ -134,11 +134,7 @@ export function formatMutationJson(mutation: SentOperation): string {
   return `{${start}${value}${token}}`
 }
 
-export function parseMutationJson(text: string): Operation {
-  return startTtl(parseSentOperation(text))
-}
-
-function parseSentOperation(text: string): SentOperation {
+export function parseMutationJson(text: string): SentOperation {
   requireFewJsonTokens(text, JSON_TOKENS_MAX)
   return parseMutationObject(parseObject(text))
 }
@@ -159,7 +155,7 @@ export function requireFewJsonTokens(json: string, max: number): void {
 
 /** One write on each line. An error names its line. */
 export function parseMutationLines(text: Uint8Array): SentOperation[] {
-  const found = parseRequestLines(text, parseSentOperation)
+  const found = parseRequestLines(text, parseMutationJson)
   if (found.length === 0) throw badRequest('there is no write in it')
   return found
 }

@@ -113,7 +113,7 @@ export function appendRoute(app: App, context: ControlContext): void {
         mapName: context.mapNameOf(request),
         prefix: queryParamBytes(request.originalUrl, 'prefix')!,
         values,
-        expiry: expiryFromQuery(query),
+        expiry: expiryFromQuery(query, map),
         dropsOldest: query['drop-oldest'] === true,
         producer: producerFromQuery(query, position),
         onStored: (...stored) => (commit = stored),
@@ -154,8 +154,8 @@ function parseBodyValues(body: Buffer, { format }: AppendQuery): Uint8Array[] {
   return values
 }
 
-function expiryFromQuery({ ttl, fixed = false }: AppendQuery): Batch['expiry'] {
-  return { fixed, ...(ttl !== undefined && { expiresAt: Date.now() + ttl }) }
+function expiryFromQuery({ ttl, fixed = false }: AppendQuery, map: Batch['map']): Batch['expiry'] {
+  return { fixed, ...(ttl !== undefined && { expiresAt: map.ttlStart() + ttl }) }
 }
 
 function producerFromQuery(

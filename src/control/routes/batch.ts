@@ -52,8 +52,9 @@ export function batchRoute(app: App, context: ControlContext): void {
       if (!context.createMemoryReservation(reply).grow({ heap, external: 2 * body.length })) {
         throw outOfMemoryError('a batch of this size', 'send several smaller ones')
       }
-      const mutations = parseMutationLines(body).map(startTtl)
+      const lines = parseMutationLines(body)
       const map = context.mapOf(request)
+      const mutations = lines.map((line) => startTtl(line, map))
       admitWrites(map, mutations)
       const done = await map.write(mutations)
       // The last one that changed anything stands for all.

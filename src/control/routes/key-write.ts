@@ -10,7 +10,7 @@
  */
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import * as z from 'zod'
-import type { WriteOptions, Written } from '../../api/daemon.ts'
+import type { DaemonMap, WriteOptions, Written } from '../../api/daemon.ts'
 import { flag, text } from '../../api/fields.ts'
 import { HearsayError } from '../../errors.ts'
 import * as header from '../format/headers.ts'
@@ -94,7 +94,7 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
     async (request, reply) => {
       const options = {
         ...ifMatchToken(request),
-        ...expiryFromQuery(request.query),
+        ...expiryFromQuery(request.query, context.mapOf(request)),
         ...(request.query.fixed === true && { fixed: true }),
       }
       const value = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
@@ -136,14 +136,14 @@ function ifMatchToken(request: FastifyRequest): { token?: string } {
   return header.parseIfMatch(request.headers['if-match'])
 }
 
-/** The absolute expiry that `ttl` or `expires-at` gives. Throws BAD_REQUEST. */
-function expiryFromQuery(query: z.infer<typeof PutQuery>): WriteOptions {
+/** The absolute expiry that `ttl` or `expires-at` gives. Throws BAD_REQUEST, CLOCK_NOT_SET. */
+function expiryFromQuery(query: z.infer<typeof PutQuery>, map: DaemonMap): WriteOptions {
   const { ttl, 'expires-at': expiresAt } = query
   if (ttl === undefined) {
     return expiresAt === undefined
       ? {}
       : { expiresAt: requirePlausibleExpiry(expiresAt, 'expires-at') }
   }
-  if (expiresAt === undefined) return { expiresAt: Date.now() + ttl }
+  if (expiresAt === undefined) return { expiresAt: map.ttlStart() + ttl }
   throw new HearsayError('BAD_REQUEST', 'ttl and expires-at are both given; give one')
 }

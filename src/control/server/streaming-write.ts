@@ -21,7 +21,7 @@ import {
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../format/limits.ts'
 import { LineSplitter, estimateParsedJsonBytes, type Line } from '../format/lines.ts'
-import { parseMutationJson } from '../format/mutation-json.ts'
+import { parseMutationJson, startTtl } from '../format/mutation-json.ts'
 import { parseRestoreJson } from '../format/restore-json.ts'
 
 /** A line or a bulk write, between its write and its answer. They form a list in the order of the lines. */
@@ -216,7 +216,10 @@ export class StreamingWrite {
     let mutation: BlockOperation
     try {
       if (line.fault !== undefined) throw lineFaultError(line.fault)
-      mutation = (this.#parts.wholeKeys === true ? parseRestoreJson : parseMutationJson)(line.text)
+      mutation =
+        this.#parts.wholeKeys === true
+          ? parseRestoreJson(line.text)
+          : startTtl(parseMutationJson(line.text), this.#parts.map)
       if (this.#parts.force !== true) admitWrites(this.#parts.map, [mutation])
     } catch (error) {
       this.#submitBulkWrite()

@@ -19,6 +19,7 @@ import type { Replica } from '../map/replica.ts'
 import { MemberCensus } from '../members/census.ts'
 import type { Peer } from '../peers/peer.ts'
 import { ClockMonitor } from '../self/clock.ts'
+import { FleetTime } from '../self/fleet-time.ts'
 import { CompletenessTracker } from '../self/completeness.ts'
 import { DataLossTracker } from '../self/data-loss-tracker.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
@@ -37,6 +38,7 @@ export class EngineContext {
   readonly replica: Replica
   readonly staging: StagingMemory
   readonly clock: ClockMonitor
+  readonly fleetTime: FleetTime
   readonly completeness: CompletenessTracker
   readonly loss: DataLossTracker
   /** Absent if the engine has no member list. */
@@ -72,6 +74,8 @@ export class EngineContext {
     this.#logRateLimiter = policy.isNamedMap ? new LogRateLimiter(replica.memory) : undefined
     this.staging = new StagingMemory(replica.memory, options.sizes)
     this.clock = new ClockMonitor(this.settings.expiry.skew, options.hasPeers, now, meta.clock)
+    const isLeaf = (options.role ?? 'member') !== 'member'
+    this.fleetTime = new FleetTime(options.earliestWall, this.settings.expiry.skew, isLeaf)
     this.completeness = new CompletenessTracker(options, meta, replica.context.dots === 0, now)
     this.census = options.members && (options.census ?? new MemberCensus(options.members))
     this.loss = new DataLossTracker(meta.lossAt, {

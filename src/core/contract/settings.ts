@@ -167,6 +167,8 @@ export interface EngineOptions {
   metered?: boolean
   /** When the store was last restored from a backup, in wall-clock milliseconds. */
   restoredAt?: number | undefined
+  /** A clock before this time has not been set. If absent, TTLs count from the local clock alone. */
+  earliestWall?: number
   /** Whether the store was just emptied, because this reader may write now (L9 fixed-role). */
   wasReader?: boolean
 }

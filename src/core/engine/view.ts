@@ -141,7 +141,8 @@ export class EngineView {
   }
 
   clock(now: Now): ClockState {
-    return this.#engine.clock.state(now)
+    const behindMs = Math.round((this.ttlStart(now) ?? now.wall) - now.wall)
+    return { ...this.#engine.clock.state(now), ...(behindMs > 0 && { behindMs }) }
   }
 
   /**
@@ -150,6 +151,11 @@ export class EngineView {
    */
   clockObjection(now: Now): string | undefined {
     return this.#engine.clock.skewWarning(now)
+  }
+
+  /** Where a relative TTL begins. Undefined if no known clock is set. */
+  ttlStart(now: Now): number | undefined {
+    return this.#engine.fleetTime.ttlStart(now)
   }
 
   counters(): Record<string, number> {

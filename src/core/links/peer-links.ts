@@ -152,6 +152,7 @@ export class PeerLinks implements Component {
     this.#deps.lifeCycle.onLinkDown(peer, silentMs)
     this.#updateRequestedInterval()
     this.#engine.clock.removePeer(peerId)
+    this.#engine.fleetTime.removePeer(peerId)
   }
 
   /** Restarts a peer's idle timeouts when a fragment of a large message has been delivered. */

@@ -416,6 +416,7 @@ export class RepairSessions {
     this.tentativeRemovals.checkAgainstPeerClock(peer, theirs.clock)
     if (peer.isLeaf) clock.recordUntrustedPeerOffset(peer.id, offset)
     else clock.recordPeerOffset(peer.id, offset)
+    if (!peer.isLeaf) this.#engine.fleetTime.recordMember(peer.id, theirs.clock, now)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer
     this.#deps.trust.raiseKnownMaxCounter({ actor, counter: head })

@@ -41,6 +41,8 @@ const SLEEP_MS_MIN = 1_000
 export interface ClockState {
   doubt: boolean
   reason?: string
+  /** How far the fleet's time is ahead (`fleet-time.ts`). Absent if it is not. */
+  behindMs?: number
 }
 
 export class ClockMonitor {

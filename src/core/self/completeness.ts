@@ -119,7 +119,7 @@ export class CompletenessTracker {
     this.#members = options.members
     this.#syncedNoLaterThan = mono
     this.#storedAsOf = completeAsOf
-    this.hasBeenSynced = completeAsOf > 0 || format2?.founderAsOf !== undefined
+    this.hasBeenSynced = completeAsOf > 0 || history?.founderAsOf !== undefined
     if (assumesSynced && knowsMembers && !expectsFleet) this.#assumeOnlyEarlierSync(wall)
     this.#assumption = assumesSynced ? 'waits' : 'none'
     this.#isFounder = !hasPeers && options.hasRoster === true

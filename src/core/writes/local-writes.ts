@@ -231,11 +231,13 @@ export class LocalWrites {
   #runInTransaction(write: LocalWrite, change: Change): StepResult {
     if (this.#locks.queueIfLocked(write)) return 'locked'
     const { hash, settings, sizes } = this.#engine.options
-    const { wall } = this.#engine.now()
+    const now = this.#engine.now()
+    const { wall } = now
     const host = {
       change,
       writer: this.#getOrCreateWriterState(change),
       wall,
+      ttlStart: () => this.#engine.fleetTime.ttlStart(now),
       clockInDoubt: this.#engine.isClockInDoubt(),
       latestWall: Math.max(wall, this.#deps.latestCommitAt()),
       hash,

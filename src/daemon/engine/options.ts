@@ -4,7 +4,7 @@ import type { DaemonConfig } from '../../config/config.ts'
 import { SIZES } from '../../core/contract/repair-sizes.ts'
 import { overrideOptionsForNamedMap } from '../../core/contract/settings.ts'
 import type { CoreSettings, EngineOptions, Random } from '../../core/contract/settings.ts'
-import { VERSION } from '../../version.ts'
+import { EARLIEST_DATE, VERSION } from '../../version.ts'
 import type { Cluster } from './cluster.ts'
 
 export type EngineConfig = CoreSettings &
@@ -61,6 +61,7 @@ function commonEngineOptions(
     peerId,
     name: config.name,
     release: VERSION,
+    earliestWall: EARLIEST_DATE,
     hasPeers: true,
     first: config.first,
     searches: true,

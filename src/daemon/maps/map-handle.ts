@@ -93,6 +93,10 @@ export abstract class MapHandle implements DaemonMap {
     return this.resolveMap().order()
   }
 
+  ttlStart(): number {
+    return this.resolveMap().ttlStart()
+  }
+
   room(): ReturnType<DaemonMap['room']> {
     return this.resolveMap().room()
   }

@@ -1,6 +1,7 @@
 /** When keys expire: the options that commands share, and the EXPIRE family. */
 import { removeKey, decideOnce, makeExpireCommand } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
+import { CLOCK_NOT_SET } from '../../errors.ts'
 import type { Arguments } from './arguments.ts'
 import { defineReadCommand, defineWriteCommand } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
@@ -27,8 +28,10 @@ export const UNITS: Readonly<Record<string, Unit>> = {
   PXAT: { ms: 1n, isMoment: true },
 }
 
+type Clock = Pick<WriteTransaction, 'wall' | 'ttlStart'>
+
 /** The time that an argument asks for, as a function of the current time. */
-export type Deadline = (wall: number) => number
+export type Deadline = (clock: Clock) => number
 
 /** An option that sets the expiry of a key: its meaning, and the position of its number. */
 export interface ExpiryOption {
@@ -46,13 +49,16 @@ export function parseDeadline(
   if (number <= 0n || number > INT64_MAX / unit.ms) throw invalidExpireTimeError(command)
   const end = toDeadline(number, unit, command)
   // A time that is too late is refused, whatever else the command finds.
-  end(Date.now())
+  end({ wall: Date.now(), ttlStart: Date.now })
   return end
 }
 
 function toDeadline(number: bigint, { ms, isMoment }: Unit, command: string): Deadline {
-  return (wall) => {
-    const end = number * ms + (isMoment ? 0n : BigInt(Math.floor(wall)))
+  return (clock) => {
+    // A duration that is not positive deletes the key, whatever the clocks say.
+    const start = isMoment ? 0 : number > 0n ? clock.ttlStart() : clock.wall
+    if (start === undefined) throw new Failure(`ERR ${CLOCK_NOT_SET}`)
+    const end = number * ms + BigInt(Math.floor(start))
     if (end > INT64_MAX) throw invalidExpireTimeError(command)
     return Number(end > EXPIRES_AT_MAX ? EXPIRES_AT_MAX : end)
   }
@@ -94,15 +100,15 @@ export function parseExpiryUpdater(
   args: Arguments,
   name: string,
   unit: Unit,
-): (before: number, wall: number) => number | undefined {
+): (before: number, clock: Clock) => number | undefined {
   // In the order in which Redis checks the arguments.
   const conditions = parseExpireConditions(args)
   const number = args.bigint(2)
   if (number > INT64_MAX / unit.ms || number < -INT64_MAX / unit.ms)
     throw invalidExpireTimeError(name)
   const expiryOn = toDeadline(number, unit, name)
-  return (before, wall) => {
-    const end = expiryOn(wall)
+  return (before, clock) => {
+    const end = expiryOn(clock)
     return meetsExpireConditions(conditions, before, end) ? end : undefined
   }
 }
@@ -112,7 +118,7 @@ function defineExpireCommand(name: string, unit: Unit): WriteCommand {
     const key = args.nonEmptyKey(1)
     const expiryFor = parseExpiryUpdater(args, name, unit)
     return decideOnce<Reply>((txn) => {
-      const end = expiryFor(expiryTimeOf(txn, key), txn.wall)
+      const end = expiryFor(expiryTimeOf(txn, key), txn)
       if (end === undefined) return 0
       if (!keyExists(txn, key)) {
         // As DEL does: elsewhere, an expired key may have been extended.
@@ -150,7 +156,7 @@ export function prepareExpireOrPersist(
   notify: Notify,
 ): Write {
   return decideOnce<Reply>((txn) => {
-    const until = deadline?.(txn.wall) ?? 0
+    const until = deadline?.(txn) ?? 0
     if (until === 0 && expiryTimeOf(txn, key) === 0) return 0
     const isOver = until !== 0 && until <= txn.wall
     return isOver ? prepareKeyDeletion(key, notify) : prepareExpiryUpdate(key, until, notify)

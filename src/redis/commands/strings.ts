@@ -64,7 +64,7 @@ function prepareSetCommand(
     const before = returnsOld === true ? readStringValueBytes(start, key) : null
     const isMet = onlyIf === undefined || keyExists(start, key) === (onlyIf === 'key')
     if (!isMet) return before
-    const until = deadline?.(start.wall) ?? (keepsTtl === true ? 'keep' : 0)
+    const until = deadline?.(start) ?? (keepsTtl === true ? 'keep' : 0)
     const set = makeSetStringCommand(key, value, until)
     return (txn) => {
       if (until !== 'keep' && until !== 0 && until <= txn.wall) removeKey(txn, key)

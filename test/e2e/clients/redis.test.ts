@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { PARTITION_SETTINGS } from '../../harness/partition-cases.ts'
-import { converged, PROJECT_ROOT, until, useFleet } from '../../harness/daemons.ts'
+import { synced, converged, PROJECT_ROOT, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { Relays } from '../../harness/network.ts'
 import { shown, WireClient } from '../../harness/redis.ts'
@@ -48,6 +48,7 @@ describe('Redis clients of a fleet', () => {
     await b.start()
     daemons.push(await fleet().start({ settings: { bootstrap: [b.address] } }))
     await converged(daemons, { waitMs: 60_000 })
+    await synced(daemons)
     for (const daemon of daemons) {
       const client = clientOf(daemon)
       assert.equal(await client.say('GET n'), '"210"')

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { Redis } from 'ioredis'
+import { connect } from '../../../src/client/index.ts'
 import { rawRequest } from '../../harness/control.ts'
-import { bytes, clockMovedBy, linked, until, useFleet } from '../../harness/daemons.ts'
+import { bytes, clockMovedBy, linked, synced, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { hearsay } from '../../harness/hearsay.ts'
 
@@ -51,6 +53,38 @@ describe('wall clocks:', () => {
     assert.match(refused.body.toString(), /TOO_FEW_PEERS.*The clock of this machine may be wrong/)
     const forever = await hearsay(slow, 'put', 'k', 'v')
     assert.equal(forever.err, '')
+  })
+
+  it('a daemon in 1970 counts TTLs from the time of its peer, and refuses them without one', async () => {
+    const hub = await fleet().start()
+    const { daemon: device } = await withClock(60_000 - Date.now(), hub.bootstrap)
+    await synced([device])
+    const redis = new Redis({ path: path.join(device.dir, 's-redis.sock') })
+    fleet().onClose(() => redis.disconnect())
+    const map = await connect({ socket: device.socket })
+    const ttlMs = HOUR_MS
+    const writes = [
+      () => map.put('put', 'v', { ttlMs }),
+      () => map.expire('put', ttlMs),
+      () => map.batch([{ op: 'put', key: 'batch', value: 'v', ttlMs }]),
+      () => map.append('append/', 'v', { ttlMs }),
+      () => redis.set('set', 'v', 'PX', ttlMs),
+      () => redis.pexpire('set', ttlMs),
+      () => redis.getex('set', 'PX', ttlMs),
+    ]
+    for (const write of writes) await write()
+    const onHub = await connect({ socket: hub.socket })
+    await until('the hub to show all keys', async () => (await onHub.count()) === 4)
+    for await (const { key, expiresAt } of await hub.client.list({}))
+      assert.ok(Math.abs(expiresAt! - Date.now() - ttlMs) < ttlMs / 2, String(key))
+    assert.equal(await redis.pexpire('batch', 0), 1)
+    assert.equal(await redis.exists('batch'), 0)
+
+    await hub.stop()
+    await until('the link to end', async () => (await device.client.peers()).length === 0)
+    for (const write of writes) await assert.rejects(write, /clock of this machine is not set/)
+    await map.put('forever', 'v')
+    assert.equal(await redis.del('set'), 1)
   })
 
   it('after eight hours of suspend, reads are stale until a peer responds', async () => {

@@ -9,7 +9,7 @@ import { scopePathToMap } from '../../../src/control/format/map-path.ts'
 import { ControlClient, defaultConfig } from '../../../src/index.ts'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
 import { utf8 } from '../../harness/control.ts'
-import { MapFleet, sees } from '../../harness/map-fleet.ts'
+import { hasSynced, MapFleet, sees } from '../../harness/map-fleet.ts'
 import { encodeCommand, WireClient } from '../../harness/redis.ts'
 import { until, until as eventually } from '../../harness/waits.ts'
 import { routesOf } from '../../harness/description.ts'
@@ -101,6 +101,7 @@ for (const [mine, other] of [
       const keys = Array.from({ length: OTHER_KEYS }, (_, n) => utf8(`zebra/${n}`))
       await Promise.all(keys.map((key) => hub.map(other).put(key, utf8('zebra'))))
       await sees(peer, other, 'zebra/0', 'zebra')
+      await hasSynced(peer, other)
       await until('both maps have a peer', () => hub.map(mine).peers().length > 0)
 
       const both = [redis('hub', 'hearsay-redis.sock'), redis('peer', 'hearsay-redis.sock')]

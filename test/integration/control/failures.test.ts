@@ -48,7 +48,15 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
   502: ['CONNECT_FAILED', 'WRONG_CLUSTER', 'OTHER_MAP', 'UNKNOWN_VERSION', 'PROTOCOL_VIOLATION'],
   504: ['TIMEOUT', 'TOO_FEW_PEERS', 'NOT_HERE_YET', 'TOO_STALE'],
   // To try again soon helps.
-  503: ['OVERLOADED', 'STOPPING', 'NOT_READY', 'BUSY', 'PROGRAM_REPLACED', 'WATCH_OVERFLOW'],
+  503: [
+    'OVERLOADED',
+    'STOPPING',
+    'NOT_READY',
+    'CLOCK_NOT_SET',
+    'BUSY',
+    'PROGRAM_REPLACED',
+    'WATCH_OVERFLOW',
+  ],
   // Only an operator can help.
   507: ['STORE_FAILED', 'MEMORY_FULL'],
 }

@@ -6,7 +6,7 @@ import { connect } from '../../../src/client/index.ts'
 import { ControlClient, defaultConfig } from '../../../src/index.ts'
 import type { WatchEvent } from '../../../src/index.ts'
 import { collect, rawRequest, utf8 } from '../../harness/control.ts'
-import { MapFleet, textOf } from '../../harness/map-fleet.ts'
+import { hasSynced, MapFleet, textOf } from '../../harness/map-fleet.ts'
 import { WireClient } from '../../harness/redis.ts'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
@@ -96,7 +96,7 @@ describe('map selection:', () => {
     const main = { ...defaultConfig(fleet.path('wind')).socket, map: 'own' }
     const wind = await fleet.join({ name: 'wind', leaf: true, ownMap: true }, { socket: main })
     await new ControlClient({ socketPath: main.path }).put(utf8('http'), utf8('1'))
-    await until('its first sync', () => wind.map('wind').completeness().state !== 'syncing')
+    await hasSynced(wind, 'wind')
     const redis = new WireClient(fleet.path('wind', 'hearsay-redis.sock'))
     assert.equal(await redis.say('INCR http'), ':2')
     redis.end()

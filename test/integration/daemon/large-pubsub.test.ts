@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import type { DaemonConfig } from '../../../src/index.ts'
-import { MapFleet, sees } from '../../harness/map-fleet.ts'
+import { hasSynced, MapFleet, sees } from '../../harness/map-fleet.ts'
 import { WireClient } from '../../harness/redis.ts'
 import { until } from '../../harness/waits.ts'
 
@@ -38,6 +38,7 @@ describe('large Pub/Sub messages', () => {
       const [publisher, reader, listener] = [connect('hub'), connect('second'), connect('second')]
       await publisher.say('SET begun yes')
       await sees(second, map, 'begun', 'yes')
+      await hasSynced(second, map)
       await listener.say('SUBSCRIBE news')
       await learnsOfSubscriber(publisher, 'news')
       // Gossip may begin later in this direction.

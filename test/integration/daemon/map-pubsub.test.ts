@@ -1,7 +1,7 @@
 /** Pub/Sub in a named map, between whole daemons. */
 import assert from 'node:assert/strict'
 import type { DaemonConfig } from '../../../src/index.ts'
-import { MapFleet, sees } from '../../harness/map-fleet.ts'
+import { hasSynced, MapFleet, sees } from '../../harness/map-fleet.ts'
 import { shown, WireClient } from '../../harness/redis.ts'
 
 describe('Pub/Sub in a named map', () => {
@@ -32,6 +32,7 @@ describe('Pub/Sub in a named map', () => {
     const [publisher, reader] = [connect('hub.sock'), connect('second.sock')]
     await publisher.say('SET begun yes')
     await Promise.all([till, second].map((one) => sees(one, 'orders', 'begun', 'yes')))
+    for (const one of [till, second]) await hasSynced(one, 'orders')
     const listener = connect('second.sock')
     const others = [connect('second', 'hearsay-redis.sock'), connect('till.sock')]
     for (const client of [...others, listener]) await client.say('SUBSCRIBE news')

@@ -1,7 +1,7 @@
 /** Redis clients of a leaf that only reads. */
 import assert from 'node:assert/strict'
 import { utf8 } from '../../harness/control.ts'
-import { MapFleet, sees } from '../../harness/map-fleet.ts'
+import { hasSynced, MapFleet, sees } from '../../harness/map-fleet.ts'
 import { commandsOf } from '../../harness/redis-memory.ts'
 import { shown, WireClient } from '../../harness/redis.ts'
 
@@ -15,6 +15,7 @@ describe('a read-only leaf', () => {
     await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
     const shop = await fleet.join({ name: 'shop', leaf: true })
     await sees(shop, 'default', 'price', '12')
+    await hasSynced(shop, 'default')
     const client = new WireClient(fleet.path('shop', 'hearsay-redis.sock'))
     const last = async (line: string) => shown((await client.all(commandsOf(line))).at(-1)!)
 

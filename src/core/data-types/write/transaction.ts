@@ -72,6 +72,8 @@ export interface TransactionHost {
   writer: WriterState
   /** Wall clock, milliseconds. */
   wall: number
+  /** Where a relative TTL begins, or undefined if no known clock is set. By default `wall`. */
+  ttlStart?: () => number | undefined
   /** Whether the wall clock may be wrong. */
   clockInDoubt: boolean
   /** The greatest known wall-clock time. It differs from `wall` if the clock was set back. */
@@ -132,6 +134,7 @@ const NO_BYTES = new Uint8Array(0)
 export class WriteTransaction extends TransactionView {
   readonly actor: ActorId
   readonly wall: number
+  readonly ttlStart: () => number | undefined
   readonly clockInDoubt: boolean
   readonly latestWall: number
   readonly limits: WriteLimits
@@ -166,6 +169,7 @@ export class WriteTransaction extends TransactionView {
     this.#host = host
     this.actor = host.writer.actor
     this.wall = host.wall
+    this.ttlStart = host.ttlStart ?? (() => this.wall)
     this.clockInDoubt = host.clockInDoubt
     this.latestWall = host.latestWall
     this.limits = host.limits
