@@ -11,7 +11,7 @@
  */
 import { getArgumentValue, OPERATIONS, parseScoreText, formatScore } from '../../api/data-types.ts'
 import type { ArgumentType, OperationName } from '../../api/data-types.ts'
-import type { DaemonMap, Operation } from '../../api/daemon.ts'
+import type { Operation } from '../../api/daemon.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { checkBytes } from '../../util/check-bytes.ts'
@@ -41,7 +41,7 @@ export type SentOperation =
   | { op: 'expire'; key: Uint8Array; ttlMs: number }
 
 /** Turns a duration into an expiry by the time that `map` knows. Throws CLOCK_NOT_SET. */
-export function startTtl(sent: SentOperation, map: Pick<DaemonMap, 'ttlStart'>): Operation {
+export function startTtl(sent: SentOperation, map: { ttlStart(): number }): Operation {
   if (!('ttlMs' in sent) || sent.ttlMs === undefined) return sent as Operation
   const { ttlMs, ...rest } = sent
   return { ...rest, expiresAt: map.ttlStart() + ttlMs }
