@@ -59,7 +59,7 @@ import { releaseReserveIfDiskFull } from './store/disk-reserve.ts'
 import { LogDestination } from './util/log-destination.ts'
 import { readRestoredAt, removeMarker } from './store/markers.ts'
 import { SERVERS } from './servers.ts'
-import { VERSION } from './version.ts'
+import { EARLIEST_DATE, VERSION } from './version.ts'
 import { planFirstSpill } from './memory/spill.ts'
 import { RunningDaemon } from './daemon/running-daemon.ts'
 import type { DaemonOptions } from './daemon/running-daemon.ts'
@@ -337,5 +337,5 @@ function createEngineEnvironment(cluster: Cluster, peerId: string): EngineEnviro
     bytes: (count: number) => randomBytes(count),
     float: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
   }
-  return { cluster, peerId, peerHashOf: peerHash, random }
+  return { cluster, peerId, peerHashOf: peerHash, random, earliestWall: EARLIEST_DATE }
 }

@@ -168,7 +168,7 @@ export interface EngineOptions {
   /** When the store was last restored from a backup, in wall-clock milliseconds. */
   restoredAt?: number | undefined
   /** A clock before this time has not been set. If absent, TTLs count from the local clock alone. */
-  earliestWall?: number
+  earliestWall?: number | undefined
   /** Whether the store was just emptied, because this reader may write now (L9 fixed-role). */
   wasReader?: boolean
 }

@@ -322,11 +322,7 @@ export class RepairSessions {
     const { contextsEqual, fingerprintsEqual } = comparison
     const now = this.#engine.now()
     this.#recordPeerDigest(peer, theirs, now)
-    const { dots } = replica.context
-    completeness.onPeerCompared(
-      theirs.complete,
-      theirs.dots - dots > Math.max(dots, options.sizes.fill),
-    )
+    completeness.onPeerCompared(theirs.complete, theirs.dots > 2 * replica.context.dots)
     if (fingerprintsEqual) trust.onPeerInSync(peer.id)
     reader?.divergence.onDigestsCompared(comparison, theirs)
     if (contextsEqual) {

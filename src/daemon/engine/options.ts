@@ -4,7 +4,7 @@ import type { DaemonConfig } from '../../config/config.ts'
 import { SIZES } from '../../core/contract/repair-sizes.ts'
 import { overrideOptionsForNamedMap } from '../../core/contract/settings.ts'
 import type { CoreSettings, EngineOptions, Random } from '../../core/contract/settings.ts'
-import { EARLIEST_DATE, VERSION } from '../../version.ts'
+import { VERSION } from '../../version.ts'
 import type { Cluster } from './cluster.ts'
 
 export type EngineConfig = CoreSettings &
@@ -17,6 +17,7 @@ export interface EngineEnvironment {
   peerId: string
   peerHashOf: (peer: string) => Uint8Array
   random: Random
+  earliestWall?: number
 }
 
 type Membership = Required<Pick<EngineOptions, 'hasPeers' | 'members' | 'census'>>
@@ -48,7 +49,7 @@ export function namedMapEngineOptions(
 
 function commonEngineOptions(
   config: EngineConfig,
-  { cluster, peerId, peerHashOf, random }: EngineEnvironment,
+  { cluster, peerId, peerHashOf, random, earliestWall }: EngineEnvironment,
 ): EngineOptions {
   return {
     settings: config,
@@ -61,7 +62,7 @@ function commonEngineOptions(
     peerId,
     name: config.name,
     release: VERSION,
-    earliestWall: EARLIEST_DATE,
+    earliestWall,
     hasPeers: true,
     first: config.first,
     searches: true,
