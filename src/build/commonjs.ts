@@ -26,8 +26,6 @@ export async function bundleCommonJs(compiled: string): Promise<void> {
     format: 'cjs',
     platform: 'node',
     target: 'node20.19',
-    // The other form of jsonc-parser is UMD, which cannot be bundled.
-    mainFields: ['module', 'main'],
     define: { 'import.meta.dirname': '__dirname' },
     plugins: [sharedClient],
     logLevel: 'warning',

@@ -36,12 +36,10 @@ export function daemonAddress(options: GlobalOptions): DaemonAddress {
 }
 
 /** The action of a command: `run` gets its arguments, and then its options with the global ones. */
-export function withOptions<Parameters extends unknown[]>(
-  run: (...parameters: Parameters) => Promise<void>,
-): (...all: unknown[]) => Promise<void> {
-  return async (...all) => {
+export function withOptions(run: (...parameters: never[]) => Promise<void>) {
+  return async (...all: unknown[]): Promise<void> => {
     const options = (all.at(-1) as Command).optsWithGlobals()
-    await run(...([...all.slice(0, -2), options] as Parameters))
+    await run(...([...all.slice(0, -2), options] as never[]))
   }
 }
 

@@ -4,7 +4,6 @@
  */
 import { EXPIRY_MS_MAX } from '../api/limits.ts'
 import type { ImportedKey } from '../control/format/import-json.ts'
-import { parseJson } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
 import { itemToFields, itemToJson, parseItem } from './dynamodb-values.ts'
 import type { Item } from './dynamodb-values.ts'
@@ -14,6 +13,7 @@ import { isObject } from './json-fields.ts'
 import { REMEMBERED_KEYS_MAX } from './json-objects.ts'
 import { splitJsonValues } from './json-values.ts'
 import { formatColumnNames, keyColumns, rowToHashKey } from './rows.ts'
+import { parseJson } from '../control/format/json-fault.ts'
 
 export const DYNAMODB = 'DynamoDB items'
 

@@ -1,5 +1,5 @@
 /** A JSON document in any layout: a list, a series of objects, an answer of etcd, or one object of settings. */
-import { parseUtf8Bytes, parseJson } from '../control/format/json.ts'
+import { parseUtf8Bytes } from '../control/format/json.ts'
 import type { ImportedKey } from '../control/format/import-json.ts'
 import type { JsonObject } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
@@ -13,6 +13,7 @@ import { isObject } from './json-fields.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
 import { splitJsonValues } from './json-values.ts'
 import { namedValues } from './named-values.ts'
+import { parseJson } from '../control/format/json-fault.ts'
 
 /** The most specific kinds first, because all of them have a key. */
 const FORMS = [consul, etcd, hearsay]

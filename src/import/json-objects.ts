@@ -1,8 +1,8 @@
 /** JSON objects with `--key` and `--as-json`. Each becomes a string with the bytes that it has in the file. */
 import type { ImportedKey } from '../control/format/import-json.ts'
 import { parseExactJson, parseJsonPath, toScalar, valuesAt } from '../control/format/json-path.ts'
+import { parseJson } from '../control/format/json-fault.ts'
 import type { TextPlace } from '../control/format/json-fault.ts'
-import { parseJson } from '../control/format/json.ts'
 import { badFileError, keyFromTextPair } from './file-key.ts'
 import { formatColumnNames } from './rows.ts'
 

@@ -1,6 +1,5 @@
 /** JSON objects with `--key`, in a list or one after another. Each becomes a hash, whose fields are named as settings are. */
 import { parseExactJson } from '../control/format/json-path.ts'
-import { parseJson } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
 import { BadLine, badFileError, SkipReport } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
@@ -9,6 +8,7 @@ import { readJsonSettings } from './json-settings.ts'
 import { splitJsonValues } from './json-values.ts'
 import { rowToHashKey, keyColumns, formatColumnNames } from './rows.ts'
 import type { Field } from './rows.ts'
+import { parseJson } from '../control/format/json-fault.ts'
 
 export function readJsonRows(text: string, skipReport: SkipReport, keyOption: string): FileKey[] {
   return Array.from(splitJsonValues(text), ({ line, column, text: row }) => {

@@ -1,11 +1,11 @@
 /** One JSON object of settings. `JSON.parse` would round 12345678901234567890 and drop the zero of 1.50. */
 import { visit } from 'jsonc-parser'
 
-import { parseJson } from '../control/format/json.ts'
 import { badFileError, addLineNumberToErrors } from './file-key.ts'
 import type { FileKey, SkipReport } from './file-key.ts'
 import { DEPTH_MAX, flattenSettings, stringSetting, nestingTooDeepError } from './settings.ts'
 import type { Setting } from './settings.ts'
+import { parseJson } from '../control/format/json-fault.ts'
 
 export const JSON_SETTINGS = 'JSON settings'
 

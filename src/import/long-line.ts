@@ -4,12 +4,12 @@
  */
 import { isUtf8 } from 'node:buffer'
 
-import { parseJson } from '../control/format/json.ts'
 import type { ImportedKey, ImportedValue } from '../control/format/import-json.ts'
 import { badFileError } from './file-key.ts'
 import type { JsonForm, SkipReport } from './file-key.ts'
 import { readKeyInFormat } from './json-document.ts'
 import { findValueEnd } from '../control/format/json-ends.ts'
+import { parseJson } from '../control/format/json-fault.ts'
 
 /** The first long value begins after it. Inside a key, its quotation marks would have backslashes. */
 const VALUES = '"siblings":['

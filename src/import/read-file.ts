@@ -7,7 +7,6 @@
 import { isUtf8 } from 'node:buffer'
 
 import type { ImportedKey } from '../control/format/import-json.ts'
-import { parseJson } from '../control/format/json.ts'
 import { parseExactJson } from '../control/format/json-path.ts'
 import { LINE_BYTES_MAX } from '../control/format/limits.ts'
 import { LineSplitter } from '../control/format/lines.ts'
@@ -36,6 +35,7 @@ import { isRdb } from './redis/rdb.ts'
 import { peek, decodeToUtf8 } from './text.ts'
 import type { Chunks } from './text.ts'
 import { looksLikeYaml, readYamlSettings } from './yaml-settings.ts'
+import { parseJson } from '../control/format/json-fault.ts'
 
 /** The beginning of the file, by which its format is recognised. */
 const HEAD_BYTES_MAX = 64 * 1024

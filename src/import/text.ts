@@ -24,7 +24,6 @@ const ARCHIVES = {
 export async function* decodeToUtf8(input: Chunks, named?: string): Chunks {
   const { head, all } = await peek(input, (bytes) => bytes.length >= SIGNATURE_BYTES)
   const signature = head.toString('hex', 0, SIGNATURE_BYTES)
-  if (signature.startsWith('1f8b')) return yield* decodeToUtf8(gunzipChunks(all), named)
   for (const [name, pattern] of Object.entries(ARCHIVES)) {
     if (pattern.test(signature))
       throw badFileError(
@@ -32,7 +31,8 @@ export async function* decodeToUtf8(input: Chunks, named?: string): Chunks {
       )
   }
   const encoding = encodingByMark(head) ?? named
-  yield* encoding === undefined ? all : transcodeToUtf8(all, encoding)
+  if (signature.startsWith('1f8b')) yield* decodeToUtf8(gunzipChunks(all), named)
+  else yield* encoding === undefined ? all : transcodeToUtf8(all, encoding)
 }
 
 /** Reads the beginning until there is enough of it or the file ends. Returns it together with the rest. */

@@ -37,8 +37,6 @@ export function buildClientPackage(tree: string, out: string): string {
     format: 'esm',
     platform: 'node',
     target: 'node20.19',
-    // The other form of jsonc-parser is UMD, which cannot be bundled.
-    mainFields: ['module', 'main'],
   })
   copyFileSync(path.join(COMPILED, 'client/index.cjs'), path.join(tree, 'index.cjs'))
   copyDeclarations(path.join(tree, 'types'))

@@ -3,7 +3,6 @@ import { Command } from 'commander'
 
 import { describeFileError } from '../../config/yaml-file.ts'
 import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
-import { parseMutationLines } from '../../control/format/mutation-json.ts'
 import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
 import { withExamples, withOptions } from '../command.ts'
@@ -19,6 +18,7 @@ import {
 } from '../../terminal/output.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { readAtMost } from '../../util/read-at-most.ts'
+import { parseMutationLines } from '../../control/format/request-lines.ts'
 
 type Options = GlobalOptions & WaitOptions
 

@@ -66,7 +66,7 @@ export const link: Check = {
 
 /** For a reader that differs from its member. A resync makes no room in a full map. */
 export function adviseDifferingReader(map: string, { memory }: Status): string {
-  return memory.nearlyFull === true
+  return memory.nearlyFull
     ? 'The map is full here, and may have skipped values.'
     : `If a member is away, bring it back first. If the members were restored from a backup, "hearsay map resync ${map}" saves what differs, and copies them.`
 }

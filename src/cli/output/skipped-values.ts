@@ -33,5 +33,5 @@ async function fetchSkippingMaps(client: ControlClient): Promise<string[]> {
 
 /** A map counts as nearly full for as long as it lacks a skipped value. */
 function isSkipping({ memory, counters }: Status): boolean {
-  return memory.nearlyFull === true && (counters['itemsLeftOut'] ?? 0) > 0
+  return memory.nearlyFull && (counters['itemsLeftOut'] ?? 0) > 0
 }

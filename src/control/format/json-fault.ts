@@ -2,6 +2,7 @@
  * Says where a text stops being JSON, and shows only the one wrong character.
  *
  * The message of the engine quotes the text around it. That may be a password, and messages are written to logs.
+ * The client must not import this file: the default build of jsonc-parser breaks the bundle of an application.
  */
 import { printParseErrorCode, visit } from 'jsonc-parser'
 import type { ParseErrorCode } from 'jsonc-parser'
@@ -24,8 +25,13 @@ export interface TextPlace {
   column: number
 }
 
-export function invalidJsonError(text: string, cause: unknown, start?: TextPlace): HearsayError {
-  return new HearsayError('BAD_REQUEST', `not JSON: ${explainSyntaxError(text, start)}`, { cause })
+/** Throws BAD_REQUEST without showing the text. */
+export function parseJson(text: string, start?: TextPlace): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (cause) {
+    throw new HearsayError('BAD_REQUEST', `not JSON: ${explainSyntaxError(text, start)}`, { cause })
+  }
 }
 
 function explainSyntaxError(text: string, start: TextPlace = { line: 1, column: 1 }): string {

@@ -11,8 +11,6 @@
 import { isUtf8 } from 'node:buffer'
 import { HearsayError } from '../../errors.ts'
 import { findClosestName } from '../../util/nearest.ts'
-import { invalidJsonError } from './json-fault.ts'
-import type { TextPlace } from './json-fault.ts'
 
 // Tab, line feed and carriage return are left out: they are text.
 // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
@@ -49,17 +47,15 @@ export function badRequest(message: string): HearsayError {
 
 export type JsonObject = Record<string, unknown>
 
-/** Throws BAD_REQUEST without showing the text. */
-export function parseJson(text: string, start?: TextPlace): unknown {
-  try {
-    return JSON.parse(text)
-  } catch (cause) {
-    throw invalidJsonError(text, cause, start)
-  }
-}
-
+/** For the answers of a daemon. What people write goes through `parseJson`, which names the place of a fault. */
 export function parseObject(text: string): JsonObject {
-  return requireObject(parseJson(text), 'the line')
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch (cause) {
+    throw new HearsayError('BAD_REQUEST', 'not JSON', { cause })
+  }
+  return requireObject(value, 'the line')
 }
 
 export function requireObject(value: unknown, what: string): JsonObject {

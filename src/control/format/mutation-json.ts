@@ -13,7 +13,6 @@ import { getArgumentValue, OPERATIONS, parseScoreText, formatScore } from '../..
 import type { ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
-import { HearsayError } from '../../errors.ts'
 import { checkBytes } from '../../util/check-bytes.ts'
 import { findClosestName } from '../../util/nearest.ts'
 import {
@@ -22,15 +21,11 @@ import {
   formatBytesField,
   formatExpiryFields,
   parseFixedTtlFlag,
-  parseObject,
   refuseUnknownFields,
   requireBytesField,
   parseTokenField,
 } from './json.ts'
 import type { BytesName, JsonObject } from './json.ts'
-import { LINE_BYTES_MAX } from './limits.ts'
-import { LineSplitter } from './lines.ts'
-import { findStringEnd } from './json-ends.ts'
 
 type Op = Operation['op']
 
@@ -132,51 +127,6 @@ export function formatMutationJson(mutation: SentOperation): string {
       : ''
   const token = mutation.token === undefined ? '' : `,"token":${JSON.stringify(mutation.token)}`
   return `{${start}${value}${token}}`
-}
-
-export function parseMutationJson(text: string): SentOperation {
-  requireFewJsonTokens(text, JSON_TOKENS_MAX)
-  return parseMutationObject(parseObject(text))
-}
-
-/** Far more JSON tokens than a write has. Each takes about twenty times its length when it is parsed. */
-const JSON_TOKENS_MAX = 10_000
-
-export function requireFewJsonTokens(json: string, max: number): void {
-  if (json.length <= max) return
-  const sign = /["[{,]/g
-  let tokenCount = 0
-  for (let found = sign.exec(json); found !== null; found = sign.exec(json)) {
-    if (++tokenCount > max)
-      throw badRequest('the line has too many fields or elements for one write')
-    if (found[0] === '"') sign.lastIndex = findStringEnd(json, found.index) ?? json.length
-  }
-}
-
-/** One write on each line. An error names its line. */
-export function parseMutationLines(text: Uint8Array): SentOperation[] {
-  const found = parseRequestLines(text, parseMutationJson)
-  if (found.length === 0) throw badRequest('there is no write in it')
-  return found
-}
-
-/** Blank lines are skipped. An error names its line. */
-export function parseRequestLines<T>(text: Uint8Array, parse: (line: string) => T): T[] {
-  const splitter = new LineSplitter(LINE_BYTES_MAX)
-  const bytes = Buffer.from(text.buffer, text.byteOffset, text.byteLength)
-  const found: T[] = []
-  for (const { number, text: line, fault } of [...splitter.push(bytes), ...splitter.end()]) {
-    try {
-      if (fault === 'too-long') throw badRequest(`longer than ${LINE_BYTES_MAX} bytes`)
-      if (fault !== undefined)
-        throw badRequest('not UTF-8; for bytes that are not text, use keyBase64')
-      if (line.trim() !== '') found.push(parse(line))
-    } catch (error) {
-      if (!(error instanceof HearsayError)) throw error
-      throw new HearsayError(error.code, `line ${number}: ${error.message}`, { cause: error })
-    }
-  }
-  return found
 }
 
 export function isOp(op: unknown): op is Op {

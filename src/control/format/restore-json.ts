@@ -15,7 +15,6 @@ import {
   formatBytesField,
   formatExpiryFields,
   parseFixedTtlFlag,
-  parseObject,
   parseRequestExpiry,
   refuseUnknownFields,
   requireBytesField,
@@ -23,7 +22,6 @@ import {
 } from './json.ts'
 import type { JsonObject } from './json.ts'
 import { RESTORE_PARTS_MAX } from './limits.ts'
-import { requireFewJsonTokens } from './mutation-json.ts'
 
 export const RESTORED_KINDS = VALUE_KINDS.filter((kind) => kind !== 'unknown')
 
@@ -31,7 +29,7 @@ const FIELDS = new Set('op key keyBase64 kind existing parts expiresAt id offset
 const COUNTER_FIELDS = new Set(['value', 'valueBase64'])
 const SIBLING_FIELDS = new Set([...COUNTER_FIELDS, 'expiresAt', 'fixed'])
 /** A field of a hash with `beside` has nine. */
-const JSON_TOKENS_MAX = 10 * RESTORE_PARTS_MAX
+export const RESTORE_TOKENS_MAX = 10 * RESTORE_PARTS_MAX
 
 export function formatRestoreJson(restore: KeyRestore): string {
   const { key, kind, existing, parts, id, offset = 0, more } = restore
@@ -50,9 +48,7 @@ export function formatRestoreJson(restore: KeyRestore): string {
 }
 
 /** Throws BAD_REQUEST. */
-export function parseRestoreJson(text: string): KeyRestore {
-  requireFewJsonTokens(text, JSON_TOKENS_MAX)
-  const object = parseObject(text)
+export function parseRestoreObject(object: JsonObject): KeyRestore {
   const { op, id, offset = 0, more = false, parts } = object
   if (op !== 'restore') throw badRequest('with whole-keys, "op" must be "restore"')
   refuseUnknownFields(object, FIELDS)

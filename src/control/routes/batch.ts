@@ -6,7 +6,7 @@
 import { NDJSON, rejectConditionalHeaders } from '../format/headers.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
 import { lineCount, estimateParsedJsonBytes } from '../format/lines.ts'
-import { parseMutationLines, startTtl } from '../format/mutation-json.ts'
+import { startTtl } from '../format/mutation-json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, ndjsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
@@ -15,6 +15,7 @@ import { outOfMemoryError } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
 import { admitWrites } from '../server/first-sync.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
+import { parseMutationLines } from '../format/request-lines.ts'
 
 /** Heap for one write, from its line to its answer. */
 const WRITE_HEAP_BYTES = 2_000

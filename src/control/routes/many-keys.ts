@@ -6,10 +6,9 @@ import type { EntryView, MapReader } from '../../api/daemon.ts'
 import { isDeferred } from '../../util/deferred-value.ts'
 import { formatListedKeyJsonChunks } from '../format/entry-json.ts'
 import { NDJSON } from '../format/headers.ts'
-import { badRequest, parseObject, refuseUnknownFields, requireBytesField } from '../format/json.ts'
+import { badRequest, refuseUnknownFields, requireBytesField } from '../format/json.ts'
 import { CHUNK_BYTES, LINE_BYTES_MAX, READ_KEYS_MAX } from '../format/limits.ts'
 import { estimateParsedJsonBytes, lineCount } from '../format/lines.ts'
-import { parseRequestLines, requireFewJsonTokens } from '../format/mutation-json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { ViewId } from '../schemas/parameters.ts'
 import {
@@ -23,6 +22,7 @@ import type { ControlContext } from '../server/context.ts'
 import { isLarge } from '../server/held-values.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
 import { sendNdjson } from './streams.ts'
+import { parseRequestLines, parseRequestObject } from '../format/request-lines.ts'
 
 /** Heap for one key, from its line to its answer. */
 const KEY_HEAP_BYTES = 2_000
@@ -87,8 +87,7 @@ function readEntries(
 }
 
 function parseWantedKey(line: string): Uint8Array {
-  requireFewJsonTokens(line, JSON_TOKENS_MAX)
-  const object = parseObject(line)
+  const object = parseRequestObject(line, JSON_TOKENS_MAX)
   refuseUnknownFields(object, FIELDS)
   return requireBytesField(object, 'key')
 }

@@ -28,7 +28,6 @@ import {
 } from '../format/headers.ts'
 import { onRequestEnd } from './request-end.ts'
 import { toHttpError } from '../format/http-errors.ts'
-import { parseJson as parseJsonText } from '../format/json.ts'
 import { KEY_ROUTE } from '../format/routes.ts'
 import { rewriteKeyPath } from './key-path.ts'
 import {
@@ -66,6 +65,7 @@ import type { MapOpening } from './map-choice.ts'
 import { sendNoRouteError, refuseMalformed } from './no-route.ts'
 import { requireRows } from './route-rows.ts'
 import { installSessions } from './sessions.ts'
+import { parseJson as parseJsonText } from '../format/json-fault.ts'
 
 type Hook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
 

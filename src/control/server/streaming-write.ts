@@ -21,8 +21,8 @@ import {
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../format/limits.ts'
 import { LineSplitter, estimateParsedJsonBytes, type Line } from '../format/lines.ts'
-import { parseMutationJson, startTtl } from '../format/mutation-json.ts'
-import { parseRestoreJson } from '../format/restore-json.ts'
+import { startTtl } from '../format/mutation-json.ts'
+import { parseMutationJson, parseRestoreJson } from '../format/request-lines.ts'
 
 /** A line or a bulk write, between its write and its answer. They form a list in the order of the lines. */
 interface PendingResponse {

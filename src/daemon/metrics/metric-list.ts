@@ -180,7 +180,7 @@ export const GAUGES = gauges([
   {
     name: 'hearsay_memory_nearly_full',
     help: '1 while writes that enlarge the map are refused for lack of memory or disk, or will be soon, and for up to a minute after.',
-    read: (s) => +(s.memory.nearlyFull === true),
+    read: (s) => +s.memory.nearlyFull,
   },
   {
     name: 'hearsay_watchers',

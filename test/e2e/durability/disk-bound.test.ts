@@ -40,7 +40,7 @@ describe('the disk as a bound', function () {
       return status.counters['itemsLeftOut']! > 0 && status.store.roomBytes === 0 && status
     })
     assert.deepEqual([memory.nearlyFull, memory.boundBy, store.failing], [true, 'disk', undefined])
-    assert.ok(memory.mapBytes! > 16 * MiB, `it holds only ${memory.mapBytes} bytes`)
+    assert.ok(memory.mapBytes > 16 * MiB, `it holds only ${memory.mapBytes} bytes`)
     const doctor = await typingAt(a.socket)('doctor')
     assert.match(doctor.out, /The disk of .* is nearly full/)
     assert.doesNotMatch(doctor.out, /memory is nearly full/)

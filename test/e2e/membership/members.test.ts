@@ -125,7 +125,7 @@ describe('member tracking', () => {
     const a = await fleet().start({ settings: { bootstrap: [b.bootstrap] } })
     await assert.rejects(a.client.connect(await deadAddress()), { code: 'CONNECT_FAILED' })
     const missing = await until('the missing one', async () => {
-      const { named } = (await a.client.status()).members!
+      const { named } = (await a.client.status()).members
       return named.length > 0 && named
     })
     assert.deepEqual(

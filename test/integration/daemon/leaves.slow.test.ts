@@ -95,7 +95,7 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
     const linkOf = async () => (await original.status()).leaf?.member?.connectedAt
     const connectedAt = await until('its link', linkOf)
     // Network delay makes a process look younger, so the two starts are well apart.
-    await until('some uptime', async () => (await original.status()).upMs! > 3_000)
+    await until('some uptime', async () => (await original.status()).upMs > 3_000)
     const log = new CollectedLog()
     const error = await new Promise<HearsayError>((onFatal) => {
       fleet.start('copy', {}, { log: log.logger, onFatal }).catch(onFatal)

@@ -57,7 +57,7 @@ describe('the status of a daemon', () => {
   })
 
   it('reports disk usage, memory usage and counters', async () => {
-    const { store, memory, counters, transport, upMs = 0 } = await b.status()
+    const { store, memory, counters, transport, upMs } = await b.status()
     assert.ok(store.sizeBytes > 0 && store.freeBytes > 0, JSON.stringify(store))
     assert.deepEqual(
       [store.failing, store.loss, store.rolledBack],
@@ -65,10 +65,7 @@ describe('the status of a daemon', () => {
     )
     assert.ok(memory.rssBytes > memory.heapUsedBytes, JSON.stringify(memory))
     assert.ok(memory.heapLimitBytes > memory.heapUsedBytes, JSON.stringify(memory))
-    assert.ok(
-      memory.mapBytes! > 0 && memory.mapBytesMax! > memory.mapBytes!,
-      JSON.stringify(memory),
-    )
+    assert.ok(memory.mapBytes > 0 && memory.mapBytesMax > memory.mapBytes, JSON.stringify(memory))
     assert.ok(upMs > 0 && upMs <= Math.ceil(performance.now() - from), `${upMs} ms`)
     assert.ok(counters['writes']! >= 3 && transport.messagesSent > 0)
     assert.ok('eventLoopStalls' in counters && 'eventLoopStalledSeconds' in counters)

@@ -92,7 +92,7 @@ class Run {
     // An answer takes it several turns of its event loop; the signal is handled in the first.
     await client.id()
     const { keys, itemsExpired, memory, garbage, peers } = await client.status()
-    const { heapUsedBytes, mapBytes = 0 } = memory
+    const { heapUsedBytes, mapBytes } = memory
     const seconds = Math.round((Date.now() - this.#beganAt) / 1_000)
     console.log(
       `${String(seconds).padStart(5)} s  ${name}: ${peers.length} peers, ${keys} keys, ${missing.length} missing, ${itemsExpired} expired, ` +

@@ -30,7 +30,6 @@ import {
 import { ZodError } from 'zod'
 import { parseImportedKey } from '../../../src/control/format/import-json.ts'
 import { parseObject } from '../../../src/control/format/json.ts'
-import { parseMutationJson } from '../../../src/control/format/mutation-json.ts'
 import { LineSplitter } from '../../../src/control/format/lines.ts'
 import { queryParamBytes } from '../../../src/control/format/percent.ts'
 import { decodeObservedDots, encodeToken } from '../../../src/daemon/data/token.ts'
@@ -47,6 +46,7 @@ import { rosterTargets } from './roster-targets.ts'
 import { gossipSample, linkSamples, recordSamples } from './samples.ts'
 import { decodeChannelMessage, encodeChannelMessage } from '../../../src/net/channels/messages.ts'
 import type { ChannelMessage } from '../../../src/net/channels/messages.ts'
+import { parseMutationJson } from '../../../src/control/format/request-lines.ts'
 
 export interface Target {
   name: string

@@ -1,6 +1,6 @@
 /** Where a text stops being JSON. The message never quotes the text, because it may contain a password. */
 import assert from 'node:assert/strict'
-import { parseJson } from '../../../src/control/format/json.ts'
+import { parseJson } from '../../../src/control/format/json-fault.ts'
 
 const EARLY = 'it ends too early'
 const NO_ESCAPE = 'a backslash that begins no escape, in the string at column 2'

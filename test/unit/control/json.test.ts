@@ -6,13 +6,14 @@ import type { EntryView, KindMutation, Mutation, SiblingView } from '../../../sr
 import * as entryJson from '../../../src/control/format/entry-json.ts'
 import { parseImportedKey } from '../../../src/control/format/import-json.ts'
 import { formatBytesField, parseObject } from '../../../src/control/format/json.ts'
-import { formatMutationJson, parseMutationJson } from '../../../src/control/format/mutation-json.ts'
+import { formatMutationJson } from '../../../src/control/format/mutation-json.ts'
 import { LineSplitter } from '../../../src/control/format/lines.ts'
 import {
   percentDecode,
   percentEncode,
   queryParamBytes,
 } from '../../../src/control/format/percent.ts'
+import { parseMutationJson } from '../../../src/control/format/request-lines.ts'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 50 }),

@@ -2,12 +2,10 @@
 import assert from 'node:assert/strict'
 import { requirePlausibleExpiry } from '../../../src/control/format/json.ts'
 import { LINE_BYTES_MAX } from '../../../src/control/format/limits.ts'
-import {
-  formatMutationJson,
-  parseMutationLines,
-} from '../../../src/control/format/mutation-json.ts'
+import { formatMutationJson } from '../../../src/control/format/mutation-json.ts'
 import { utf8 } from '../../harness/control.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
+import { parseMutationLines } from '../../../src/control/format/request-lines.ts'
 
 const key = utf8('k')
 

@@ -6,10 +6,10 @@ import { SkipReport } from '../../../src/import/file-key.ts'
 import { hearsay } from '../../../src/import/hearsay.ts'
 import { parseOversizedExportLine } from '../../../src/import/long-line.ts'
 import { formatEntryJsonChunks } from '../../../src/control/format/entry-json.ts'
-import { parseJson } from '../../../src/control/format/json.ts'
 import type { JsonObject } from '../../../src/control/format/json.ts'
 import { LineSplitter } from '../../../src/control/format/lines.ts'
 import { HearsayError } from '../../../src/errors.ts'
+import { parseJson } from '../../../src/control/format/json-fault.ts'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 12 }),

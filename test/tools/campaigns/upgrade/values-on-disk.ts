@@ -16,7 +16,7 @@ const OVERWRITTEN = 100
 
 async function assertSpilled({ client }: TestDaemon): Promise<void> {
   const { memory } = await client.status()
-  assert.ok(memory.valuesOnDisk!.bytes > memory.mapBytes! / 2, JSON.stringify(memory))
+  assert.ok(memory.valuesOnDisk!.bytes > memory.mapBytes / 2, JSON.stringify(memory))
 }
 
 export async function downgradeWithValuesOnDisk(

@@ -56,7 +56,7 @@ export async function memory(site: Site): Promise<void> {
   await assertNoOomKill(vm)
   assert.equal(await property(vm, 'MainPID'), pid)
   const { mapBytes } = (await statusOf(vm)).memory
-  assert.ok(mapBytes! > MAP_BYTES_MIN, `stalled clients have stopped the map at ${mapBytes} bytes`)
+  assert.ok(mapBytes > MAP_BYTES_MIN, `stalled clients have stopped the map at ${mapBytes} bytes`)
 
   for (let key = 0; key < PEER_VALUES; key++) await hub.client.delete(bytes(`peer/${key}`))
   await vm.run(`${REDIS} FLUSHALL`)
