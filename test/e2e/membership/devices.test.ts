@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { chromium } from 'playwright-core'
+import { ControlClient } from '../../../src/control/client/client.ts'
 import { startWeb } from '../../../src/cli/web/server.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { InviteRequest } from '../../../src/index.ts'
@@ -53,9 +54,15 @@ describe('leaf devices:', () => {
     const preload = path.join(PROJECT_ROOT, 'dist/test/harness/moved-clock.js')
     const clock = [`CLOCK_OFFSET_FILE=${file}`, `NODE_OPTIONS=--import=${preload}`]
     const pump = await join(PUMP, [...clock, 'HEARSAY_SOCKET_MAP=own'])
-    const type = typingAt(pump.socket)
-    for (const line of ['put a 1 --ttl 7d --fixed', 'put b 1 --ttl 7d', 'put c 1 --ttl 500d']) {
-      assert.equal((await type(`${line} --wait 1 --timeout 60s`)).code, 0)
+    // A program on the device computes these deadlines itself, so the daemon cannot correct them.
+    const client = new ControlClient({ socketPath: pump.socket })
+    for (const [key, days] of Object.entries({ a: 7, b: 7, c: 500 })) {
+      const expiry = { expiresAt: Date.now() + (days - 400) * DAY_MS, fixed: key === 'a' }
+      await client.put(Buffer.from(key), Buffer.from('1'), {
+        ...expiry,
+        wait: 1,
+        timeoutMs: 60_000,
+      })
     }
     const problems = () => hub.leaves().leaves[0]!.problems
     await until('the loss', () => problems()[0]?.detail?.endsWith('; 2 values arrived expired'))
