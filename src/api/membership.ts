@@ -160,7 +160,3 @@ export interface Membership {
   /** Reads the key file again and uses its secrets. If it throws BAD_KEY_FILE, nothing has changed. */
   reloadNetworkKey(): NetworkKeyView & HungUp
 }
-
-export function isMemberUnreachable({ state }: Member): boolean {
-  return state === 'away' || state === 'refused' || state === 'unreached'
-}

@@ -11,6 +11,7 @@ import { errorCodeOf } from './durable-files.ts'
 import { parseManifest } from './level-manifest.ts'
 import type { Table } from './level-manifest.ts'
 import type { Level } from './level-open.ts'
+import { sum } from '../util/sum.ts'
 
 /** After the key of every record. */
 export const BEHIND_RECORDS = Uint8Array.of(0x02)
@@ -38,8 +39,6 @@ export function listedTableSizes(level: Level): Map<string, number> {
     Array.from(tables, ([, number, size]) => [`${number!.padStart(6, '0')}.ldb`, Number(size)]),
   )
 }
-
-const sum = (sizes: readonly number[]): number => sizes.reduce((total, size) => total + size, 0)
 
 /** The most that the next compaction of level 0 writes. */
 export function topLevelBytes(level: Level): number {

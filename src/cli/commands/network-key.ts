@@ -5,7 +5,6 @@ import { HearsayError } from '../../errors.ts'
 import type { HungUp, NetworkKeyView } from '../../api/membership.ts'
 import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { isMissing } from '../output/member-lines.ts'
 import {
   print,
   printJson,
@@ -16,6 +15,7 @@ import {
 import { fetchPeerNameLookup, createPeerNameLookup } from '../options/peer-argument.ts'
 import type { PeerNameLookup } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'
+import { isMissing } from '../../api/missing-member.ts'
 
 export function networkKeyCommand(): Command {
   const command = new Command('network-key')

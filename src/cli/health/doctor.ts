@@ -14,6 +14,7 @@ import { diagnoseLockConflicts, diagnoseRefusedCommands } from './redis-findings
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 /** What the doctor examines besides the status. */
 export interface Probes {
@@ -72,11 +73,10 @@ function diagnoseSiblingLimit(
   if (crowded.length === 0) {
     return { check, level: 'ok', text: 'no key is near the limit of concurrent values' }
   }
-  const shown = crowded.slice(0, KEYS_SHOWN_MAX)
-  const each = shown.map(({ key, siblings }) => `${key} (${siblings})`).join(', ')
-  const more = crowded.length > shown.length ? `, and ${crowded.length - shown.length} more` : ''
+  const each = crowded.map(({ key, siblings }) => `${key} (${siblings})`)
+  const keys = formatTruncatedList(each, { shownMax: KEYS_SHOWN_MAX })
   const text =
-    `${formatCount(crowded.length, 'key')} near the limit of ${siblingsMax} concurrent values: ${each}${more}. ` +
+    `${formatCount(crowded.length, 'key')} near the limit of ${siblingsMax} concurrent values: ${keys}. ` +
     'At the limit, writes with old version tokens are refused (TOO_MANY_SIBLINGS). "hearsay get KEY --all" shows the values, ' +
     'and an ordinary "hearsay put KEY VALUE" replaces them all. Then find the program that writes with old tokens.'
   return { check, level: 'problem', text }

@@ -5,7 +5,7 @@ import type { ConfirmOptions, GetOptions } from '../../control/client/client.ts'
 import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseCount } from './numbers.ts'
-import { parseDurationFlag } from '../../terminal/durations.ts'
+import { parseDurationFlag, parseTimeout } from '../../terminal/durations.ts'
 import { parseVersionToken } from './tokens.ts'
 
 export interface WaitOptions {
@@ -68,10 +68,8 @@ export function parseReadOptions(options: {
 }
 
 function parseTimeoutOption(text: string | undefined): { timeoutMs?: number } {
-  if (text === undefined) return {}
-  return {
-    timeoutMs: parseDurationFlag('--timeout', text, { like: '500ms or 30s', most: WAIT_MS_MAX }),
-  }
+  const timeoutMs = parseTimeout(text, WAIT_MS_MAX)
+  return timeoutMs === undefined ? {} : { timeoutMs }
 }
 
 function parseStaleness(text: string): number {

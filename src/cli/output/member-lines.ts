@@ -6,6 +6,7 @@ import { formatTable } from '../../terminal/table.ts'
 import type { Style } from '../../terminal/output.ts'
 import { formatLagSuffix } from './peer-lines.ts'
 import { formatCount, formatNumber, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
+import { isMissing } from '../../api/missing-member.ts'
 
 /** The top of a longer table has scrolled off the screen, so the missing members are named below it. */
 const SCREEN_ROWS = 25
@@ -57,10 +58,6 @@ export type MemberNameLookup = (member: Member) => string
 export function createMemberNameLookup(members: readonly Member[]): MemberNameLookup {
   const nameOf = createDisplayNameLookup(members)
   return (member) => nameOf(member) ?? member.addresses[0] ?? '?'
-}
-
-export function isMissing({ state }: Member): boolean {
-  return state === 'away' || state === 'refused' || state === 'unreached'
 }
 
 /** For how long it has been away, as text; empty if that is not known. */

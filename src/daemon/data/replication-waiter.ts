@@ -27,11 +27,11 @@ import type { RemoteWriter } from './convergence.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { convergenceCheckAgeMs, ConvergenceCheckCache } from './convergence-check-cache.ts'
 import type { LeafSyncState } from './convergence.ts'
-import { isMemberUnreachable } from '../../api/membership.ts'
 import { readSystemClocks } from '../base/now.ts'
 import { awaitSession, findMissingPositions, issueSessionToken } from './sessions.ts'
 import { WriteDependencyWaiter } from './write-dependency-waiter.ts'
 import { DOTS_MAX, parseToken } from './token.ts'
+import { isMissing } from '../../api/missing-member.ts'
 
 export interface ReplicationWaiterHost {
   driver(): CoreDriver
@@ -187,7 +187,7 @@ export class ReplicationWaiter {
       if (ageMs === undefined) return [[peer, 'has not been compared yet']]
       return ageMs > staleMs ? [[peer, `was last compared ${Math.ceil(ageMs)} ms ago`]] : []
     })
-    const absent = others.find(isMemberUnreachable)
+    const absent = others.find(isMissing)
     const [unjoined] = (absent && this.#host.unjoined?.()) ?? []
     if (unjoined !== undefined)
       refuse(
@@ -195,7 +195,7 @@ export class ReplicationWaiter {
         `. ${describeJoinStep(unjoined.name, unjoined.name)}`,
       )
     const away = others
-      .filter(isMemberUnreachable)
+      .filter(isMissing)
       .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
     if (absent !== undefined) {
       const isLeaf = this.#host.leaves?.().some(({ peer }) => peer === absent.peer) === true

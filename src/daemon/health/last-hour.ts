@@ -4,7 +4,7 @@
  */
 import type { Now } from '../../core/base/now.ts'
 import type { HourSample, LastHour, Member, Status } from '../../api/daemon.ts'
-import { isMemberUnreachable } from '../../api/membership.ts'
+import { isMissing } from '../../api/missing-member.ts'
 
 const SAMPLE_EVERY_MS = 10_000
 const SAMPLES_MAX = 360
@@ -83,7 +83,7 @@ function updateBacklogPeaks(
   return {
     lackedHere: Math.max(peaks.lackedHere, ...peers.map(({ dotsBehind = 0 }) => dotsBehind)),
     lackedElsewhere: Math.max(peaks.lackedElsewhere, ...present.map(({ behind = 0 }) => behind)),
-    missing: Math.max(peaks.missing, present.filter(isMemberUnreachable).length),
+    missing: Math.max(peaks.missing, present.filter(isMissing).length),
   }
 }
 
@@ -92,7 +92,7 @@ function isFleetInSync(
   { completeness, quietMs, peers, members }: FleetSyncStatus,
   comparedMs: number,
 ): boolean {
-  if (completeness.state !== 'complete' || members.some(isMemberUnreachable)) return false
+  if (completeness.state !== 'complete' || members.some(isMissing)) return false
   return peers.every(({ lastDigest, behindMs = 0 }) => {
     if (lastDigest?.agreed === true) return true
     return lastDigest !== undefined && quietMs < comparedMs && behindMs < ARRIVED_MS

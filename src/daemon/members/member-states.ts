@@ -2,7 +2,6 @@
  * How each member is shown: a pure function of the member list and of what this daemon sees itself.
  * A member is *missing* if the list has no path to it.
  */
-import { isMemberUnreachable } from '../../api/membership.ts'
 import { isOutdated } from '../../api/releases.ts'
 import type { MemberEntry } from '../../core/members/member-entry.ts'
 import type { Now } from '../../core/base/now.ts'
@@ -13,6 +12,7 @@ import type { Failure } from '../../net/dial/dial-failures.ts'
 import type { PeerNameAndRelease } from '../../net/member-view.ts'
 import type { Neighbour, PeerId } from '../../net/transport.ts'
 import type { LocalNotes } from './member-file.ts'
+import { isMissing } from '../../api/missing-member.ts'
 
 /** A linked daemon that has said hello. */
 export interface LinkedMember extends Neighbour, PeerNameAndRelease {
@@ -61,9 +61,7 @@ export function buildMemberList(sources: MemberSources): Member[] {
     ...neverConnectedMembers(sources, new Set([...shown, ...departedPeers(sources)])),
   ]
   return markMembersReplacedByNamesake(members, entries).sort(
-    (a, b) =>
-      +isMemberUnreachable(b) - +isMemberUnreachable(a) ||
-      displayName(a).localeCompare(displayName(b)),
+    (a, b) => +isMissing(b) - +isMissing(a) || displayName(a).localeCompare(displayName(b)),
   )
 }
 
@@ -96,7 +94,7 @@ export function summariseMembers(
   members: readonly Member[],
   silent: readonly Member[] = [],
 ): MemberSummary {
-  const missing = members.filter(isMemberUnreachable)
+  const missing = members.filter(isMissing)
   const known = members.filter(({ state }) => state !== 'replaced')
   const tooOld = known.filter(({ release }) => isOutdated(release)).slice(0, NAMED_MAX)
   return {
@@ -222,7 +220,7 @@ function markMembersReplacedByNamesake(
   )
   return members.map((member) => {
     const { name, lastSeen, cause: _cause, reason: _reason, stalled: _stalled, ...rest } = member
-    if (!isMemberUnreachable(member) || name === undefined || lastSeen === undefined) return member
+    if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
     const namesakes = present.filter((other) => other.name === name)
     if (namesakes.length === 0) return member
     const isShared = namesakes.length > 1 || sharesNameWithOfflinePeer(member, entries)

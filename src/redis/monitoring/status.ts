@@ -1,6 +1,7 @@
 /** The part of the daemon's status about Redis clients, for `doctor` and the metrics. */
 import type { RedisStatus } from '../../api/status.ts'
 import type { ServerState } from '../server-state.ts'
+import { sum } from '../../util/sum.ts'
 
 /** Powers of two of microseconds: from 64 µs to 4 s. */
 const POWERS = [6, 8, 10, 12, 14, 16, 18, 20, 22]
@@ -38,10 +39,4 @@ export function redisStatusOf(serverState: ServerState): RedisStatus {
     refused: serverState.refusals.countsByCommand,
     nxConflicts: serverState.claims.conflicts,
   }
-}
-
-function sum(numbers: Iterable<number>): number {
-  let total = 0
-  for (const number of numbers) total += number
-  return total
 }

@@ -6,7 +6,7 @@ import { memberState } from './member-state.ts'
 import type { Level } from './member-state.ts'
 import type { NameOf } from '../names.ts'
 import { Sign } from '../signs.tsx'
-import { isMissing } from './verdict.ts'
+import { isMissing } from '../../api/missing-member.ts'
 
 /** A longer list begins with its exceptions, and is folded, so that the findings below it stay in sight. */
 const ROWS_MAX = 25

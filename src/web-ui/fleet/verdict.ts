@@ -1,16 +1,13 @@
 /** Has the fleet converged? What one daemon knows of it, in a sentence. */
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
+import { isMissing } from '../../api/missing-member.ts'
 
 export interface ConvergenceVerdict {
   /** `busy`: in progress, nobody has to do anything. */
   level: 'good' | 'busy' | 'bad'
   title: string
   detail: string
-}
-
-export function isMissing({ state }: Member): boolean {
-  return state === 'away' || state === 'refused' || state === 'unreached'
 }
 
 /** `fleet` is absent until the daemons have answered for the first time. */

@@ -293,7 +293,7 @@ describe('hearsay doctor', () => {
     const text = problem('siblings', {}, { keysNearSiblingLimit: crowded })
     assert.match(
       text,
-      /^7 keys .* 64 concurrent values: k0 \(64\), .*k4 \(60\), and 2 more\..*--all/,
+      /^7 keys .* 64 concurrent values: k0 \(64\), .*k4 \(60\) and 2 more\..*--all/,
     )
   })
 
