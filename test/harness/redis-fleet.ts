@@ -1,12 +1,13 @@
 /** A simulated fleet whose clients speak Redis: commands go through the daemon's own command table. */
 import type { RepairSizes } from '../../src/core/contract/repair-sizes.ts'
-import { hasFixedTtl } from '../../src/core/data-types/index.ts'
+import { hasExpiringValue, hasFixedTtl } from '../../src/core/data-types/index.ts'
 import { RefusedWrite } from '../../src/core/data-types/write/refusals.ts'
 import type { WriteTransaction } from '../../src/core/data-types/write/transaction.ts'
 import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/contract/settings.ts'
 import { Arguments } from '../../src/redis/commands/arguments.ts'
+import type { Write } from '../../src/redis/commands/command.ts'
 import { COMMANDS } from '../../src/redis/commands/table.ts'
 import { toRecoverableFailure } from '../../src/redis/connection/failures.ts'
 import { committedView, transactionView } from '../../src/redis/db/read-view.ts'
@@ -142,9 +143,12 @@ export function holdTheSame(a: SimNode, b: SimNode): boolean {
 export function runOf(words: Words): (txn: WriteTransaction) => void {
   const command = COMMANDS[words[0]!.toLowerCase()]
   if (command?.does !== 'write') throw new TypeError(`${words[0]} is not a write`)
+  let write: Write | undefined
   return (txn) => {
     try {
-      command.prepare(argumentsOf(words), () => undefined)(txn)
+      write ??= command.prepare(argumentsOf(words), () => undefined)
+      write(txn)
+      write = undefined
     } catch (error) {
       if (toRecoverableFailure(error) === undefined) throw error
     }
@@ -203,7 +207,8 @@ function viewOf(look: IndexedView, key: string): View {
     checkRanks(look, key, type === 'zset' ? 'score' : 'list', look.wall)
   const deadline = Number(read('pexpiretime'))
   const isFixed = type === 'string' && hasFixedTtl(look, key, look.wall)
-  return { type, subkeys, deadline: deadline === -1 ? Infinity : deadline, isFixed }
+  const hasHiddenTtl = deadline === -1 && hasExpiringValue(look, key, look.wall)
+  return { type, subkeys, deadline: deadline === -1 ? Infinity : deadline, isFixed, hasHiddenTtl }
 }
 
 function argumentsOf(words: Words): Arguments {

@@ -20,6 +20,8 @@ export interface View {
   deadline: number
   /** It is a string with a fixed TTL. */
   isFixed?: boolean
+  /** Whether one of its concurrent values expires although the key does not. */
+  hasHiddenTtl?: boolean
 }
 
 /** What a command does to its key. */
@@ -104,9 +106,9 @@ function redisDoes(words: Words, view: View, wall: number): [Effect, Answer] {
       return [applies ? expiring(first) : NOTHING, flag(isMet && exists)]
     }
     case 'PERSIST':
-      return view.deadline === Infinity
+      return view.deadline === Infinity && view.hasHiddenTtl !== true
         ? [NOTHING, '0']
-        : [{ does: 'expire', deadline: Infinity }, '1']
+        : [{ does: 'expire', deadline: Infinity }, flag(view.deadline !== Infinity)]
     case 'INCRBY':
     case 'INCRBYFLOAT':
       return adding('', first)

@@ -35,6 +35,7 @@ export {
   parseDecimalBytes,
   visibleElementsSorted,
   visibleElements,
+  hasExpiringValue,
   keyExpiryTime,
   hasFixedTtl,
   parseRedisInteger,

@@ -75,6 +75,7 @@ export class Engine extends EngineView {
     this.#components = components
     this.#mapWriters = engine.policy.isNamedMap ? options.members : undefined
     this.#updateMembers(now)
+    components.writes.resumeUnfinishedDeletes()
   }
 
   get links(): PeerLinks {

@@ -18,6 +18,7 @@ import type { EngineContext } from '../context/engine-context.ts'
 import type { CommandOutcome, WriteOutcome } from '../contract/events.ts'
 import { runCommandStep } from '../data-types/write/command-step.ts'
 import type { CommandStepResult } from '../data-types/write/command-step.ts'
+import { removeAllElements } from '../data-types/write/item-writes.ts'
 import { OperationBatch } from '../data-types/write/operation-batch.ts'
 import type { LocalMutation } from '../data-types/write/put-delete.ts'
 import type { Command, MutationDots, WriteRequest } from '../data-types/write/transaction.ts'
@@ -132,6 +133,21 @@ export class LocalWrites {
     if (this.#isReadOnly) done?.(undefined)
     else if (this.#engine.commits.storeFailure === undefined)
       this.#submit(toMaintenanceWrite(command, done))
+  }
+
+  /**
+   * Continues the deletes that the last run has left unfinished (K25 hide-first). Call it before any
+   * client or peer is served: elements that arrive from now on must survive.
+   */
+  resumeUnfinishedDeletes(): void {
+    const { replica } = this.#engine
+    for (const key of this.#isReadOnly ? [] : replica.keysBeingDeleted) {
+      const seen = replica.context.snapshot()
+      const write = toMaintenanceWrite((txn) =>
+        removeAllElements(txn, key, ({ actor, counter }) => seen.covers(actor, counter)),
+      )
+      this.#submit({ ...write, keys: () => [key] })
+    }
   }
 
   /**

@@ -16,6 +16,7 @@ import {
   userKeyOf,
 } from '../keys/subkeys.ts'
 import { KeyCounts } from '../keys/key-counts.ts'
+import { DeleteMarkerIndex, isDeleteMarker } from '../keys/unfinished-deletes.ts'
 import { RankIndexes } from '../keys/rank-indexes.ts'
 import { CounterSummaryIndex } from '../counter/summary-index.ts'
 import type { ActorId } from '../../dots/bytes.ts'
@@ -34,6 +35,7 @@ interface PrimaryIndex {
 export class ReplicaIndexes {
   readonly subkeyCounts = new SubkeyCountIndex()
   readonly rankIndexes = new RankIndexes()
+  readonly deleteMarkers = new DeleteMarkerIndex()
   readonly keyCounts: KeyCounts = new KeyCounts(
     () => this.storedKeyCount,
     (item) => this.incarnations.of(item),
@@ -147,6 +149,7 @@ export class ReplicaIndexes {
     if (isTombstone(item)) {
       this.tombstones.items += delta
       this.tombstones.bytes += delta * estimateItemBytes(item)
+      if (isDeleteMarker(item)) this.deleteMarkers.recordItemChange(item, delta)
     }
     this.incarnations.recordItemChange(item, delta)
     this.rankIndexes.recordItemChange(item, delta)

@@ -70,7 +70,9 @@ export function createUnexpiredFilter(
   const mayHaveRecords = view.hasKinds
   let lastId: string | undefined
   let lastIsLive = true
+  const hidesElements = view.hidesElementsOf?.(key) === true
   return (item) => {
+    if (hidesElements && item.key !== key) return false
     if (item.incarnation === undefined) {
       if (isHiddenByKeyTtl(format1Ttl, item)) return false
       if (!mayHaveRecords || !expiresWithKeyIncarnation(item)) return true
@@ -123,6 +125,7 @@ export function keyIncarnationsWithElements(view: MapView, key: string): KeyInca
   for (const changes of view.countChanges(key))
     if (changes !== undefined && changes.size > 0) found = withCountChanges(found, changes)
   found = found.filter(({ counts }) => !counts.isEmpty)
+  if (view.hidesElementsOf?.(key) === true) return found.map((one) => ({ ...one, deadline: 0 }))
   for (const one of found)
     one.deadline = keyIncarnationDeadline(view, key, one.id, () => one.deadline || NEVER)
   return found

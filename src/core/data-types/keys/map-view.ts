@@ -51,6 +51,11 @@ export interface MapView {
    */
   pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined
   /**
+   * Whether readers must not see the key's elements, because their removal has begun
+   * (K25 hide-first). A write transaction lacks this method, since it has to find them.
+   */
+  hidesElementsOf?(key: string): boolean
+  /**
    * Whether the map may hold other kinds of data than plain strings, such as counters, collections
    * or separate TTL items. If false, reads can skip looking for those.
    */
@@ -88,6 +93,10 @@ export class CommittedView implements MapView {
 
   subkeys(key: string, tag: SubkeyTag, after?: string): Iterable<string> {
     return subkeysWithPrefix(this.committed, subkeyPrefix(key, tag), after)
+  }
+
+  hidesElementsOf(key: string): boolean {
+    return this.committed.isBeingDeleted(key)
   }
 
   /** No subkeys are modified: this view has no uncommitted changes. */

@@ -77,7 +77,7 @@ function computeKeyExpiry(
   stringItems: readonly Item[],
   wallMs: number,
 ): number {
-  if (replica.incarnations.hasLoneCollection(key)) return NEVER
+  if (replica.incarnations.hasLoneCollection(key) && !replica.isBeingDeleted(key)) return NEVER
   if (replica.subkeyCounts.of(key) === undefined) {
     const [only, other] = stringItems
     if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER

@@ -161,10 +161,10 @@ export function readMergedValue(
   return mergeSiblings(unexpiredSiblings(view, key, internalKey, wallMs), wallMs)
 }
 
-/** Whether the key's visible value is a string with a fixed TTL (E18 fixed-ttl). */
+/** Whether one of the key's visible strings, winner or not, has a fixed TTL (E18 fixed-ttl). */
 export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean {
   if (!view.condensedSiblings(key).some(({ isFixed }) => isFixed)) return false
-  return readMergedValue(view, key, key, wallMs)?.register?.isFixed === true
+  return readMergedValue(view, key, key, wallMs)?.registers.some(({ isFixed }) => isFixed) === true
 }
 
 /** The visible type of a key; undefined if the key does not exist. */
@@ -281,6 +281,12 @@ export function keyExpiryTime(view: MapView, key: string, wallMs: number): numbe
   if (visibleKeyType(view, key, wallMs) === undefined) return 0
   const latest = Math.max(0, ...expiryTimesByIncarnation(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
+}
+
+/** Whether a part of the key expires. That can be so even if the key as a whole has no TTL. */
+export function hasExpiringValue(view: MapView, key: string, wallMs: number): boolean {
+  if (visibleKeyType(view, key, wallMs) === undefined) return false
+  return [...expiryTimesByIncarnation(view, key, wallMs).values()].some((one) => one !== NEVER)
 }
 
 /** When the last of these siblings expires; 0 if one never does, or there are none. */

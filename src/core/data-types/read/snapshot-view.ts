@@ -34,6 +34,7 @@ export class SnapshotView implements MapView {
   readonly #elementCountChanges = new ElementCountChanges()
   /** For each key changed since the snapshot, its old deadlines by key incarnation id. */
   readonly #savedDeadlines = new Map<string, Map<string, number>>()
+  readonly #keysBeingDeleted: readonly string[]
   #sortedKeys: string[] = []
   #unsortedKeys: string[] = []
 
@@ -42,6 +43,7 @@ export class SnapshotView implements MapView {
     this.committed = replica
     this.hasKinds = replica.hasKinds
     this.#onlyKey = onlyKey
+    this.#keysBeingDeleted = replica.keysBeingDeleted
   }
 
   /** Saves the items that a change will modify. Must be called before each `Change.apply`. */
@@ -113,6 +115,10 @@ export class SnapshotView implements MapView {
     return [this.#elementCountChanges.forKey(key)]
   }
 
+  hidesElementsOf(key: string): boolean {
+    return this.#keysBeingDeleted.includes(key)
+  }
+
   pastDeadlines(key: string): ReadonlyMap<string, number> | undefined {
     return this.#savedDeadlines.get(key)
   }
@@ -122,6 +128,7 @@ export class SnapshotView implements MapView {
    * since. A TTL change can also hide or reveal unmodified elements; then all are counted afresh.
    */
   countElements(key: string, tag: PartTag, wallMs: number): number {
+    if (this.hidesElementsOf(key)) return 0
     if (isOrderedPartTag(tag)) return getRankIndex(this, key, tag, wallMs).size
     const currentView = createCommittedView(this.committed)
     const savedDeadlines = this.#savedDeadlines.get(key)

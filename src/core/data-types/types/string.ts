@@ -6,7 +6,6 @@
 import type { Dot, Item } from '../../items/item.ts'
 import { requireChangeableTtl } from '../write/key-writes.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { checkValueSize } from '../write/refusals.ts'
 import { stripDatabasePrefix } from '../keys/databases.ts'
 import { putString, putStringWithFixedTtl, removeAllElements } from '../write/item-writes.ts'
 
@@ -21,8 +20,7 @@ export type StringTtl = number | 'keep' | { fixed: number }
  * (E4 delete-includes-expired).
  *
  * If the key holds a large collection, deleting the elements takes several commits. The string is
- * written after that delete: it only hides elements, so any that a crash or a slow link has left
- * would reappear when it ends (O13 type-change). With `keep` it comes first, since it reads the TTL.
+ * in the first, so that the command is whole from then on (K25 hide-first).
  * `onWritten` gets the string's dot, in the step that writes it.
  */
 export function makeSetStringCommand(
@@ -33,18 +31,13 @@ export function makeSetStringCommand(
 ): Command<void> {
   let isWritten = false
   return (txn) => {
-    // A map of only plain strings has no collection subkeys to remove.
-    const isWrittenLast = txn.hasKinds && until !== 'keep'
-    if (isWrittenLast) {
-      checkValueSize(value, txn.limits)
-      removeAllElements(txn, key)
-    }
-    if (isWrittenLast || !isWritten) {
+    if (!isWritten) {
       const dot = replaceString(txn, key, value, until)
       isWritten = true
       onWritten?.(dot)
     }
-    if (!isWrittenLast && txn.hasKinds) removeAllElements(txn, key)
+    // A map of only plain strings has no collection subkeys to remove.
+    if (txn.hasKinds) removeAllElements(txn, key)
   }
 }
 

@@ -34,9 +34,11 @@ import type { Collection, PartTag } from '../../../api/data-types.ts'
 import { decideOnce } from './transaction.ts'
 import type { Command, NewItem, WriteTransaction } from './transaction.ts'
 import { checkValueSize } from './refusals.ts'
+import { DELETE_MARKER, isDeleteMarker } from '../keys/unfinished-deletes.ts'
+import { writeMarker } from './marker.ts'
 import { Yield } from './commit-work-limit.ts'
 import { estimateElementCount } from '../keys/user-keys.ts'
-import { copyDot } from '../../dots/dot.ts'
+import { copyDot, peerHashOfActor } from '../../dots/dot.ts'
 
 /** The target of a write: the user's `key`, the internal key `name`, and whether `key` exists. */
 export interface WriteTarget {
@@ -197,9 +199,14 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
 
 /**
  * Removes all elements of a key, and any TTL that the key has in data format 1. If the commit is
- * full, throws `Yield`; call this function again in the next commit.
+ * full, hides the rest (K25 hide-first) and throws `Yield`; call this function again in the next
+ * commit.
  */
-export function removeAllElements(txn: WriteTransaction, key: string): void {
+export function removeAllElements(
+  txn: WriteTransaction,
+  key: string,
+  isOld: (item: Item) => boolean = () => true,
+): void {
   if (keyIncarnationsWithElements(txn, key).length > 0) {
     const { subkeyCounts } = txn.committed
     // A large delete takes several commits, and each deleted counter field leaves a tombstone. To
@@ -211,12 +218,13 @@ export function removeAllElements(txn: WriteTransaction, key: string): void {
     )
     for (const tag of PART_TAGS) {
       if (cursor?.startsWith(subkeyPrefix(key, tag)))
-        removeElementsOfType(txn, { key, tag, after: cursor }, isMultiCommit)
-      removeElementsOfType(txn, { key, tag }, isMultiCommit)
+        removeElementsOfType(txn, { key, tag, after: cursor }, isOld, isMultiCommit)
+      removeElementsOfType(txn, { key, tag }, isOld, isMultiCommit)
     }
     if (cursor !== undefined) subkeyCounts.saveDeleteProgress(key, undefined)
   }
   if (hasFormat1Ttl(txn, key)) removeKeyTtl(txn, key)
+  if (txn.committed.deleteMarkers.hasAny(key)) txn.replaceItems(key, findOwnDeleteMarkers(txn, key))
 }
 
 /**
@@ -226,6 +234,7 @@ export function removeAllElements(txn: WriteTransaction, key: string): void {
 function removeElementsOfType(
   txn: WriteTransaction,
   { key, tag, after }: { key: string; tag: PartTag; after?: string },
+  isOld: (item: Item) => boolean,
   isMultiCommit: boolean,
 ): void {
   const hasValues = keyIncarnationsWithElements(txn, key).some(
@@ -234,16 +243,26 @@ function removeElementsOfType(
   if (!hasValues) return
   let last: string | undefined
   for (const name of findSubkeys(txn, { key, tag, after }, (item) => !isTombstone(item))) {
-    const items = txn.siblings(name)
+    const items = txn.siblings(name).filter(isOld)
     if (items.every(isTombstone)) continue
     if (txn.step.isFull()) {
       if (isMultiCommit && last !== undefined)
         txn.committed.subkeyCounts.saveDeleteProgress(key, last)
+      const markers = findOwnDeleteMarkers(txn, key)
+      if (!markers.some(({ actor }) => actor === txn.actor))
+        writeMarker(txn, key, DELETE_MARKER, markers)
       throw new Yield()
     }
     removeItems(txn, key, name, items)
     last = name
   }
+}
+
+/** A peer's marker stays, because that peer may be deleting other elements. */
+function findOwnDeleteMarkers(txn: WriteTransaction, key: string): Item[] {
+  return txn
+    .siblings(key)
+    .filter((item) => isDeleteMarker(item) && peerHashOfActor(item.actor) === txn.localPeerHash)
 }
 
 /** Removes `items`, which are siblings under `internalKey`. A counter leaves tombstones. */

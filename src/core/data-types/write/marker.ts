@@ -1,9 +1,9 @@
 /**
  * A marker records under a key that a multi-commit write is unfinished (K20 rename-marker, K21
- * whole-key).
+ * whole-key, K25 hide-first).
  *
- * It is a counter tombstone that cancels nothing. Older versions of hearsay therefore handle it
- * too: they replicate it, hide it from clients, and drop it after `TOMBSTONE_RETENTION_MS`.
+ * It is a counter tombstone that cancels nothing. So every daemon replicates it, hides it
+ * from clients, and drops it after `TOMBSTONE_RETENTION_MS`.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */

@@ -36,8 +36,8 @@ export function isRenameUnfinished(txn: WriteTransaction, from: string, to: stri
 
 /**
  * Records that a RENAME has moved only part of `from` to `to`. Does nothing if that is already
- * recorded, or if nothing has moved yet. Also does nothing in data format 1, which has no ids for
- * the lifetimes of a key.
+ * recorded, or if nothing has moved yet. A key of data format 1 has no incarnation id, and
+ * gets no marker.
  */
 export function markRenameUnfinished(txn: WriteTransaction, from: string, to: string): void {
   const [target] = expiryTimesByIncarnation(txn, to, txn.wall).keys()

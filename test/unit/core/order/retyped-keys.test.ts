@@ -130,16 +130,6 @@ describe('a key that gets another data type during a catch-up (O13)', () => {
     assert.deepEqual(typesAtB('k'), ['register'])
   })
 
-  it('is written after the removal of a collection that takes several commits', () => {
-    const { fleet, a, run } = createFleet()
-    run(`HSET k ${fields(5_000, 'old')}`)
-    run(`HSET k ${fields(5_001, 'old', 'g')}`)
-    const { replica } = a.live
-    fleet.command(a, makeSetStringCommand('k', Uint8Array.of(1), 0), false, 1)
-    assert.ok(fleet.until(() => replica.siblings('k').length > 0, MINUTE_MS))
-    assert.equal(replica.size, 1)
-  })
-
   it('lets a first sync end while a key with two concurrent types is written all the time', () => {
     const { fleet, a, b, run, typesAtB } = createFleet()
     fleet.partition(a, b)
