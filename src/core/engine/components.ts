@@ -10,6 +10,7 @@ import { ExpiredOnArrivalStats } from '../expiry/expired-on-arrival-stats.ts'
 import { ExpiryPurger } from '../expiry/expiry-purger.ts'
 import { GarbageCollector } from '../expiry/gc/collector.ts'
 import { KeyDeadlines } from '../expiry/key-deadlines.ts'
+import { SharedDeadlines } from '../expiry/shared-deadlines.ts'
 import { GossipBroadcaster } from '../gossip/broadcaster.ts'
 import { MemberGossip } from '../gossip/member-gossip.ts'
 import { NeighbourTracker } from '../gossip/neighbours.ts'
@@ -161,6 +162,7 @@ export function createEngineComponents(
     reader?.earlyRemovals,
     reader?.resync,
     compactor,
+    engine.policy.isReadOnly ? undefined : new SharedDeadlines(engine, writes),
     keyDeadlines,
     purge,
     { afterEvents: assumeFullySyncedIfAllowed },

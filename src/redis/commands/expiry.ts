@@ -1,5 +1,10 @@
 /** When keys expire: the options that commands share, and the EXPIRE family. */
-import { removeKey, decideOnce, makeExpireCommand } from '../../core/data-types/index.ts'
+import {
+  hasExpiringValue,
+  removeKey,
+  decideOnce,
+  makeExpireCommand,
+} from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { CLOCK_NOT_SET } from '../../errors.ts'
 import type { Arguments } from './arguments.ts'
@@ -157,7 +162,12 @@ export function prepareExpireOrPersist(
 ): Write {
   return decideOnce<Reply>((txn) => {
     const until = deadline?.(txn) ?? 0
-    if (until === 0 && expiryTimeOf(txn, key) === 0) return 0
+    if (until === 0 && expiryTimeOf(txn, key) === 0) {
+      if (!hasExpiringValue(txn, key, txn.wall)) return 0
+      // TTL has said -1, so the reply is 0, and no event is sent.
+      const persist = makeExpireCommand(key, 0)
+      return (next) => (persist(next), 0)
+    }
     const isOver = until !== 0 && until <= txn.wall
     return isOver ? prepareKeyDeletion(key, notify) : prepareExpiryUpdate(key, until, notify)
   })

@@ -173,7 +173,7 @@ export const EXCUSES = {
     covers:
       'one member that one node has never listed, was told to forget, or has not heard for `members.forgetAfter`',
     limit: 'nobody-waits-for-an-unknown-or-long-silent-member',
-    mutant: 'E13',
+    mutant: 'E17',
   },
   'unproven-deletes': {
     checkers: ['alarms', 'recovery'],
@@ -310,12 +310,6 @@ export const EXCUSES = {
     covers: 'the TTL after one removal',
     limit: 'one-key-has-two-ttls',
     mutant: 'E3',
-  },
-  'beside-fixed-ttl': {
-    checkers: ['Redis replies'],
-    covers: 'the TTL after one command',
-    limit: 'a-sibling-with-a-fixed-ttl-ignores-expire',
-    mutant: 'E2',
   },
   'hidden-type': {
     checkers: ['Redis replies'],

@@ -118,6 +118,8 @@ export class KeyOracle {
   readonly #ttls: Ttl[] = []
   readonly #incarnations: Incarnation[] = []
   readonly #order = new ListOrder()
+  /** A cache, which each command clears. */
+  #sharedDeadlines: Map<Incarnation, number> | undefined
 
   constructor(key: string, audit: Audit) {
     this.#audit = audit
@@ -133,16 +135,15 @@ export class KeyOracle {
     const mayUncover = verdicts.some(
       ({ write, ban }) => ban === undefined && hides(type, write.type),
     )
-    const mayOutlast = verdicts.some(({ write, ban }) => ban === undefined && write.isFixed)
     const hasSeveral = this.#incarnations.length > 1
     const effect = checkAsRedis(this.#audit, label, exchange, {
       hasSeveral,
       mayUncover,
-      mayOutlast,
     })
     const live = verdicts.filter((one) => one.mustBeLive || shown.has(one.write))
     const possible = verdicts.filter(({ ban }) => ban === undefined)
     if (effect.does === 'nothing') return
+    this.#sharedDeadlines = undefined
     if (effect.does === 'expire')
       return this.#expire({ stamp, wall, deadline: effect.deadline }, live, possible)
     if (effect.does !== 'add' && effect.does !== 'push')
@@ -285,9 +286,13 @@ export class KeyOracle {
   }
 
   #verdicts({ known, wall }: Reader): Verdict[] {
+    const shared = (this.#sharedDeadlines ??= sharedDeadlinesOf(this.#writes))
     return this.#writes.map((write) => {
       const earliest = earliestOf(write, known)
-      const latest = latestOf(write, known)
+      const latest = Math.max(
+        latestOf(write, known),
+        ...write.incarnations.map((one) => shared.get(one) ?? 0),
+      )
       // The reset of an expired counter is in its incarnation, so a quorum may have collected it.
       const mayLoseReset = write.isIncrement && write.incarnations.some((one) => one.isPastHold)
       const removers = write.removedBy.filter(
@@ -327,9 +332,12 @@ export class KeyOracle {
       if (mayReturn !== undefined) this.#audit.excuses(mayReturn)
       check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
     }
-    const isFixed = shown.some(({ write }) => write.isFixed)
-    check(isFixed === (view.isFixed === true), 'fixed', () => `${at()}, fixed: ${view.isFixed}`)
     const live = verdicts.filter(({ mustBeLive }) => mustBeLive)
+    const isFixedRight =
+      view.isFixed === true
+        ? verdicts.some(({ write, ban }) => write.isFixed && ban === undefined)
+        : ![...live, ...shown].some(({ write }) => write.isFixed)
+    check(isFixedRight, 'fixed', () => `${at()}, fixed: ${view.isFixed}`)
     for (const one of verdicts) {
       if (!one.mustBeLive && !one.mayBeFreed && !one.isExtended) continue
       const { type, subkey, isIncrement, value, label } = one.write
@@ -405,18 +413,13 @@ function mayWin(audit: Audit, winner: Write, verdicts: readonly Verdict[]): bool
 
 /**
  * With several incarnations, a key whose field is removed can be left with those that expire earlier. With several types, the
- * removal of the last part shows the next type; the next read judges that. A concurrent string with a fixed TTL outlasts an EXPIRE,
- * until KEEPTTL replaces it and keeps the TTL of that EXPIRE.
+ * removal of the last part shows the next type; the next read judges that.
  */
 function checkAsRedis(
   audit: Audit,
   label: string,
   exchange: Exchange,
-  {
-    hasSeveral,
-    mayUncover,
-    mayOutlast,
-  }: Record<'hasSeveral' | 'mayUncover' | 'mayOutlast', boolean>,
+  { hasSeveral, mayUncover }: Record<'hasSeveral' | 'mayUncover', boolean>,
 ): Effect {
   const { words, wall, before, answer, after } = exchange
   const [effect, expected] = modelDoes(words, before, wall)
@@ -428,15 +431,11 @@ function checkAsRedis(
     after.type !== before.type
   const isSame = after.type === view.type && elementsText(after) === elementsText(view)
   const isShorter = isSame && after.deadline < view.deadline
-  const isLonger = isSame && after.deadline > view.deadline
   const isRight =
     answer === expected &&
     ((isSame && after.deadline === view.deadline) ||
       audit.excuses({
         'several-ttls': isShorter && hasSeveral && effect.does === 'remove',
-        'beside-fixed-ttl':
-          mayOutlast &&
-          ((isShorter && words.includes('KEEPTTL')) || (isLonger && effect.does === 'expire')),
         'hidden-type': isUncovered,
       }))
   check(isRight, 'as Redis', () => {
@@ -502,6 +501,50 @@ function latestOf({ incarnations, ttls }: Write, known: Known): number {
     if (!isReplaced) latest = Math.max(latest, ttl.deadline)
   }
   return latest
+}
+
+/**
+ * The latest deadline that each incarnation may have got from another one, beside which it has lived as a part of a
+ * collection or counter. One that was removed, or had expired, before the other began has not lived beside it.
+ */
+function sharedDeadlinesOf(writes: readonly Write[]): Map<Incarnation, number> {
+  const writesOf = new Map<Incarnation, Write[]>()
+  for (const write of writes)
+    for (const one of write.incarnations) writesOf.set(one, [...(writesOf.get(one) ?? []), write])
+  const shared = new Map<Incarnation, number>()
+  const ever = (one: Incarnation): number =>
+    Math.max(
+      one.deadline,
+      shared.get(one) ?? 0,
+      ...writesOf.get(one)!.flatMap(({ ttls }) => ttls.map(({ ttl }) => ttl.deadline)),
+    )
+  const endsBefore = (one: Incarnation, other: Incarnation): boolean => {
+    const { stamp: first } = writesOf.get(other)![0]!
+    return writesOf
+      .get(one)!
+      .every(({ removedBy }) =>
+        removedBy.some(
+          ({ stamp }) => !stamp.isLost && (stamp === first || surelyKnows(first.knew, stamp)),
+        ),
+      )
+  }
+  const hasParts = writes.some(({ type, isIncrement }) => type !== 'string' || isIncrement)
+  const all = hasParts ? [...writesOf.keys()] : []
+  const pairs = all.flatMap((one) =>
+    all
+      .filter((other) => other !== one && !endsBefore(one, other) && !endsBefore(other, one))
+      .map((other) => [one, other] as const),
+  )
+  for (let isChanged = true; isChanged;) {
+    isChanged = false
+    for (const [one, other] of pairs) {
+      const isSuccessor = writesOf.get(other)!.every(({ atLeast }) => atLeast >= ever(one))
+      if (isSuccessor || ever(other) <= (shared.get(one) ?? 0)) continue
+      shared.set(one, ever(other))
+      isChanged = true
+    }
+  }
+  return shared
 }
 
 /** The writes whose sum a number is: increments, and at most one string. */

@@ -14,7 +14,6 @@ import {
   mergedValueBytes,
   visibleElementsSorted,
   keyExpiryTime,
-  hasFixedTtl,
   visibleKeyType,
   readMergedValue,
 } from '../read/reading.ts'
@@ -76,7 +75,7 @@ function copyOrRenameString(txn: WriteTransaction, { from, to, isMove }: CopyOrR
   const string = readMergedValue(txn, from, from, txn.wall)
   if (string === undefined) return
   const expiry = keyExpiryTime(txn, from, txn.wall)
-  const until = hasFixedTtl(txn, from, txn.wall) ? { fixed: expiry } : expiry
+  const until = string.register?.isFixed === true && expiry !== 0 ? { fixed: expiry } : expiry
   makeSetStringCommand(to, mergedValueBytes(string), until)(txn)
   if (isMove) removeKey(txn, from)
 }

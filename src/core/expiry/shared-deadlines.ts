@@ -1,0 +1,100 @@
+/**
+ * Gives a collection or counter that several daemons have created at once a single deadline: the
+ * latest, which TTL already reports (E20 one-deadline).
+ *
+ * The extension changes nothing before the earliest deadline, so it waits. A client that creates a
+ * key usually sets its TTL with the next command, and that one must not be overruled.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import type { Now } from '../base/now.ts'
+import type { EngineContext } from '../context/engine-context.ts'
+import { createCommittedView } from '../data-types/keys/map-view.ts'
+import { userKeyOf } from '../data-types/keys/subkeys.ts'
+import {
+  findEarlyIncarnations,
+  makeShareDeadlineCommand,
+} from '../data-types/write/shared-deadline.ts'
+import { compareBinaryStrings } from '../dots/bytes.ts'
+import { RangeIndex } from '../items/range-index.ts'
+import type { Change } from '../map/change.ts'
+import type { LocalWrites } from '../writes/local-writes.ts'
+
+/** The longest wait. A key with an earlier deadline waits for at most half of its remaining time. */
+const WAIT_MS_MAX = 10_000
+
+interface WaitingKey {
+  key: string
+  /** Monotonic time. */
+  dueAt: number
+}
+
+export class SharedDeadlines {
+  readonly #engine: EngineContext
+  readonly #writes: LocalWrites
+  readonly #byKey = new Map<string, WaitingKey>()
+  readonly #byTime = new RangeIndex<WaitingKey>({
+    compare: (a, b) => a.dueAt - b.dueAt || compareBinaryStrings(a.key, b.key),
+  })
+
+  constructor(engine: EngineContext, writes: LocalWrites) {
+    this.#engine = engine
+    this.#writes = writes
+    const { replica } = engine
+    const now = engine.now()
+    if (!replica.hasKinds) return
+    for (const { key } of replica.incarnations.expiringAfter(now.wall)) this.#schedule(key, now)
+  }
+
+  onCommitted(change: Change, now: Now): void {
+    const { hasKinds, incarnations } = this.#engine.replica
+    if (!hasKinds || !incarnations.hasDeadlinesOrGarbage) return
+    // An own write joins the latest incarnation, or gives all of them one deadline.
+    const ownActor = this.#writes.writerState?.actor
+    const keys = new Set<string>()
+    for (const item of change.added) if (item.actor !== ownActor) keys.add(userKeyOf(item.key))
+    for (const key of keys) this.#schedule(key, now)
+  }
+
+  #schedule(key: string, { wall, mono }: Now): void {
+    const { replica, options } = this.#engine
+    if (replica.siblingCount(key) <= 1 && replica.incarnations.listWithElements(key).length <= 1)
+      return
+    const { early } = findEarlyIncarnations(createCommittedView(replica), key, wall)
+    if (early.size === 0) return
+    const waitMs = Math.min(WAIT_MS_MAX, (Math.min(...early.values()) - wall) / 2)
+    const known = this.#byKey.get(key)
+    if (known !== undefined && known.dueAt <= mono + waitMs) return
+    if (known !== undefined) this.#byTime.delete(known)
+    // The jitter lets the records of one daemon reach the others before they write their own.
+    const waiting = { key, dueAt: mono + (waitMs * (1 + options.random.float())) / 2 }
+    this.#byKey.set(key, waiting)
+    this.#byTime.insert(waiting)
+  }
+
+  /** A replica that lacks writes may lack the delete or the TTL that makes an extension wrong. */
+  nextWakeupAt(): number {
+    if (this.#byKey.size === 0) return Infinity
+    const { replica, completeness } = this.#engine
+    const lacksWrites =
+      completeness.syncedAsOf === 0 ||
+      !replica.watermarks.isOrderGuaranteed ||
+      replica.memory.isSkippingItems
+    return lacksWrites ? Infinity : this.#first().dueAt
+  }
+
+  afterEvents({ mono }: Now): void {
+    const keys: string[] = []
+    while (this.nextWakeupAt() <= mono) {
+      const first = this.#first()
+      this.#byTime.delete(first)
+      this.#byKey.delete(first.key)
+      keys.push(first.key)
+    }
+    if (keys.length > 0) this.#writes.submitMaintenanceWrite(makeShareDeadlineCommand(keys))
+  }
+
+  #first(): WaitingKey {
+    return this.#byTime.from().nextItem()!
+  }
+}
