@@ -28,8 +28,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   EMPTY_KEY: 'A key has at least one byte.',
   KEY_TOO_LARGE:
     'A key has at most 1 KiB, together with its field or member. The key of a list has 39 bytes less.',
-  VALUE_TOO_LARGE:
-    'A value has at most 16 MiB (or limits.valueBytes on this daemon), and a counter of data format 1 at most 4,096 shards of one daemon, one for each start.',
+  VALUE_TOO_LARGE: 'A value has at most 16 MiB (or limits.valueBytes on this daemon).',
   TOO_MANY_SIBLINGS:
     'The key has too many concurrent values. Read them with "hearsay get KEY --all", then write the right one without a token: it replaces all. See "hearsay help siblings".',
   WRONG_KIND:
@@ -122,7 +121,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   OTHER_MAP:
     'The peer has another map, and neither daemon has a network key. Give them different ports. To join them, export the keys of one, start it with another data directory and the address of the other (--bootstrap), and import them.',
   UNKNOWN_VERSION:
-    'One daemon has switched to a format that the other does not offer. Upgrade the older one, or remove its setting upgrade.format.',
+    'One of the two daemons runs a release that is too old for the other. Upgrade it, which keeps its data.',
   DUPLICATE_IDENTITY:
     'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has exited, and has kept its data. It may be the original, or hold unsent writes: see "hearsay help troubleshooting".',
   STOPPED_AS_DUPLICATE:

@@ -41,7 +41,7 @@ describe('health reporting', () => {
     await shows('hub', 'fleet status', 0, /shop +leaf, connected/)
     await until('it is complete', () => shop.completeness().state === 'complete')
     await shows('shop', 'status', 0, /leaf of +hub at [^]*default \(reader\): complete\n/)
-    await shows('shop', 'members', 0, /hub +connected .* 0\.[4-9]/)
+    await shows('shop', 'members', 0, /hub +connected .* 0\.\d+\./)
     await shows('shop', 'converged --leaves', 1, /ask a member/)
 
     await shop.stop()
@@ -176,7 +176,7 @@ describe('health reporting', () => {
     )
   })
 
-  it('flags a read-only replica that has diverged, and a cluster member whose version does not support leaf nodes', () => {
+  it('flags a read-only replica that has diverged, and a member that has no room for another leaf', () => {
     const divergence = { since: 0, changesAhead: 2, itemsMissing: 1 }
     const reader: Status = {
       ...plain,
@@ -184,11 +184,7 @@ describe('health reporting', () => {
       map: { name: 'default', role: 'reader', divergence },
     }
     assert.match(evaluateChecks(reader, 0).problems.join(), /"hearsay map resync default"/)
-    const olderMembers = [{ peer: 'p', name: 'old' }]
-    const leaves = { listed: 3, connected: 2, connectedMax: 2, olderMembers }
-    assert.match(
-      evaluateChecks({ ...plain, leaves }, 0).problems.join(),
-      /connections\.leaves.*old: upgrade/,
-    )
+    const leaves = { listed: 3, connected: 2, connectedMax: 2, olderMembers: [] }
+    assert.match(evaluateChecks({ ...plain, leaves }, 0).problems.join(), /connections\.leaves/)
   })
 })

@@ -269,6 +269,7 @@ describe('the status of an unhealthy daemon', () => {
       digest: { context: '0c', fingerprint: '0f', dots: 3, items: 4 },
       context: core.context,
       clock: core.clock,
+      format: { active: 2, offered: 2, heldBy: [] },
       doubts: { removalsHeld: 13, actorsDoubted: 14 },
       memory: { rssBytes: 20, mapBytes: 16, mapBytesMax: 17, nearlyFull: true, boundBy: 'heap' },
       eventLoop: { stalls: 21 },

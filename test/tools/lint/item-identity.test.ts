@@ -33,7 +33,7 @@ describe('the check for items that are compared by identity', () => {
   it('reports operators, searches and collections, and nothing else', () => {
     const lines = [...DECLARATIONS.split('\n'), ...ALLOWED, ...FORBIDDEN]
     const config = path.join(root, 'tsconfig.json')
-    mkdirSync(path.join(root, 'src/core/map'), { recursive: true })
+    mkdirSync(path.join(root, 'src/core/items'), { recursive: true })
     writeFileSync(path.join(root, 'src/core/items/item.ts'), lines.join(';\n'))
     writeFileSync(config, JSON.stringify({ compilerOptions: { lib: ['es2023'], types: [] } }))
     const reported = findIdentityComparisons(config).map(

@@ -17,7 +17,7 @@
  * missed the original write, whose dot now resolves to no key. So the rewrite's entry lists the old
  * and the new dots: the old dot leads to the new one, which resolves to the key.
  *
- * On disk the entries form a ring buffer of numbered records. Release 0.1.0 treats an unknown
+ * On disk the entries form a ring buffer of numbered records. The loader treats an unknown
  * record type as corruption, so they reuse the type of `second-hand-removals.ts`, whose keys are
  * actor ids. Each entry's key is a made-up actor id: 12 zero bytes and the record number.
  */

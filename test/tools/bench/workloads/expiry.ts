@@ -1,6 +1,5 @@
 /**
- * What TTLs cost, in format 2 and in format 1 (`upgrade.format`). A cache of three daemons gets 1,000 new keys a second with a
- * TTL of 1 s; the fleets run at the same time, so that other work disturbs both alike. And the bytes of one EXPIRE, with values
+ * What TTLs cost. A cache of three daemons gets 1,000 new keys a second with a TTL of 1 s. And the bytes of one EXPIRE, with values
  * of several sizes: what the daemon publishes, before encryption and framing.
  */
 import path from 'node:path'
@@ -25,10 +24,9 @@ const LOADS: Record<string, Load> = {
 }
 
 async function withFleet(
-  format: 1 | 2,
   work: (cluster: HearsayCluster, redis: Redis) => Promise<void>,
 ): Promise<void> {
-  const cluster = await hearsay.open(3, { upgrade: { format: format === 1 ? 1 : 'auto' } })
+  const cluster = await hearsay.open(3)
   const redis = new Redis(path.join(cluster.nodes[0]!.daemon.dir, 's-redis.sock'), {
     lazyConnect: true,
   })
@@ -54,21 +52,16 @@ async function offer(redis: Redis, load: Load, keys: number): Promise<void> {
   }
 }
 
-function cache(format: 1 | 2, load: Load, keys: number, note: Notes): Promise<void> {
-  return withFleet(format, async ({ nodes }, redis) => {
+function cache(load: Load, keys: number, note: Notes): Promise<void> {
+  return withFleet(async ({ nodes }, redis) => {
     const { window } = await metered(nodes, () => offer(redis, load, keys))
-    note(`format ${format}, CPU per key, all daemons`, 'µs', (window.cpuSeconds / keys) * 1e6)
-    note(
-      `format ${format}, peak memory`,
-      'MiB',
-      window.peakMiB,
-      format === 2 ? 'below 238' : undefined,
-    )
+    note('CPU per key, all daemons', 'µs', (window.cpuSeconds / keys) * 1e6)
+    note('peak memory', 'MiB', window.peakMiB, 'below 238')
   })
 }
 
 function expireBytes(members: number, note: Notes): Promise<void> {
-  return withFleet(2, async ({ nodes }, redis) => {
+  return withFleet(async ({ nodes }, redis) => {
     await redis.set('200 bytes', 'v'.repeat(200), 'EX', 600)
     await redis.set('20 KB', 'v'.repeat(20_000), 'EX', 600)
     const set = `a set of ${members}`
@@ -105,9 +98,9 @@ export const expiryWorkload: Workload = {
       expireBytes(bench.size(5_000, 100_000), note),
     )
     await bench.alternate(`${keys} keys`, [hearsay], async ({ note }) => {
-      const runs = Object.entries(LOADS).flatMap(([name, load]) => {
+      const runs = Object.entries(LOADS).map(([name, load]) => {
         const named: Notes = (figure, ...rest) => note(`${name}, ${figure}`, ...rest)
-        return [cache(2, load, keys, named), cache(1, load, keys, named)]
+        return cache(load, keys, named)
       })
       await Promise.all(runs)
     })

@@ -304,7 +304,7 @@ describe('the health checks report', () => {
     [
       'one daemon whose version is too old',
       { members: { known: 2, missing: 0, named: [], tooOld } },
-      /^! c has version 0\.1\.0/,
+      /^! c last ran a release older than 0\.9\.0\. Upgrade/,
     ],
   ]
   for (const [what, changes, text] of cases) {

@@ -62,7 +62,7 @@ describe('hearsay doctor', () => {
     assert.match(text, /^3 daemons, 1 with another network key; /)
   })
 
-  it('reports daemons whose version is too old to support the counters in the map', () => {
+  it('reports members whose release is too old, with the step', () => {
     const old = ['a', 'b'].map((name): Member => ({
       name,
       peer: name,
@@ -71,7 +71,7 @@ describe('hearsay doctor', () => {
     }))
     const members = { known: 3, missing: 0, named: [], tooOld: old }
     const text = problem('versions', { members })
-    assert.match(text, /^a, b have version 0\.1\.0, .* Upgrade all daemons before you count\.$/)
+    assert.match(text, /^a, b last ran a release older than 0\.9\.0\. Upgrade hearsay there/)
   })
 
   it('reports a hung disk', () => {

@@ -51,7 +51,6 @@ All is well: complete, and the connected peer agrees.
   digest   context ${'a'.repeat(32)}  fingerprint ${'b'.repeat(32)}
   clock    fine
   data     /var/lib/hearsay, 11.8 MiB
-  format   1
   memory   88.0 MiB; the map has 1.0 MiB of at most 1.0 GiB
   socket   /run/hearsay/hearsay.sock
   cluster  ${'c'.repeat(32)}
