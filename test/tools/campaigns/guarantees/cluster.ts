@@ -109,6 +109,8 @@ export class Cluster implements Cast {
         connections: { pingAfter: '2s' },
         order: { wait: this.#random.pick(['300ms', '1s', '2s']) },
         drainTimeout: '1s',
+        // The checkers also judge what Redis clients read during a first sync.
+        redis: { loadingUntilReady: false },
         extraSockets: mapsOf(name).map((map) => {
           return { path: `${map}.sock`, protocol: 'redis', access: 'full', map }
         }),

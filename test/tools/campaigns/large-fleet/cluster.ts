@@ -60,6 +60,8 @@ export class LargeCluster implements Cast {
       data: dir,
       joinWait: true,
       socket: { path: socket },
+      // The checkers also judge what Redis clients read during a first sync.
+      redis: { loadingUntilReady: false },
       extraSockets: MAPS.map((map) => {
         return { path: path.join(dir, `${map}.sock`), protocol: 'redis', access: 'full', map }
       }),

@@ -105,6 +105,8 @@ export class PlainCluster implements Cast {
         ...profileSettings(profile),
         networkKey: 'fleet.key',
         bootstrap: told.map(({ address }) => address),
+        // The checkers also judge what Redis clients read during a first sync.
+        redis: { loadingUntilReady: false },
         extraSockets: [{ path: 'default.sock', protocol: 'redis', access: 'full' }],
         ...options.settings,
       },
