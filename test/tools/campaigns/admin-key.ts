@@ -255,7 +255,7 @@ const options = program(
 )
   .option('--leaves <n>', 'leaves of the two hubs', wholeNumber(3), 50)
   .option('--scenarios <names>', 'which to run', choicesOf(SCENARIOS), SCENARIOS)
-  .option('--old <version>', 'the release of half of the machines, 0.7.0 or later')
+  .option('--old <version>', 'the release of half of the machines: the previous one')
   .option('--builds <dir>', 'where releases are built', path.join(tmpdir(), 'hearsay-releases'))
   .parse()
   .opts<{ leaves: number; scenarios: string[]; old?: string; builds: string }>()

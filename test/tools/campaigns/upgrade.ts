@@ -1,53 +1,69 @@
-/** `npm run campaign -- upgrade`: upgrades fleets of each release one daemon at a time, under load. */
-import { Option } from 'commander'
-import { isAtLeast, VERSIONS } from '../../compat/released/releases.ts'
+/** `npm run campaign -- upgrade`: takes fleets of released daemons to this checkout, in each way that the manual names. */
 import type { ProcessCluster } from '../../harness/daemons.ts'
 import { program } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
-import { BUILDS_OPTION } from './upgrade/builds.ts'
+import { BUILDS_OPTION, CHECKOUT, PREVIOUS, REFUSED } from './upgrade/builds.ts'
 import type { Plan } from './upgrade/builds.ts'
-import { upgradeWithLeaves } from './upgrade/leaves.ts'
-import { upgradeMembers } from './upgrade/members.ts'
-import { downgradeWithValuesOnDisk } from './upgrade/values-on-disk.ts'
+import { rollWithValuesOnDisk } from './upgrade/values-on-disk.ts'
+import { FORMAT_1_RELEASE, restartMembers, rollMembers } from './upgrade/with-key-file.ts'
+import { bridgeSite, restartSite, rollSite } from './upgrade/with-roster.ts'
 
-/** The fleets of 0.2.0 have a daemon of 0.1.0, too. */
-const FLEETS = VERSIONS.slice(1)
+const AND_BACK = [PREVIOUS, CHECKOUT, PREVIOUS]
 
 /** `run` returns the number of acknowledged transactions. */
-const SHAPES: {
-  name: string
-  since: string
+const FLEETS: {
+  title: string
+  isQuick?: true
   run(fleet: ProcessCluster, plan: Plan): Promise<number>
 }[] = [
-  { name: 'a fleet with leaves and named maps', since: '0.4.0', run: upgradeWithLeaves },
-  { name: 'a mesh', since: '0.2.0', run: (fleet, plan) => upgradeMembers(fleet, plan, false) },
-  { name: 'a star', since: '0.2.0', run: (fleet, plan) => upgradeMembers(fleet, plan, true) },
-  { name: 'more data than memory', since: '0.6.0', run: downgradeWithValuesOnDisk },
+  {
+    title: `from ${PREVIOUS} and back, with leaves`,
+    isQuick: true,
+    run: (fleet, plan) => rollSite(fleet, plan, AND_BACK),
+  },
+  {
+    title: `from ${REFUSED} by way of ${PREVIOUS}`,
+    isQuick: true,
+    run: (fleet, plan) => rollSite(fleet, plan, [REFUSED, PREVIOUS, CHECKOUT]),
+  },
+  { title: `from ${REFUSED}, all at once`, isQuick: true, run: restartSite },
+  {
+    title: `from ${REFUSED}, refused, then through a hub of ${PREVIOUS}`,
+    isQuick: true,
+    run: bridgeSite,
+  },
+  {
+    title: `from ${PREVIOUS} and back, a star`,
+    run: (fleet, plan) => rollMembers(fleet, plan, AND_BACK, true),
+  },
+  { title: `from ${PREVIOUS} and back, with values on disk`, run: rollWithValuesOnDisk },
+  {
+    title: `from ${FORMAT_1_RELEASE} by way of ${PREVIOUS}`,
+    run: (fleet, plan) => rollMembers(fleet, plan, [FORMAT_1_RELEASE, PREVIOUS, CHECKOUT], false),
+  },
+  { title: `from ${FORMAT_1_RELEASE}, all at once but one, which is refused`, run: restartMembers },
 ]
 
-const { builds, from, quick } = program(
+const { builds, only, quick } = program(
   'npm run campaign -- upgrade',
-  'Upgrades a fleet of released daemons under load.',
+  'Upgrades fleets of released daemons under load.',
 )
   .addOption(BUILDS_OPTION)
-  .addOption(new Option('--from <release>', 'only the fleets of this release').choices(FLEETS))
-  .option('--quick', 'only one fleet of the latest release, with leaves, in short steps')
+  .option('--only <text>', 'only the fleets whose title has this text', '')
+  .option('--quick', 'only the fleets with leaves, in short steps')
   .parse()
-  .opts<{ builds: string; from?: string; quick?: true }>()
+  .opts<{ builds: string; only: string; quick?: true }>()
 
 await campaign(async () => {
-  const only = from ?? (quick && FLEETS.at(-1))
-  for (const old of FLEETS.filter((one) => one === (only ?? one))) {
-    const shapes = SHAPES.filter(({ since }) => isAtLeast(old, since))
-    for (const shape of quick ? shapes.slice(0, 1) : shapes) {
-      const title = `from ${old}, ${shape.name}`
-      const plan = { builds, old, transactions: quick ? 20 : 100 }
-      const done = await withFleet(
-        () => title,
-        (fleet) => shape.run(fleet, plan),
-      )
-      console.log(`${title}: every daemon has all ${done} acknowledged transactions, and every TTL`)
-    }
+  const chosen = FLEETS.filter(({ title, isQuick }) => title.includes(only) && (isQuick || !quick))
+  if (chosen.length === 0) throw new Error(`no title has "${only}"`)
+  const plan = { builds, transactions: quick ? 20 : 100 }
+  for (const one of chosen) {
+    const done = await withFleet(
+      () => one.title,
+      (fleet) => one.run(fleet, plan),
+    )
+    console.log(`${one.title}: every daemon has all ${done} acknowledged transactions`)
   }
   return true
 })

@@ -4,14 +4,17 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { Option } from 'commander'
-import { RELEASES } from '../../../compat/released/releases.ts'
+import { RELEASES, VERSIONS } from '../../../compat/released/releases.ts'
 import { PROJECT_ROOT } from '../../../harness/daemons.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'
+
+/** The only release that this checkout talks to, and the latest that it refuses. */
+export const [REFUSED, PREVIOUS] = VERSIONS.slice(-2) as [string, string]
+export const CHECKOUT = 'this checkout'
 
 export interface Plan {
   /** The directory in which releases are built, and kept. */
   builds: string
-  old: string
   /** Of each client, between two steps. */
   transactions: number
 }
@@ -22,7 +25,7 @@ export const BUILDS_OPTION = new Option(
 ).default(path.join(tmpdir(), 'hearsay-releases'))
 
 /** The `hearsayd` of a release. */
-export function built({ builds, old }: Omit<Plan, 'transactions'>, version = old): string {
+export function built({ builds, old: version }: { builds: string; old: string }): string {
   const root = path.resolve(builds, version)
   if (!existsSync(path.join(root, 'dist/program'))) {
     mkdirSync(root, { recursive: true })
@@ -38,9 +41,14 @@ export function built({ builds, old }: Omit<Plan, 'transactions'>, version = old
   return path.join(root, 'bin/hearsayd')
 }
 
-/** Restarts a daemon with the program of this checkout. */
-export async function upgrade(daemon: TestDaemon): Promise<void> {
-  await daemon.stop()
-  daemon.program = undefined
-  await daemon.start()
+export function programOf({ builds }: Plan, release: string): string {
+  return release === CHECKOUT
+    ? path.join(PROJECT_ROOT, 'bin/hearsayd')
+    : built({ builds, old: release })
+}
+
+/** Starts a daemon on its data with another release. Stops it first if it runs. */
+export async function startWith(plan: Plan, daemon: TestDaemon, release: string): Promise<void> {
+  daemon.program = programOf(plan, release)
+  await daemon.restart()
 }

@@ -5,9 +5,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import type { TestDaemon } from '../../../harness/daemons.ts'
 
-export const TTL_S = 3_600
+const TTL_S = 3_600
 
-/** The clients of one daemon. Each has keys of its own with a TTL, because concurrent EXPIREs of format 1 have known races. */
+/** The clients of one daemon. Each has keys of its own with a TTL, because a fleet may begin in format 1, whose concurrent EXPIREs race. */
 export class Clients {
   readonly daemon: TestDaemon
   readonly map: string
@@ -67,7 +67,7 @@ export class Clients {
 }
 
 /** A named map needs an extra socket of its name. */
-export function redisOf({ dir }: TestDaemon, map = 'default'): Redis {
+function redisOf({ dir }: TestDaemon, map = 'default'): Redis {
   const socket = map === 'default' ? 's-redis.sock' : `${map}.sock`
   return new Redis(path.join(dir, socket), { maxRetriesPerRequest: 0 })
 }
