@@ -71,6 +71,8 @@ export interface ChannelLinkOptions extends Pick<Neighbour, 'peer' | 'address' |
 }
 
 export class ChannelLink {
+  /** This daemon has refused the release of the peer, so no channel carries anything. */
+  isVersionRefused = false
   readonly peer: PeerId
   readonly isPeerLeaf: boolean
   readonly #host: ChannelHost

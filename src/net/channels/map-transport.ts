@@ -118,7 +118,9 @@ export class MapTransport implements Transport {
   disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
     if (this.#running === undefined) return
     this.#blockChannelTo(peer, Math.max(retryAfterMs, this.#network.reopenMs))
-    this.#network.linkTo(peer)?.close(this.#map, reason)
+    const link = this.#network.linkTo(peer)
+    if (link !== undefined && reason.startsWith('UNKNOWN_VERSION')) link.isVersionRefused = true
+    link?.close(this.#map, reason)
   }
 
   neighbours(): Neighbour[] {

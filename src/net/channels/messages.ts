@@ -38,6 +38,9 @@ export interface Payload {
 export const IMPAIRMENTS = ['cut-off', 'behind', 'store-failing'] as const
 export type MemberImpairment = (typeof IMPAIRMENTS)[number]
 
+/** A member with which a leaf shares no protocol takes none of its writes. So the leaf looks for another one. */
+export const OF_REFUSED_VERSION: MemberImpairment = 'store-failing'
+
 export interface MemberStatus {
   impairment?: MemberImpairment | undefined
   /**

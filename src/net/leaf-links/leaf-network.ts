@@ -17,7 +17,7 @@ import type { Log } from '../../log.ts'
 import { addressWithoutPeerId, isDialable, parseAddress } from '../address/addresses.ts'
 import { ChannelLink } from '../channels/channel-link.ts'
 import { Channels } from '../channels/channels.ts'
-import { impairmentSeverity, RUN_ID_BYTES } from '../channels/messages.ts'
+import { impairmentSeverity, OF_REFUSED_VERSION, RUN_ID_BYTES } from '../channels/messages.ts'
 import type { MemberImpairment } from '../channels/messages.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { classifyDialError } from '../connect/connect-errors.ts'
@@ -190,7 +190,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
     if (this.#closing.signal.aborted) return node.stop()
     this.#node = node
     const stepMs = pingAfterMs / CHECKS_PER_SILENCE
-    this.#checkTimer = setInterval(() => this.#current?.link.checkLiveness(stepMs), stepMs)
+    this.#checkTimer = setInterval(() => this.#checkUplink(stepMs), stepMs)
     this.#dialler.start()
   }
 
@@ -232,6 +232,15 @@ class Libp2pLeafNetwork implements LeafNetwork {
     await this.#dialling?.catch(() => undefined)
     await this.#node?.stop()
     await this.#names.close()
+  }
+
+  #checkUplink(stepMs: number): void {
+    const uplink = this.#current
+    if (uplink?.link.isVersionRefused === true && uplink.impairment !== OF_REFUSED_VERSION) {
+      uplink.impairment = OF_REFUSED_VERSION
+      this.#targets.onUplinkChanged(isStable(uplink))
+    }
+    uplink?.link.checkLiveness(stepMs)
   }
 
   #createEncrypter(components: NoiseComponents): ConnectionEncrypter {

@@ -7,6 +7,7 @@ import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface'
 import type { Log } from '../../log.ts'
 import type { Channels } from '../channels/channels.ts'
+import { OF_REFUSED_VERSION } from '../channels/messages.ts'
 import type { MemberImpairment } from '../channels/messages.ts'
 import { setPauseAwareTimeout, timeoutSignal } from '../deadlines.ts'
 import { markTakenOverAndCreateError } from '../libp2p/hand-over.ts'
@@ -118,7 +119,10 @@ export class LeafServer {
     if (this.#connections.size === 0) return
     const impairmentOf = this.#options.impairments?.()
     for (const [peer, connection] of this.#connections) {
-      connection.reportMemberHealthProblem(impairmentOf?.(peer))
+      const { isVersionRefused } = connection.link
+      connection.reportMemberHealthProblem(
+        isVersionRefused ? OF_REFUSED_VERSION : impairmentOf?.(peer),
+      )
       connection.link.checkLiveness(stepMs)
     }
   }
