@@ -6,7 +6,7 @@ import { BUILDS_OPTION, CHECKOUT, PREVIOUS, REFUSED } from './upgrade/builds.ts'
 import type { Plan } from './upgrade/builds.ts'
 import { rollWithValuesOnDisk } from './upgrade/values-on-disk.ts'
 import { FORMAT_1_RELEASE, restartMembers, rollMembers } from './upgrade/with-key-file.ts'
-import { bridgeSite, restartSite, rollSite } from './upgrade/with-roster.ts'
+import { bridgeSite, restartSite, rollSite, strandLeaf } from './upgrade/with-roster.ts'
 
 const AND_BACK = [PREVIOUS, CHECKOUT, PREVIOUS]
 
@@ -32,6 +32,11 @@ const FLEETS: {
     isQuick: true,
     run: bridgeSite,
   },
+  ...(['hub', 'leaf'] as const).map((upgraded) => ({
+    title: `from ${REFUSED}, a stranded leaf after the upgrade of the ${upgraded}`,
+    isQuick: true as const,
+    run: (fleet: ProcessCluster, plan: Plan) => strandLeaf(fleet, plan, upgraded),
+  })),
   {
     title: `from ${PREVIOUS} and back, a star`,
     run: (fleet, plan) => rollMembers(fleet, plan, AND_BACK, true),

@@ -26,7 +26,7 @@ export async function rollWithValuesOnDisk(fleet: ProcessCluster, plan: Plan): P
   for (const [round, release] of [PREVIOUS, CHECKOUT].entries()) {
     await startWith(plan, small, release)
     const { memory } = await small.client.status()
-    assert.ok(memory.valuesOnDisk!.bytes > memory.mapBytes! / 2, JSON.stringify(memory))
+    assert.ok(memory.valuesOnDisk!.bytes > memory.mapBytes / 2, JSON.stringify(memory))
     assert.equal(small.logged('loaded from its image').length, round + 1)
     await assertLargeValues(small, (id) => (id < OVERWRITTEN ? round : 0))
     for (let id = 0; id < OVERWRITTEN; id++) await putLargeValue(small, id, round + 1)

@@ -1,7 +1,9 @@
 /** The ways in which a fleet with leaves and named maps reaches this release. Each returns the number of transactions. */
 import assert from 'node:assert/strict'
-import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
-import { CHECKOUT, PREVIOUS, programOf, REFUSED } from './builds.ts'
+import { bytes } from '../../../harness/daemons.ts'
+import type { ProcessCluster, Settings, TestDaemon } from '../../../harness/daemons.ts'
+import { eventually } from '../timeouts.ts'
+import { CHECKOUT, PREVIOUS, programOf, REFUSED, startWith } from './builds.ts'
 import type { Plan } from './builds.ts'
 import { STEP, untilDoctorNames, untilLogged } from './refusals.ts'
 import { Site } from './site.ts'
@@ -61,15 +63,18 @@ export async function bridgeSite(fleet: ProcessCluster, plan: Plan): Promise<num
   const boxed = await site.invite('leaf-boxed', REFUSED, true)
   const [hub, bridge] = site.hubs as [TestDaemon, TestDaemon]
   await site.check()
-  await site.work()
-  await site.check()
-
-  await bridge.stop()
-  await site.move(hub, CHECKOUT)
-  for (const old of [member, ...site.leaves]) {
+  const untilRefused = async (old: TestDaemon): Promise<void> => {
     for (const one of [hub, old]) await untilLogged(one, `${old.name} runs ${REFUSED}`)
     await untilDoctorNames(hub, old)
   }
+
+  await bridge.stop()
+  await site.move(hub, CHECKOUT)
+  await untilRefused(member)
+  await site.work()
+  // The leaves would stay with it, and never try the hub.
+  await member.stop()
+  for (const leaf of site.leaves) await untilRefused(leaf)
   assert.match(await boxed.refused(), STEP)
   await untilLogged(hub, 'the ticket stays unused')
   await untilDoctorNames(hub, boxed)
@@ -78,8 +83,13 @@ export async function bridgeSite(fleet: ProcessCluster, plan: Plan): Promise<num
   await site.work()
 
   await site.move(bridge, PREVIOUS)
-  await site.check()
-  await site.work()
+  for (const { name, client } of site.leaves) {
+    await eventually(
+      `${name} to reach the hub of ${PREVIOUS}`,
+      async () => (await client.status()).leaf?.member?.peer === bridge.peerId,
+    )
+  }
+  await site.move(member, REFUSED)
   await site.check()
 
   boxed.program = programOf(plan, CHECKOUT)
@@ -89,4 +99,30 @@ export async function bridgeSite(fleet: ProcessCluster, plan: Plan): Promise<num
     await site.move(daemon, CHECKOUT)
   await site.work()
   return site.check()
+}
+
+/** A leaf and its only hub are too far apart once one of them is upgraded. The leaf must move to a hub that it can use. */
+export async function strandLeaf(
+  fleet: ProcessCluster,
+  plan: Plan,
+  upgraded: 'hub' | 'leaf',
+): Promise<number> {
+  const start = (name: string, release: string, settings: Settings): Promise<TestDaemon> =>
+    fleet.start({ name, program: programOf(plan, release), settings })
+  const hub = await start('hub', REFUSED, { networkKey: fleet.networkKey().file })
+  await hub.client.initRoster()
+  const { ticket } = await hub.client.invite({ name: 'leaf', leaf: true, ownMap: true })
+  const leaf = await start('leaf', REFUSED, { join: ticket })
+  const key = bytes('key')
+  await eventually('the map of the leaf', () => leaf.client.map('own').put(bytes('first'), key))
+  const newer = { hub, leaf }[upgraded]
+  await startWith(plan, newer, CHECKOUT)
+  await untilLogged(newer, `runs ${REFUSED}`)
+  await leaf.client.map('own').put(key, key)
+  await start('bridge', PREVIOUS, { join: (await hub.client.invite({ name: 'bridge' })).ticket })
+  await eventually(
+    'the write of the leaf',
+    async () => (await hub.client.map('leaf').get(key)).found,
+  )
+  return 1
 }
