@@ -163,7 +163,6 @@ export class RdbReader {
   }
 }
 
-
 /** CRC-64/Jones, reflected. It works on two halves, because bigints are too slow for each byte of a file. */
 class Crc64 {
   static readonly #POLYNOMIAL = 0x95ac9329ac4bc9b5n

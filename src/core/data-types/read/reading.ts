@@ -289,12 +289,6 @@ export function hasExpiringValue(view: MapView, key: string, wallMs: number): bo
   return [...expiryTimesByIncarnation(view, key, wallMs).values()].some((one) => one !== NEVER)
 }
 
-/** When the last of these siblings expires; 0 if one never does, or there are none. */
-export function latestExpiryOf(siblings: readonly Item[]): number {
-  const latest = siblings.reduce((ms, { expiry }) => Math.max(ms, expiry || Infinity), 0)
-  return latest === Infinity ? 0 : latest
-}
-
 interface CollectionRef {
   key: string
   tag: PartTag

@@ -25,8 +25,6 @@ class Writer {
   readonly replica = new Replica(hash)
   readonly #writer = { actor: 'a'.repeat(16), head: 0 }
 
-  constructor() {}
-
   /** Returns the number of commits. */
   run(command: Command<unknown>): number {
     const limits = { ...SETTINGS.limits, valueBytes: 16 * MiB, wholeMutations: 10 }

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { SIZES } from '../../../../src/core/contract/repair-sizes.ts'
 import { readVisibleValues } from '../../../../src/core/data-types/read/visible-values.ts'
-import { makeSetStringCommand } from '../../../../src/core/data-types/types/string.ts'
 import { ShownTypes } from '../../../harness/checks/shown-types.ts'
 import { SETTINGS, SimCluster } from '../../../harness/fleet.ts'
 import { holdTheSame, runOf } from '../../../harness/redis-fleet.ts'

@@ -12,13 +12,13 @@ import {
 } from './checker.ts'
 import type { Checker } from './checker.ts'
 
-/** A read that says `kept` shows whole writes in their order. Only an old member turns that off. */
+/** A read that says `kept` shows whole writes in their order. */
 export const order: Checker = {
   cases: ['Redis', 'HTTP'],
   check(history, report) {
     for (const read of history.of('read')) {
       if (read.order === 'catching-up') continue
-      report(read.via, read, read.order === 'kept' ? findDisorder(read.view) : `says ${read.order}`)
+      report(read.via, read, findDisorder(read.view))
     }
   },
 }
