@@ -8,12 +8,19 @@ import { ADMIN_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../../config/rost
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
+import { afterFirstSync } from '../first-sync.ts'
+import { parseDurationFlag } from '../../terminal/durations.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 
-type Options = GlobalOptions & { withIdentity?: boolean; withSecrets?: boolean }
+type Options = GlobalOptions & {
+  withIdentity?: boolean
+  withSecrets?: boolean
+  allowIncomplete?: boolean
+  timeout?: string
+}
 
 export function backupCommand(): Command {
   const command = new Command('backup')
@@ -21,6 +28,8 @@ export function backupCommand(): Command {
     .argument('<dir>', 'a new or empty directory')
     .option('--with-identity', "also copy the peer's private key; never use it on two machines")
     .option('--with-secrets', 'also copy the network key and admin.key, for "restore --take-over"')
+    .option('--allow-incomplete', 'do not wait for the first sync of a map')
+    .option('--timeout <duration>', 'how long to wait for a daemon that is syncing (1m)')
     .action(withOptions(runBackup))
     .addHelpText(
       'after',
@@ -48,11 +57,14 @@ that flag, keep copies of both files.`,
 }
 
 async function runBackup(dir: string, options: Options): Promise<void> {
+  const timeoutMs = parseDurationFlag('--timeout', options.timeout ?? '1m', { like: '90s' })
   // Loaded only here: no other command opens a store.
   const { writeBackup } = await import('../../store/backup-writer.ts')
   const { toManifestJson, mapNameOf, summarizeManifests } = await import('../restore/manifests.ts')
   const [status, maps] = await withClient(options, async (client) => {
     const clients = await clientsByMap(client, options)
+    if (options.allowIncomplete !== true)
+      await afterFirstSync(() => requireFirstSyncs(clients), timeoutMs)
     const found = await [...clients.values()][0]!.status()
     if (clients.size === 1) warnIfNotFullySynced(found.completeness)
     const files = await collectFiles(client, found, options)
@@ -102,6 +114,15 @@ async function runBackup(dir: string, options: Options): Promise<void> {
   )
   if (status.roster?.isAdmin === true)
     printToStderr('nor does it have admin.key: keep a copy of that too, or give --with-secrets')
+}
+
+/** A script that rotates backups would replace a good one with a part of the map. Throws NOT_READY. */
+async function requireFirstSyncs(clients: ReadonlyMap<string, ControlClient>): Promise<void> {
+  for (const [name, client] of clients) {
+    if ((await client.ready()).completeness.state !== 'syncing') continue
+    const message = `the daemon is still copying the map ${name}; --allow-incomplete backs up what it has`
+    throw new HearsayError('NOT_READY', message)
+  }
 }
 
 function isStoreError(error: unknown): boolean {

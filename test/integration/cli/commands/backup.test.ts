@@ -1,6 +1,6 @@
 /** What `hearsay backup` copies, and what it tells the user. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import type { BackupManifest, Status } from '../../../../src/api/daemon.ts'
 import { utf8 } from '../../../harness/control.ts'
@@ -9,7 +9,7 @@ import { useFileCommands } from '../../../harness/file-commands.ts'
 import { printed } from '../../../harness/typing.ts'
 
 describeEachMap('hearsay backup', (served) => {
-  const { disk, hearsay, replace } = useFileCommands(served)
+  const { disk, hearsay, replace, setCompleteness } = useFileCommands(served)
   const backUp = (flags = '') => hearsay(`--map ${served.map.name} backup ~/backup${flags}`)
   const content = (name: string): string => readFileSync(disk.at('backup', name), 'utf8')
 
@@ -30,7 +30,7 @@ describeEachMap('hearsay backup', (served) => {
     for (const key of ['a', 'b', 'a']) await served.map.put(utf8(key), utf8('v'))
     const { dots } = (await served.map.status()).digest
     await changeStatus({ completeness: { state: 'syncing' } })
-    const { code, out, err } = await backUp()
+    const { code, out, err } = await backUp(' --allow-incomplete')
     const asOf = new Date(manifest().at).toISOString()
     const inMap = served.map.name === 'default' ? '' : ` in the map ${served.map.name}`
     assert.deepEqual(
@@ -45,6 +45,14 @@ describeEachMap('hearsay backup', (served) => {
     const { roster, leaf } = await served.map.status()
     const ofMember = roster !== undefined && leaf === undefined ? ['roster.json'] : []
     assert.deepEqual(disk.names('backup'), ['manifest.json', ...ofMember, 'store'])
+  })
+
+  it('writes nothing during the first sync', async () => {
+    setCompleteness({ state: 'syncing' })
+    const { code, err } = await backUp(' --timeout 1ms')
+    assert.equal(code, 5)
+    assert.match(err, /still copying the map .*--allow-incomplete/)
+    assert.equal(existsSync(disk.at('backup')), false)
   })
 
   it('reminds only full cluster members to back up the network key', async () => {

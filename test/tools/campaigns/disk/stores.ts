@@ -25,7 +25,12 @@ export function damageOneByte(directory: string): boolean {
 /** Makes a backup and reads all of it. Returns the number of its values. */
 export async function backUp(daemon: TestDaemon, to: string, ...flags: string[]): Promise<number> {
   rmSync(to, { recursive: true, force: true })
-  const { code, err } = await typingAt(daemon.socket)([...flags, 'backup', to])
+  const { code, err } = await typingAt(daemon.socket)([
+    ...flags,
+    'backup',
+    to,
+    '--allow-incomplete',
+  ])
   assert.equal(code, 0, err)
   let items = 0
   for (const map of await readBackupMaps(to)) {
