@@ -4,7 +4,6 @@
  * A binary string is compact (V8 uses one byte per character), can be a Map key, and `<` compares
  * it in byte order. Keys, fields and actors use this form.
  */
-import { fromString } from 'uint8arrays/from-string'
 import { bytesOfLatin1, hexOfLatin1, latin1At, latin1Copy } from '../../util/latin1.ts'
 
 /** The identity of one run of a daemon: a binary string of 16 bytes. */
@@ -45,12 +44,6 @@ export function copyBinaryString(text: string): string {
 
 export function toHex(binary: string): string {
   return hexOfLatin1(binary)
-}
-
-/** Decodes hex, in either case, to a binary string. Undefined if the text is not valid hex. */
-export function fromHex(hex: string): string | undefined {
-  if (!/^(?:[0-9a-f]{2})*$/i.test(hex)) return undefined
-  return toBinaryString(fromString(hex.toLowerCase(), 'base16'))
 }
 
 /**

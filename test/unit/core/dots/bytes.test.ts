@@ -1,11 +1,6 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
-import {
-  fromBinaryString,
-  fromHex,
-  toBinaryString,
-  toHex,
-} from '../../../../src/core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString, toHex } from '../../../../src/core/dots/bytes.ts'
 
 describe('binary strings', () => {
   // Around the sizes that have their own code path: that of an actor, and the longest that is converted in one step.
@@ -36,20 +31,12 @@ describe('binary strings', () => {
     assert.equal(toBinaryString(bytes.subarray(3, 8)), toBinaryString(bytes.slice(3, 8)))
   })
 
-  it('round-trip through hexadecimal', () => {
+  it('are written as hexadecimal', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const hex = toHex(toBinaryString(bytes))
         assert.equal(hex, Buffer.from(bytes).toString('hex'))
-        assert.equal(fromHex(hex), toBinaryString(bytes))
-        assert.equal(fromHex(hex.toUpperCase()), toBinaryString(bytes))
       }),
     )
-  })
-
-  it('reject invalid hexadecimal', () => {
-    for (const text of ['0', 'abc', '0x00', 'g0', '00 11', '00\n', '-1', 'é0']) {
-      assert.equal(fromHex(text), undefined, JSON.stringify(text))
-    }
   })
 })

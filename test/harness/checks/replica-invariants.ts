@@ -4,11 +4,11 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { isSummaryExact } from '../data-types/hooks/item-rules.ts'
-import { invariant } from '../base/invariant.ts'
-import * as intervals from '../dots/intervals.ts'
-import type { Replica } from './replica.ts'
-import { WATERMARK_ENTRIES_MAX } from './watermarks/watermarks.ts'
+import { isSummaryExact } from '../../../src/core/data-types/hooks/item-rules.ts'
+import { invariant } from '../../../src/core/base/invariant.ts'
+import * as intervals from '../../../src/core/dots/intervals.ts'
+import type { Replica } from '../../../src/core/map/replica.ts'
+import { WATERMARK_ENTRIES_MAX } from '../../../src/core/map/watermarks/watermarks.ts'
 
 export function assertReplicaInvariants(replica: Replica): void {
   assertContext(replica)
