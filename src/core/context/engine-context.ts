@@ -74,7 +74,7 @@ export class EngineContext {
     this.#logRateLimiter = policy.isNamedMap ? new LogRateLimiter(replica.memory) : undefined
     this.staging = new StagingMemory(replica.memory, options.sizes)
     this.clock = new ClockMonitor(this.settings.expiry.skew, options.hasPeers, now, meta.clock)
-    const isLeaf = (options.role ?? 'member') !== 'member'
+    const isLeaf = policy.isWritingLeaf || policy.followsUpstream
     this.fleetTime = new FleetTime(options.earliestWall, this.settings.expiry.skew, isLeaf)
     this.completeness = new CompletenessTracker(options, meta, replica.context.dots === 0, now)
     this.census = options.members && (options.census ?? new MemberCensus(options.members))

@@ -128,6 +128,8 @@ export class KeyspaceEvents {
     for (const name of names) {
       const subkey = parseSubkey(name)
       const key = subkey?.key ?? name
+      // The last commit of a large DEL or SET names the key again.
+      if (now.committed.isBeingDeleted(key)) continue
       if (this.#pendingByKey.has(key)) {
         this.#changedWhilePending.set(key, view)
         continue

@@ -59,9 +59,9 @@ describe('keyspace events', () => {
       HSET h g 1                  :1         hset h
       200000 ms later             (nothing)
       90000000 ms later           (nothing)`,
-    'report srem for each intermediate commit of a large DEL, and then del': `
+    'report a large DEL once': `
       SADD s ${MANY}  :2500  sadd s
-      DEL s           :1     srem s, srem s, del s`,
+      DEL s           :1     del s`,
     'report each local command, even if a later one in the same commit undoes it': `
       SET a 1; GETDEL a                +OK; "1"             set a, del a
       INCR n; EXPIRE n 0               :1; :1               incrby n, del n

@@ -92,12 +92,14 @@ describe('a Redis command that writes thousands of elements', () => {
     }
   })
 
-  it('(SET with a TTL over a large set) exposes the new string only once the whole set is deleted', async () => {
+  it('(SET with a TTL over a large set) exposes the new string in its first commit', async () => {
     const reader = redis.client()
     await reader.say(`SADD x ${names('x')}`)
-    await begin('SET x v PX 15000')
-    while ((await reader.say('TYPE x')) === '+set') await nextCommit()
+    const setting = await begin('SET x v PX 15000')
+    await nextCommit()
+    assert.ok(redis.driver.map.size > 1)
     assert.equal(await reader.say('GET x; PTTL x'), '"v"; :15000')
+    assert.deepEqual(await end(setting), ['+OK'])
     assert.equal(redis.driver.map.size, 1)
   })
 
