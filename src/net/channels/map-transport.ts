@@ -117,9 +117,11 @@ export class MapTransport implements Transport {
 
   disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
     if (this.#running === undefined) return
-    this.#blockChannelTo(peer, Math.max(retryAfterMs, this.#network.reopenMs))
     const link = this.#network.linkTo(peer)
+    // A refused release blocks the link, not the peer: after its upgrade it comes with a new link.
     if (link !== undefined && reason.startsWith('UNKNOWN_VERSION')) link.isVersionRefused = true
+    const blockMs = link?.isVersionRefused === true ? 0 : retryAfterMs
+    this.#blockChannelTo(peer, Math.max(blockMs, this.#network.reopenMs))
     link?.close(this.#map, reason)
   }
 
@@ -147,7 +149,8 @@ export class MapTransport implements Transport {
 
   /** The role of this daemon, if the map takes a channel to the peer now. */
   ownRoleUnlessPeerBlocked(peer: PeerId): MapRole | undefined {
-    return this.#blockedPeers.has(peer) ? undefined : this.#running?.role
+    const isRefused = this.#network.linkTo(peer)?.isVersionRefused === true
+    return isRefused || this.#blockedPeers.has(peer) ? undefined : this.#running?.role
   }
 
   onChannelUp(channel: Channel): void {

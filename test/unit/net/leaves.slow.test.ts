@@ -119,6 +119,21 @@ describe('leaf node networking:', () => {
     assert.equal(member.main.ups, 2)
   })
 
+  it('a leaf whose release was refused gets a channel at once on a new link', async () => {
+    const member = await fleet().member()
+    const machine = await fleet().listLeaf({ default: 'read' })
+    for (let count = 0; count < 2; count++) {
+      const leaf = await fleet().rogue(machine, member)
+      await leaf.open('default')
+      await member.main.linksTo(leaf)
+      member.main.transport.disconnect(leaf.peer, 'UNKNOWN_VERSION: too old', 3_600_000)
+      await member.main.linksTo()
+      leaf.link.end('it is upgraded')
+      await until('the end of the link', () => member.network.connectedLeaves().length === 0)
+    }
+    assert.equal(member.main.ups, 2)
+  })
+
   it('a bulk transfer for one map does not starve another map on the link between two cluster members', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const start = (map: string) => Promise.all([a, b].map((one) => Noted.start(one.network, map)))
