@@ -77,11 +77,19 @@ export class SubkeyChanges {
     if (item.isFixed) return item.expiry > expiriesNotifiedUntil
     const { incarnations } = this.#replica
     const subkey = parseSubkey(item.key)
+    if (subkey !== undefined && this.#areElementsHidden(subkey.key)) return false
     if (subkey?.tag !== 'e') return incarnations.deadlineOf(item) > expiriesNotifiedUntil
     // An expiry record only sets the deadline of the values of one key incarnation. If none of
     // those values is stored, watchers cannot notice the record's removal.
     const { valueCount = 0, deadline = 0 } = incarnations.get(subkey.key, subkey.field) ?? {}
     return valueCount > 0 && deadline > expiriesNotifiedUntil
+  }
+
+  /** Whether a large DEL or SET hides the elements that it removes. Its marker names the key at the end (K25 hide-first). */
+  #areElementsHidden(key: string): boolean {
+    const replica = this.#replica
+    if (!replica.deleteMarkers.hasAny(key)) return false
+    return replica.isBeingDeleted(key) || !replica.hasOnlyTombstones(key)
   }
 
   /** Updates the per-key indexes after the change was applied to the replica. */

@@ -76,6 +76,20 @@ describe('a DEL or SET of several commits', () => {
       })
     }
 
+    it('tells watchers of the key only at the first and the last commit', () => {
+      const { fleet, a } = crashDuring('DEL big')
+      const named: string[] = []
+      fleet.observers.push({
+        after(node, _event, effects) {
+          for (const one of node === a ? effects : [])
+            if (one.type === 'changed') named.push(...one.keys)
+        },
+      })
+      fleet.start(a)
+      fleet.pass(5_000)
+      assert.deepEqual(new Set(named), new Set(['big']))
+    })
+
     it('spares what a peer has written meanwhile', () => {
       const { fleet, a, b } = crashDuring('DEL big')
       fleet.command(b, runOf(['HSET', 'big', 'f999', 'mine']))
