@@ -30,9 +30,9 @@ const networkKey: Check = {
     const [hold, them] = others.length === 1 ? ['holds', 'it'] : ['hold', 'them']
     if (status.cluster.local) {
       return (
-        `This daemon has no network key, and ${who} ${hold} one, so it cannot connect to ${them}. Copy the key file of the ` +
-        'fleet to this machine and start hearsayd with --network-key FILE. Daemons without a key file connect only if they have ' +
-        'the same user and home directory, and run 0.10.0 or later.'
+        `This daemon has no network key, and ${who} ${hold} another secret, so it cannot connect to ${them}. Daemons without ` +
+        'a key file connect only if they run 0.10.0 or later, as the same user with the same home directory. If the fleet has ' +
+        'a key file, copy it to this machine and start hearsayd with --network-key FILE.'
       )
     }
     if (status.roster !== undefined) {

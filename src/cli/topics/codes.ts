@@ -116,7 +116,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   NOT_A_MEMBER:
     'This daemon is a leaf, or was removed, so it cannot administer the fleet. Run the command on a member.',
   TICKET_REFUSED:
-    'The ticket is used, expired, revoked, or of another fleet. The message says which. "hearsay fleet invite" makes a new one.',
+    'The ticket is used, expired, revoked, or of another fleet: "hearsay fleet invite" makes a new one. Or the device runs too old a release, and can use the ticket after its upgrade. The message says which.',
   WRONG_CLUSTER: 'The peer belongs to another fleet.',
   OTHER_MAP:
     'The peer has another map, and neither daemon has a network key. Give them different ports. To join them, export the keys of one, start it with another data directory and the address of the other (--bootstrap), and import them.',
@@ -132,7 +132,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   TOO_FEW_PEERS:
     'The write is durable here, but too few other daemons confirmed it in time. It will still reach them, so do not write again. The message names those that have it.',
   NOT_HERE_YET:
-    'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind. A session gets it if this daemon cannot confirm that it has all that the session saw: ask again, or begin a new session. "render", "watch --exec", "import" and "restore --revive" say the same if the daemon is still syncing after --timeout.',
+    'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind. A session gets it if this daemon cannot confirm that it has all that the session saw: ask again, or begin a new session. "render", "watch --exec", "import", "export", "backup", "restore --revive" and writes that depend on absence say the same if the daemon is still syncing when their wait ends.',
   TOO_STALE:
     'The data here may be older than you allowed. The message names the peers whose writes may be missing. If one of them will not return: "hearsay remove NAME".',
   NOT_CONVERGED:
