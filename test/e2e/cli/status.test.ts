@@ -91,7 +91,12 @@ describe('CLI status commands:', function () {
       assert.equal(get.code, 3)
       assert.match(get.err, /syncing|not arrived/)
       await syncing.ok('put', 'k', 'v')
-      for (const args of [['get', 'k'], ['get', 'k', '--all'], ['list'], ['export']]) {
+      for (const args of [
+        ['get', 'k'],
+        ['get', 'k', '--all'],
+        ['list'],
+        ['export', '--allow-incomplete'],
+      ]) {
         const { code, err } = await syncing.hearsay(...args)
         assert.match(err, /still syncing: missing keys may arrive soon/)
         assert.equal(code, 0)

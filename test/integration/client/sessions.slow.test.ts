@@ -293,7 +293,7 @@ describe('a session', () => {
     })
     proxies.push(old)
     await new Promise<void>((resolve) => old.listen(fleet.path('old'), resolve))
-    const client = await connect({ socket: fleet.path('old') })
+    const client = await connect({ socket: fleet.path('old'), waitForReady: false })
     await assert.rejects(client.session().get('k'), {
       code: 'UNKNOWN_VERSION',
       message: /ignored the session/,

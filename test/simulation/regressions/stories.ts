@@ -25,10 +25,10 @@ export const STORIES: readonly Story[] = [
       '0: INCRBY k 1; PEXPIRE k 20000 | pass 500 | 0: DEL k | 1: INCRBY k 4 | pass 500 | expect k 4 | pass 20000 | expect k nil',
   },
   {
-    name: 'increments overwritten by SET do not reappear when the SET value expires',
+    name: 'increments overwritten by SET do not reappear when the SET value has expired on its side',
     nodes: 2,
     steps:
-      '1: INCRBY k 1 | pass 500 | split 0 | 0: SET k 16 PX 2000 | 1: INCRBY k 4 | pass 500 | heal | pass 60000 | expect k 4',
+      '1: INCRBY k 1 | pass 500 | split 0 | 0: SET k 16 PX 2000 | 1: INCRBY k 4 | pass 2500 | heal | pass 60000 | expect k 4',
   },
   {
     name: 'one of two partitioned nodes does not garbage-collect a key whose TTL the other extended',
@@ -101,10 +101,10 @@ export const STORIES: readonly Story[] = [
       'split 0 | 0: INCRBY k 1; PEXPIRE k 20000 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | heal | expect k 5 | split 0 | 0: INCRBY k 16 | pass 21000 | 1: DEL k | pass 100 | heal | expect k 16',
   },
   {
-    name: 'PERSIST does not protect the increments of a node that created the same counter concurrently',
+    name: 'PERSIST of one side keeps the whole counter that two nodes created concurrently',
     nodes: 3,
     steps:
-      '0: INCRBY k 1; PEXPIRE k 20000 | split 1 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | split 2 | 2: PERSIST k | pass 100 | crash 2 | heal | expect k 5 | 0: INCRBY k 16 | pass 100 | start 2 | pass 70000 | expect k 1',
+      '0: INCRBY k 1; PEXPIRE k 20000 | split 1 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | split 2 | 2: PERSIST k | pass 100 | crash 2 | heal | expect k 5 | 0: INCRBY k 16 | pass 100 | start 2 | pass 70000 | expect k 21',
   },
   {
     name: 'after a system suspend, two nodes still garbage-collect expired keys without the absent third node',

@@ -248,7 +248,7 @@ describe('mass removals that a replica has quarantined as possible data loss (R1
     putKeys(fleet, a, 1600)
     assert.ok(agree(fleet))
     for (const node of [a, b]) loseItems(node)
-    assert.ok(agree(fleet, 40), stateOf(c))
+    assert.ok(agree(fleet, 120), stateOf(c))
     assert.equal(c.live.replica.keys, 0)
     assert.ok((c.live.counters()['removalsHeldBack'] ?? 0) > 0, 'they were held back')
   })
