@@ -41,6 +41,13 @@ export class MapFleet extends EmbeddedCluster {
     return this.start(request.name, { ...QUICK, join: ticket, ...settings })
   }
 
+  /** A leaf that joins from then on learns the addresses of all members, which their receipts carry. */
+  async hasAllReceipts(): Promise<void> {
+    await until('all receipts', () =>
+      this.admin.requireView().members.every(({ joined }) => joined),
+    )
+  }
+
   /** Starts a daemon again on its data directory. */
   restart(name: string, settings: Partial<DaemonConfig> = {}): Promise<Daemon> {
     return this.start(name, { ...QUICK, ...settings })

@@ -192,7 +192,7 @@ describe('leaf devices:', () => {
     const { connections } = defaultConfig('')
     await fleet.found({ connections: { ...connections, leaves: 0 } })
     const second = await join({ name: 'second' }, [], path.join(disk.dir, 'data'))
-    await until('its offer of maps', () => fleet.admin.createMap({ name: 'any' }))
+    await fleet.hasAllReceipts()
     const pump = await fleet.join(PUMP)
     await pump.map('own').put(bytes('hello'), bytes('1'))
     await sees(fleet.hub, 'pump', 'hello', '1')

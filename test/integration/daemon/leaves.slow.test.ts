@@ -41,7 +41,7 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
   beforeEach(async () => {
     await fleet.found()
     second = await fleet.join({ name: 'second' }, NO_LEAVES)
-    await until('its offer of maps', () => fleet.admin.invite({ name: 'unused', leaf: true }))
+    await fleet.hasAllReceipts()
   })
   afterEach(() => fleet.end())
 
