@@ -13,7 +13,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E1 join',
     what: 'a write to a key that exists begins an incarnation',
     file: 'data-types/write/item-writes.js',
-    find: `return isCutShort ? newKeyLifetime(best.deadline) : best;`,
+    find: `return hasOtherDeadline ? newKeyLifetime(best.deadline) : best;`,
     replace: `return { ...best, incarnation: OWN_INCARNATION };`,
   },
   {

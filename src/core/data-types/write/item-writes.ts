@@ -20,7 +20,7 @@ import { subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeys } from '../keys/map-view.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { replaceWithTombstones } from '../counter/resets.ts'
-import { hasFormat1Ttl } from '../old-ttl/reading.ts'
+import { hasFormat1Ttl, keyTtlOf } from '../old-ttl/reading.ts'
 import { makeTtlUpgradeCommand } from '../old-ttl/conversion.ts'
 import { removeKeyTtl, pickExpiryAvoidingEndedIncarnations } from '../old-ttl/removal.ts'
 import {
@@ -129,12 +129,17 @@ export function chooseKeyLifetime(
     if (isLater) best = { incarnation, deadline }
   }
   if (best.incarnation === OWN_INCARNATION) return newKeyLifetime(0)
-  // Values whose writers had not seen a TTL of data format 1 give incarnation zero no deadline. That
-  // TTL hides them, but it would not hide a new value beside them.
-  const isCutShort =
-    best.incarnation === INCARNATION_ZERO &&
-    best.deadline < (txn.committed.incarnations.get(key, INCARNATION_ZERO)?.deadline ?? 0)
-  return isCutShort ? newKeyLifetime(best.deadline) : best
+  // Beside a TTL of data format 1, incarnation zero can have another deadline than the key: none, if
+  // its writers had not seen that TTL, or that of a concurrent EXPIRE. A new value must not get it.
+  const zero =
+    best.incarnation === INCARNATION_ZERO
+      ? txn.committed.incarnations.get(key, INCARNATION_ZERO)
+      : undefined
+  const hasOtherDeadline =
+    zero !== undefined &&
+    (best.deadline < zero.deadline ||
+      (zero.records > 0 && best.deadline > zero.deadline && keyTtlOf(txn, key) !== undefined))
+  return hasOtherDeadline ? newKeyLifetime(best.deadline) : best
 }
 
 /**
