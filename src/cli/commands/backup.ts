@@ -119,7 +119,11 @@ async function runBackup(dir: string, options: Options): Promise<void> {
 /** A script that rotates backups would replace a good one with a part of the map. Throws NOT_READY. */
 async function requireFirstSyncs(clients: ReadonlyMap<string, ControlClient>): Promise<void> {
   for (const [name, client] of clients) {
-    if ((await client.ready()).completeness.state !== 'syncing') continue
+    // The snapshot reports a map that cannot be opened.
+    const ready = await client.ready().catch((error: unknown) => {
+      if (!isStoreError(error)) throw error
+    })
+    if (ready?.completeness.state !== 'syncing') continue
     const message = `the daemon is still copying the map ${name}; --allow-incomplete backs up what it has`
     throw new HearsayError('NOT_READY', message)
   }

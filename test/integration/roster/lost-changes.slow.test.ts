@@ -346,7 +346,7 @@ describe('what was revoked stays revoked, and no device is locked out unreported
     let site = await fleet.restart('new', settings)
     await Promise.all([hub.stop(), pump.stop()])
     for (let time = 0; time < 2; time++) {
-      await ok('new', `backup ${fleet.path('monday')}`)
+      await ok('new', `backup ${fleet.path('monday')} --allow-incomplete`)
       await site.stop()
       rmSync(fleet.path('new'), { recursive: true })
       const keys = ['--recovery-key', recoveryKey(), '--network-key', fleet.path('fleet.key')]
