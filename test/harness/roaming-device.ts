@@ -1,9 +1,9 @@
 /** A device and its hubs in network namespaces, with the faults that its network can have. Needs root, `ip` and `nft`. */
 import { execFileSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { bytes, linked, until } from './daemons.ts'
+import { bytes, linked, PROJECT_ROOT, until } from './daemons.ts'
 import type { ProcessCluster, Settings, TestDaemon } from './daemons.ts'
 import { Namespaces } from './network.ts'
 import { merge } from './test-daemon.ts'
@@ -73,7 +73,7 @@ export class RoamingDevice {
       const all = merge(options.settings, own, settings)
       const names =
         hasName && index === DEVICE ? withHubName(hostsFile, network.options(1).host!) : []
-      return fleet.start({ wrap: [...wrap!, ...names], settings: all, ...(program && { program }) })
+      return fleet.start({ wrap: [...wrap!, ...names, ...withProcOfUnit()], settings: all, ...(program && { program }) })
     }
     const hub = await start(1, { init: true })
     const hubs = [hub]
@@ -240,6 +240,14 @@ function withHubName(hostsFile: string, host: string): string[] {
   writeFileSync(hostsFile, `${HUB_IPV6} ${HUB_NAME}\n${host} ${HUB_NAME}\n`)
   const script = 'mount --bind "$0" /etc/hosts && RESOLV_MULTI=on exec "$@"'
   return ['sh', '-c', script, hostsFile]
+}
+
+/** A wrapper that mounts /proc as config/hearsayd.service has systemd do, in the mount namespace of `ip netns exec`. */
+function withProcOfUnit(): string[] {
+  const unit = readFileSync(path.join(PROJECT_ROOT, 'config/hearsayd.service'), 'utf8')
+  const setting = (name: string) => new RegExp(`^${name}=(.*)$`, 'm').exec(unit)![1]!
+  const options = `subset=${setting('ProcSubset')},hidepid=${setting('ProtectProc')}`
+  return ['sh', '-c', 'mount -t proc -o "$0" proc /proc && exec "$@"', options]
 }
 
 function run(network: Namespaces, index: number, ...command: string[]): string {

@@ -44,12 +44,13 @@ function localAddresses(): ReadonlySet<string> {
 
 /**
  * Whether the kernel has repeated a segment several times without an acknowledgement. The kernel of a busy peer still
- * acknowledges, so this tells a network outage from a busy process. Always false where there is no /proc/net/tcp.
+ * acknowledges, so this tells a network outage from a busy process. Always false without Linux's table of
+ * connections. That is read below /proc/self, because `ProcSubset=pid` of the systemd unit hides /proc/net.
  */
 export async function isRetransmitting({ localPort, remotePort }: Socket): Promise<boolean> {
   if (performance.now() - table.readAt > TABLE_FRESH_MS) {
     const files = ['tcp', 'tcp6'].map((name) =>
-      readFile(`/proc/net/${name}`, 'latin1').catch(() => ''),
+      readFile(`/proc/self/net/${name}`, 'latin1').catch(() => ''),
     )
     const rows = Promise.all(files).then((texts) => texts.join('').split('\n'))
     table = { rows, readAt: performance.now() }

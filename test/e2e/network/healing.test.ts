@@ -1,6 +1,7 @@
 /**
  * Links heal with real packets. The failure detector takes two hours here, and the old connection never works again, so
- * no test depends on speed. The workload `healing` of the benchmark measures the times.
+ * no test depends on speed. The workload `healing` of the benchmark measures the times. The daemons see only as much
+ * of /proc as the systemd unit lets them.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
