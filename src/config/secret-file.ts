@@ -1,6 +1,8 @@
 /**
  * Who may have access to a file with a secret: its owner alone. If that is root, a group of this process may also read it.
  * That is how root gives a secret to a service, and how Kubernetes mounts a Secret with `fsGroup`.
+ * The group may also be root's own. systemd's `LoadCredential=` grants such a file to the service with an ACL, and `stat`
+ * shows the mask of an ACL as the rights of the group.
  */
 import { statSync } from 'node:fs'
 import type { Stats } from 'node:fs'
@@ -25,7 +27,8 @@ export function isPrivate({ uid, gid, mode }: Permissions, reader: UnixCredentia
   if (access === 0) return true
   // A reader that may write its own file needs no group for it, and can correct the mode.
   const isOwn = uid === reader.uid && (mode & OWNER_WRITE) !== 0
-  return access === GROUP_READ && uid === 0 && reader.groups.includes(gid) && !isOwn
+  const isTrustedGroup = gid === 0 || reader.groups.includes(gid)
+  return access === GROUP_READ && uid === 0 && isTrustedGroup && !isOwn
 }
 
 /** What to do about a file that is not private. */

@@ -1,6 +1,7 @@
 /** `~/.pgpass` as libpq reads it: lines of `host:port:database:user:password`, of which the first match counts. */
 import { readFileSync, statSync } from 'node:fs'
 
+import { currentUserAndGroups, isPrivate } from '../../config/secret-file.ts'
 import { DEFAULT_SOCKET_DIRECTORY } from './settings.ts'
 import type { Server, Settings } from './settings.ts'
 
@@ -15,7 +16,7 @@ export function readPassword({ passfile, dbname, user }: Settings, { host, port 
   try {
     const stats = statSync(passfile)
     if (!stats.isFile()) throw new Error('it is no plain file')
-    if ((stats.mode & 0o077) !== 0) throw new Error('others have access to it; use chmod 600')
+    if (!isPrivate(stats, currentUserAndGroups())) throw new Error('others have access to it; use chmod 600')
     text = readFileSync(passfile, 'utf8')
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException

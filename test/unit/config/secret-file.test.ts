@@ -8,6 +8,10 @@ describe('the permission check of a secret file', () => {
     [1000, 0, 2000, 0o440, true],
     [1000, 0, 2000, 0o640, true],
     [0, 0, 2000, 0o440, true],
+    // A credential of systemd.
+    [1000, 0, 0, 0o440, true],
+    [1000, 0, 0, 0o460, false],
+    [1000, 1001, 0, 0o440, false],
     [0, 0, 2000, 0o640, false],
     [0, 0, 100, 0o440, false],
     [1000, 0, 2000, 0o660, false],
