@@ -17,6 +17,7 @@ export function cgroupLimit(root = '/'): number {
       } else if (controllers.split(',').includes('memory')) {
         const stat = read('sys/fs/cgroup/memory', group, 'memory.stat')
         limits.push(/^hierarchical_memory_limit (\d+)$/m.exec(stat)?.[1])
+        limits.push(read('sys/fs/cgroup/memory', group, 'memory.limit_in_bytes'))
       }
     }
   }

@@ -1,4 +1,5 @@
 /** What V8 and the system say about the memory of this process, in bytes. `memory-monitor.ts` decides what follows from it. */
+import { totalmem } from 'node:os'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
@@ -9,7 +10,7 @@ import {
   streamingSockets,
 } from './uncounted-memory.ts'
 import { cgroupKernelBytes, cgroupLimit } from './cgroup-limit.ts'
-import { machineOrCgroupMemoryBytes, oldGenerationLimit } from './heap-limit.ts'
+import { oldGenerationLimit } from './heap-limit.ts'
 
 export type GcKind = 'full' | 'young'
 
@@ -73,9 +74,12 @@ function footprint(): number {
   return allocated.bytes + kernel.bytes + streamingSockets.count * STREAMING_SOCKET_BYTES
 }
 
-/** Memory of the machine, or the least that a container, pod or slice allows. */
+/**
+ * Memory of the machine, or the least that a container, pod or slice allows. `process.constrainedMemory()` would
+ * include the soft limit of cgroup v1, at which the kernel neither kills nor throttles.
+ */
 function totalMemoryOrCgroupLimit(): number {
-  return Math.min(machineOrCgroupMemoryBytes(), cgroupLimit())
+  return Math.min(totalmem(), cgroupLimit())
 }
 
 let collector: ((options?: { type: 'minor' }) => void) | undefined

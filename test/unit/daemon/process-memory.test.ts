@@ -38,14 +38,19 @@ describe('the process memory probe', () => {
     )
   })
 
-  for (const [title, allowed, expected] of [
-    ["the container's limit", MiB, MiB],
-    ['physical RAM if there is no container', 0, totalmem()],
-    ['physical RAM if the container has no limit', 2 ** 64, totalmem()],
+  for (const [title, limit, expected] of [
+    ["the container's hard limit", 16 * MiB, 16 * MiB],
+    ['physical RAM if there is no container', '', totalmem()],
+    ['physical RAM if the container has no limit', 2 ** 63, totalmem()],
   ] as const) {
-    it(`caps the available memory at ${title}`, () => {
-      mock.method(process, 'constrainedMemory', () => allowed)
-      mock.method(fs, 'readFileSync', () => '')
+    it(`caps the available memory at ${title}, whatever the soft limit of cgroup v1`, () => {
+      const files: Record<string, string> = {
+        '/proc/self/cgroup': '4:memory:/docker/1\n',
+        '/sys/fs/cgroup/memory/memory.limit_in_bytes': `${limit}\n`,
+        '/sys/fs/cgroup/memory/memory.soft_limit_in_bytes': `${MiB}\n`,
+      }
+      mock.method(process, 'constrainedMemory', () => MiB)
+      mock.method(fs, 'readFileSync', (file: string) => files[file] ?? '')
       syncBuiltinESMExports()
       assert.equal(processMemory.machineMemory(), expected)
     })
