@@ -25,8 +25,8 @@ export function leavesCommand(): Command {
     .addHelpText(
       'after',
       `
-Any member answers for the whole fleet. For a leaf that is offline, the figures
-and problems are the last known ones.
+Any member answers for the whole fleet. For a leaf that is offline, the version,
+clock and problems are the last known ones, and nobody knows its backlog.
 
   MEMBER     the member that it is connected to
   CLOCK      its clock, against that of its member

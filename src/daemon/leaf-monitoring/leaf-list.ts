@@ -110,7 +110,7 @@ function buildLeafNodeStatus(
     silentMs: now - lastSeen,
     ...(release !== undefined && { release }),
     ...(clockOffsetMs !== undefined && { clockOffsetMs }),
-    ...(backlog && { backlog }),
+    ...(connected && backlog && { backlog }),
     ...own,
     ...(arrivedExpired !== undefined && { arrivedExpired }),
     problems,

@@ -242,7 +242,7 @@ export class LeafNodeTracker implements LeafObserver {
   }
 }
 
-/** What is not known of this link yet stays as the previous one left it. */
+/** What is not known of this link yet stays as the previous one left it, except the backlog: that has grown meanwhile. */
 function buildLeafStatusFields(
   { link, report, replication }: ConnectedLeaf,
   previous: LeafRecord | undefined,
@@ -267,7 +267,7 @@ function buildLeafStatusFields(
     run: link.run,
     release: release && truncateText(release),
     clockOffsetMs: clock === undefined || isStill ? previous?.clockOffsetMs : clock.offsetMs,
-    backlog: replication?.backlog ?? previous?.backlog,
+    backlog: replication?.isCompared === true ? replication.backlog : undefined,
     arrivedExpired: replication
       ? replication.arrivedExpired || undefined
       : previous?.arrivedExpired,

@@ -12,6 +12,8 @@ export interface Replication {
   /** `at`: wall clock of the comparison that has measured it. */
   clock?: { offsetMs: number; at: number }
   backlog: { up: number; down: number }
+  /** Whether each of its maps has been compared on this link. Until then `backlog` is too low. */
+  isCompared: boolean
   arrivedExpired: number
   /** The maps in which it has diverged. */
   diverged: string[]
@@ -20,7 +22,7 @@ export interface Replication {
 export function replicationStatusByLeaf(maps: readonly HostedMap[]): Map<PeerId, Replication> {
   const all = new Map<PeerId, Replication>()
   const of = (leaf: PeerId): Replication => {
-    const one = all.get(leaf) ?? { backlog: { up: 0, down: 0 }, arrivedExpired: 0, diverged: [] }
+    const one = all.get(leaf) ?? { backlog: { up: 0, down: 0 }, isCompared: true, arrivedExpired: 0, diverged: [] }
     all.set(leaf, one)
     return one
   }
@@ -36,13 +38,15 @@ export function replicationStatusByLeaf(maps: readonly HostedMap[]): Map<PeerId,
         lastDigest.at > (leaf.clock?.at ?? 0)
       )
         leaf.clock = { offsetMs, at: lastDigest.at }
+      leaf.isCompared &&= lastDigest !== undefined
       if ((lag.behindMs ?? 0) >= BACKLOG_AFTER_MS) leaf.backlog.up += lag.dotsBehind ?? 0
       if ((lag.aheadMs ?? 0) >= BACKLOG_AFTER_MS) leaf.backlog.down += lag.dotsAhead ?? 0
     }
-    for (const { peer, release, dotsBehind = 0, isDiverged } of map.driver.view.readers()) {
+    for (const { peer, release, dotsBehind, isDiverged } of map.driver.view.readers()) {
       const leaf = of(peer)
       leaf.release = release
-      leaf.backlog.down += dotsBehind
+      leaf.isCompared &&= dotsBehind !== undefined
+      leaf.backlog.down += dotsBehind ?? 0
       if (isDiverged) leaf.diverged.push(map.name)
     }
     for (const { writer, count } of leavesWithExpiredArrivals(

@@ -53,6 +53,7 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
       },
       { code: 'MEMORY_FULL' },
     )
+    await until('its backlog', () => rowOf('silent')?.backlog)
     await silent.stop()
     await has('full', 'full')
     await until('the silence', () => rowOf('silent')?.connected === false)
@@ -61,6 +62,8 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
       0,
       /^silent +- +\S+ ago [^]*^well +hub +now +0\.\S+ +\S+.* 0%$[^]*3 leaves, 2 connected/m,
     )
+    await shows('leaves', 0, /^silent .* was same +offline /m)
+    assert.equal(rowOf('silent')?.backlog, undefined)
     const both = await shows(
       'leaves --problems --silent 0s',
       0,
