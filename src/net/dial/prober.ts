@@ -23,6 +23,13 @@ const LOOKUP_FRESH_MS = 60_000
  * new ones after this time, in case such an entry leads to an uplink that has failed.
  */
 const SOURCE_PORT_MS = 120_000
+/**
+ * A firewall such as pf drops a SYN that reuses the ports of an unanswered one. So this often, one probe of the daemon
+ * takes a new port early. That keeps about 30 entries in a NAT, however many addresses are probed.
+ */
+const NEW_PORT_EVERY_MS = 3_750
+/** The addresses that were probed within this time take turns for those ports. */
+const ACTIVE_MS = 2_000
 
 type Names = Pick<KnownNames, 'resolve' | 'onLinked'>
 
@@ -46,12 +53,19 @@ interface Endpoint {
   turn: number
   /** The source ports that no probe is using. Probes of one address overlap, so it needs several. */
   freePorts: SourcePort[]
+  /** Whether it has carried a link. Many other addresses are private to a site, and never answer. */
+  hasLinked: boolean
+  /** The monotonic times of its latest probe, and of its latest turn for a new port. */
+  probedAt: number
+  renewedAt: number
 }
 
 export class Prober {
   readonly #endpoints = new Map<string, Endpoint>()
   readonly #closing: AbortSignal
   readonly #names: Names
+  /** Monotonic time from which the next probe may take a new port early. */
+  #newPortAt = -Infinity
 
   constructor(closing: AbortSignal, names: Names) {
     this.#closing = closing
@@ -63,7 +77,7 @@ export class Prober {
    */
   remember(address: string, { remoteAddress: host, remotePort: port }: Socket): void {
     if (host === undefined || port === undefined) return
-    this.#store(address, endpointAt(host, port))
+    this.#store(address, { ...endpointAt(host, port), hasLinked: true })
     this.#names.onLinked(firstHopOf(address).host, host)
   }
 
@@ -78,7 +92,7 @@ export class Prober {
       // once.
       const isLate = performance.now() - beganAt > timeoutMs
       if (host === undefined || isLate || this.#closing.aborted) return 'silent'
-      const source = takeSourcePort(endpoint)
+      const source = this.#takeSourcePort(endpoint)
       const turn = endpoint.turn++
       const result = await connectAndReset(host, endpoint.port, source, timeoutMs, this.#closing)
       if (result !== 'silent') endpoint.turn = turn
@@ -89,6 +103,24 @@ export class Prober {
       // A malformed proxy setting throws here. The dial reports that error, so the probe need not.
       return 'silent'
     }
+  }
+
+  #takeSourcePort(endpoint: Endpoint): SourcePort {
+    const now = (endpoint.probedAt = performance.now())
+    const free = endpoint.freePorts.pop()
+    if (now >= this.#newPortAt && this.#isNextForNewPort(endpoint, now)) {
+      this.#newPortAt = now + NEW_PORT_EVERY_MS
+      endpoint.renewedAt = now
+    } else if (free?.port !== undefined && now < free.usedUntil) return free
+    return { usedUntil: now + SOURCE_PORT_MS }
+  }
+
+  #isNextForNewPort({ hasLinked, renewedAt }: Endpoint, now: number): boolean {
+    const precedes = (other: Endpoint): boolean =>
+      other.hasLinked === hasLinked ? other.renewedAt < renewedAt : other.hasLinked
+    return ![...this.#endpoints.values()].some(
+      (other) => now - other.probedAt < ACTIVE_MS && precedes(other),
+    )
   }
 
   #endpointOf(address: string): Endpoint {
@@ -116,15 +148,8 @@ export class Prober {
 }
 
 function endpointAt(host: string, port: number): Endpoint {
-  return { hosts: Promise.resolve([host]), port, freshUntil: Infinity, turn: 0, freePorts: [] }
-}
-
-function takeSourcePort({ freePorts }: Endpoint): SourcePort {
-  const now = performance.now()
-  const free = freePorts.pop()
-  return free?.port !== undefined && now < free.usedUntil
-    ? free
-    : { usedUntil: now + SOURCE_PORT_MS }
+  const unused = { turn: 0, hasLinked: false, probedAt: -Infinity, renewedAt: -Infinity }
+  return { hosts: Promise.resolve([host]), port, freshUntil: Infinity, freePorts: [], ...unused }
 }
 
 function firstHopOf(address: string): { host: string; port: number } {

@@ -4,6 +4,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
+import { mock } from 'node:test'
 import type { Resolve } from '../../../src/net/connect/lookup.ts'
 import { Prober } from '../../../src/net/dial/prober.ts'
 import { freePort } from '../../harness/free-port.ts'
@@ -55,23 +56,49 @@ describe('a probe', () => {
     assert.equal(await probe(`/ip4/127.0.0.1/tcp/${await freePort()}/ws`), 'refused')
   })
 
-  it('keeps its source port while nothing accepts it, so that a NAT needs one entry', async () => {
-    const ports: (number | undefined)[] = []
+  /** Probes the addresses twice a second for two minutes. Returns for each the times at which a new source port was used. */
+  async function timesOfNewPorts(addresses: string[]): Promise<number[][]> {
+    let now = 0
+    let localPort: number | undefined
     const onSocket = (message: unknown): void => {
       const { socket } = message as { socket: Socket }
-      socket.on('connectionAttempt', () => queueMicrotask(() => ports.push(socket.localPort)))
+      socket.on('connectionAttempt', () => queueMicrotask(() => (localPort = socket.localPort)))
     }
-    const address = `/ip4/127.0.0.1/tcp/${await freePort()}`
+    const seen = addresses.map(() => ({ port: undefined as typeof localPort, at: [] as number[] }))
+    const clock = mock.method(performance, 'now', () => now)
     subscribe('net.client.socket', onSocket)
     try {
-      for (let count = 0; count < 5; count++) assert.equal(await probe(address), 'refused')
+      for (; now < 120_000; now += 500) {
+        for (const [index, one] of seen.entries()) {
+          assert.equal(await probe(addresses[index]!), 'refused')
+          if (localPort !== one.port) one.at.push(now)
+          one.port = localPort
+        }
+      }
     } finally {
       unsubscribe('net.client.socket', onSocket)
+      clock.mock.restore()
     }
-    assert.deepEqual(
-      ports,
-      Array.from({ length: 5 }, () => ports[0] ?? 0),
-    )
+    return seen.map(({ at }) => at)
+  }
+
+  const closedAddress = async (): Promise<string> => `/ip4/127.0.0.1/tcp/${await freePort()}`
+  const longestPause = (times: number[]): number =>
+    Math.max(...[...times, 120_000].slice(1).map((at, index) => at - times[index]!))
+
+  it('takes a new source port often enough for pf, and seldom enough for a NAT', async () => {
+    const [unknown, hub] = [await closedAddress(), await closedAddress()]
+    const remotePort = Number(hub.split('/')[4])
+    prober.remember(hub, { remoteAddress: '127.0.0.1', remotePort } as Socket)
+    const times = await timesOfNewPorts([unknown, hub])
+    assert.ok(longestPause(times[1]!) < 5_000, times[1]!.join())
+    assert.ok(times.flat().length <= 35, times.join())
+  })
+
+  it('lets equal addresses take turns for the new source ports', async () => {
+    const times = await timesOfNewPorts([await closedAddress(), await closedAddress()])
+    assert.ok(Math.max(...times.map(longestPause)) < 10_000, times.join())
+    assert.ok(times.flat().length <= 35, times.join())
   })
 
   it('stays with the IP address of a name that has answered', async () => {
