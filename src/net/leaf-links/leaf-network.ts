@@ -20,7 +20,7 @@ import { Channels } from '../channels/channels.ts'
 import { impairmentSeverity, OF_REFUSED_VERSION, RUN_ID_BYTES } from '../channels/messages.ts'
 import type { MemberImpairment } from '../channels/messages.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import { classifyDialError } from '../connect/connect-errors.ts'
+import { classifyDialError, mismatchedPeerIdsOf } from '../connect/connect-errors.ts'
 import { dialAny } from '../connect/happy-eyeballs.ts'
 import { KnownNames } from '../connect/known-names.ts'
 import { Dialler, REAL_ENVIRONMENT, REPLACED } from '../dial/dialler.ts'
@@ -256,7 +256,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
   }
 
   async #dialAndAdopt(addresses: string[], control: DialControl): Promise<PeerId> {
-    const found = await this.#connect(addresses, control).catch((error: unknown) => {
+    const found = await this.#connectToAnyMember(addresses, control).catch((error: unknown) => {
       if (control.cancelled.aborted) throw error
       this.#counters.dialsFailed++
       this.#failures.set(addressWithoutPeerId(addresses[0]!), describeDialError(error))
@@ -308,6 +308,21 @@ class Libp2pLeafNetwork implements LeafNetwork {
       .filter(({ peer }) => isWanted(peer))
       .map(({ peer, addresses }) => addresses.map((one) => `${one}/p2p/${peer}`).filter(isDialable))
       .filter(({ length }) => length > 0)
+  }
+
+  /**
+   * An unlisted peer at the address of a member may have replaced that member while this leaf was off. It is dialled by
+   * its own id, and the exchange of rosters then shows whether a signed record admits it.
+   */
+  async #connectToAnyMember(addresses: string[], control: DialControl): Promise<Uplink> {
+    try {
+      return await this.#connect(addresses, control)
+    } catch (error) {
+      const peer = mismatchedPeerIdsOf(error).find((one) => !this.#options.roster.isMember(one))
+      if (peer === undefined) throw error
+      const renamed = addresses.map((one) => `${addressWithoutPeerId(one)}/p2p/${peer}`)
+      return this.#connect(renamed, control)
+    }
   }
 
   /** Resolves when the member has sent its status. The link has no channel until it is adopted. */

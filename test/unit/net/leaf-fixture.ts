@@ -19,6 +19,7 @@ import type { GossipVerdict, PeerId, Transport } from '../../../src/net/transpor
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { RosterNetwork } from '../../../src/roster/protocol/network.ts'
 import { sign } from '../../../src/roster/records/signed.ts'
+import type { Signed } from '../../../src/roster/records/signed.ts'
 import { notingLog, SECRET, TEST_TUNING } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
 import { Machine } from '../roster/machines.ts'
@@ -79,6 +80,8 @@ export type Member = Daemon<FleetTransport> & {
   main: Noted
   address: string
   impairment?: MemberImpairment | undefined
+  /** The record with its address. */
+  receipt?: Signed
 }
 export type Leaf = Daemon<LeafNetwork>
 
@@ -149,7 +152,9 @@ export class LeafFleet {
       addresses: [addressWithoutPeerId(address)],
       version,
     }
-    await machine.roster.mergeRemovalReceipt(await sign(identity, 'receipt', receipt))
+    const signed = await sign(identity, 'receipt', receipt)
+    member.receipt = signed
+    await machine.roster.mergeRemovalReceipt(signed)
     return member
   }
 

@@ -8,6 +8,7 @@ import { encodeFrame } from '../../../src/net/link/frames.ts'
 import { pattern } from '../../integration/contract/transport.ts'
 import { mutateBytes } from '../../tools/fuzz/mutate.ts'
 import { Seeded } from '../../harness/seeded.ts'
+import { addressWithoutPeerId } from '../../../src/net/address/addresses.ts'
 import { until } from '../../harness/waits.ts'
 import { LeafFleet, Noted } from './leaf-fixture.ts'
 import type { Leaf, Member } from './leaf-fixture.ts'
@@ -232,6 +233,17 @@ describe('leaf node networking:', () => {
       const first = members.find((member) => member !== other)!
       first.impairment = undefined
       await reader.linksTo(first)
+    })
+
+    it('takes the member that has replaced another at its address while the leaf was off (L4)', async () => {
+      const old = await fleet().member(await fleet().admin.add('old'))
+      const machine = await fleet().listLeaf()
+      await machine.roster.mergeRemovalReceipt(old.receipt!)
+      await old.network.close()
+      const listen = [addressWithoutPeerId(old.address)]
+      const successor = await fleet().member(await fleet().admin.add('new'), { listen })
+      const leaf = await fleet().leaf(machine)
+      await until('the new member', () => memberOf(leaf) === successor.peer)
     })
 
     it('periodically switches to another upstream cluster member (L4)', async () => {
