@@ -294,8 +294,13 @@ class Libp2pLeafNetwork implements LeafNetwork {
   #candidateAddresses(): string[][] {
     const { roster, bootstrap = [] } = this.#options
     const members = this.#addressesOfMembers((peer) => peer !== this.#current?.link.peer)
+    const working = this.#targets.isCutOff ? undefined : this.#current
+    // Only an address that the member has published surely leads back to it. Another may be that of a load balancer.
+    const own = this.#addressesOfMembers((peer) => peer === working?.link.peer)
+      .flat()
+      .map(addressWithoutPeerId)
     const others = [...new Set([...bootstrap, ...roster.addressesFromJoinTickets()])].filter(
-      isDialable,
+      (address) => isDialable(address) && !own.includes(addressWithoutPeerId(address)),
     )
     return [members, others.map((address) => [address])].flatMap((all) =>
       shuffled(all, Math.random).slice(0, CANDIDATES_MAX),

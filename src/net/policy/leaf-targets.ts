@@ -14,6 +14,12 @@ import type {
   Targets,
 } from './targets.ts'
 
+/**
+ * A member can stay impaired for months, as with a full map, and each search costs handshakes on a line that may be
+ * metered. So the pause grows to this share of the time for which the member has been impaired, up to a limit.
+ */
+const IMPAIRED_PAUSE = { share: 1 / 4, maxMs: 15 * 60_000 }
+
 export interface LeafDialTuning extends BackoffTuning {
   /** A leaf looks for another member after this time at the latest. */
   moveAfterMs: number
@@ -45,6 +51,8 @@ export class LeafTargets implements Targets {
   /** Counts the searches since a link was last stable, which sets their backoff. */
   #searches = 0
   #dueAt = -Infinity
+  /** When the link, or the health of its member, last changed. */
+  #changedAt = Infinity
   /** Whether the leaf has no link that works, so that even an impaired member is better. */
   isCutOff = true
 
@@ -64,6 +72,7 @@ export class LeafTargets implements Targets {
   onUplinkChanged(wasStable: boolean, lost?: string[]): void {
     if (wasStable) this.#searches = 0
     this.#lost = lost
+    this.#changedAt = this.#deps.now()
     // A search that began while the link was up does not include the member just lost, so that one is added.
     if (lost !== undefined) this.#untried?.unshift(lost)
     if (this.#untried === undefined) this.#scheduleSearch()
@@ -131,6 +140,7 @@ export class LeafTargets implements Targets {
         this.#dial = undefined
         if (outcome === 'cancelled' || isFailure(outcome)) return
         this.#lost = undefined
+        this.#changedAt = this.#deps.now()
         this.#endSearch(false)
       },
     }
@@ -150,6 +160,8 @@ export class LeafTargets implements Targets {
     const pauseMs = hasHealthyUplink
       ? tuning.moveAfterMs * (1 - random() / 2)
       : backoffMs(tuning, ++this.#searches + 1, random)
-    this.#dueAt = now() + pauseMs
+    const impairedMs = uplink()?.isImpaired === true && !this.isCutOff ? now() - this.#changedAt : 0
+    const patienceMs = Math.min(IMPAIRED_PAUSE.share * impairedMs, IMPAIRED_PAUSE.maxMs)
+    this.#dueAt = now() + Math.max(pauseMs, patienceMs * (1 - random() / 2))
   }
 }

@@ -246,6 +246,19 @@ describe('leaf node networking:', () => {
       await until('the new member', () => memberOf(leaf) === successor.peer)
     })
 
+    it('does not dial its own impaired member at the address of its ticket (L4)', async () => {
+      const own = await fleet().member()
+      const leaf = await fleet().leaf(await fleet().listLeaf(), [own.address])
+      await until('the link', () => memberOf(leaf) === own.peer)
+      const before = own.network.counters().connectionsInbound
+      own.impairment = 'store-failing'
+      const other = await fleet().member(await own.machine.add('b'), { bootstrap: [own.address] })
+      other.impairment = 'store-failing'
+      await until('some searches', () => leaf.network.counters().dialsFailed >= 4)
+      // The one connection is that of the other member.
+      assert.equal(own.network.counters().connectionsInbound, before + 1)
+    })
+
     it('periodically switches to another upstream cluster member (L4)', async () => {
       await twoMembers()
       const leaf = await fleet().leaf(await fleet().listLeaf(), [], { tuning: { moveAfterMs: 50 } })
