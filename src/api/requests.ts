@@ -28,7 +28,7 @@ export const InviteRequest = z.strictObject({
   ttlMs: ms.describe('By default an hour. Milliseconds.').exactOptional(),
   addresses: texts
     .describe(
-      'Where the new daemon reaches this one. By default, the addresses that it advertises to its peers.',
+      'Where the new daemon reaches this one. By default, the addresses that it advertises to its peers, and with several uses also those of the other members.',
     )
     .exactOptional(),
   leaf: flag.describe('The new daemon holds only the maps that it is granted.').exactOptional(),

@@ -36,6 +36,7 @@ import type {
 } from '../api/requests.ts'
 import { upgradeFormatForRoster } from '../store/data-dir.ts'
 import {
+  addressesOfRedeemers,
   dialableAddresses,
   isLoopbackOnly,
   withPublicListenFlag,
@@ -403,7 +404,10 @@ export class FleetRoster implements RosterAdmin {
       const state = this.#requireRosterState()
       const { roster } = state
       const admin = await this.#admin()
-      const addresses = chooseTicketAddresses(request.addresses ?? [], this.#addresses())
+      const redeemers = (request.uses ?? 1) > 1 ? this.network.memberAddresses() : []
+      const others = redeemers.flatMap((one) => (one.peer === admin.peer ? [] : [one.addresses]))
+      const usual = addressesOfRedeemers(this.#addresses(), others)
+      const addresses = chooseTicketAddresses(request.addresses ?? [], usual)
       const cluster = toHex(readKeyFile(this.#config.networkKey!).clusterId)
       const issued = await (request.refused === undefined
         ? issueTicket(state, admin, request, Date.now())

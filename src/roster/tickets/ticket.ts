@@ -32,7 +32,7 @@ export interface Ticket {
   secret: string
   cluster: string
   admin: string
-  /** The daemon that made the ticket, and that daemon's addresses without a peer id. */
+  /** The daemon that made the ticket, and the addresses of its redeemers, without a peer id. */
   peer: PeerId
   addresses: string[]
   /** Absent in a `hearsay1-` ticket, which is for a member. */

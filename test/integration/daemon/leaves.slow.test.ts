@@ -89,6 +89,16 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
     await has('full', 'full')
   })
 
+  it('redeems a ticket of several uses while its inviter is down, if it has the admin key', async () => {
+    cpSync(fleet.path('hub', 'admin.key'), fleet.path('second', 'admin.key'))
+    assert.equal((await fleet.admin.invite({ name: 'one', leaf: true })).addresses.length, 1)
+    const { ticket } = await fleet.admin.invite({ name: 'shop', leaf: true, uses: 5 })
+    await until('the ticket', () => second.membership.roster!.requireView().invited.length === 2)
+    await fleet.hub.stop()
+    const { peerId } = await fleet.start('box', { join: ticket })
+    assert.ok(second.leaves().leaves.some(({ peer }) => peer === peerId))
+  })
+
   it('reports that a leaf node was cloned, and only the clone shuts down', async () => {
     const first = await pump('pump')
     await first.map('own').put(utf8('k'), utf8('v'))
