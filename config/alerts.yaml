@@ -232,7 +232,7 @@ groups:
           description: '"hearsay doctor" there names them.'
 
       - alert: HearsayMapsNeedAttention
-        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|readers-diverged|full|stuck|changes-lost|writers-doubted|differs|incomplete|behind|clock-in-doubt"} > 0
+        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|ahead|readers-diverged|full|stuck|changes-lost|writers-doubted|differs|incomplete|behind|clock-in-doubt"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:

@@ -100,6 +100,7 @@ const RULES = {
   'removals-held': { detect: ({ doubts }) => doubts.removalsHeld },
   'not-held': {},
   diverged: { detect: ({ map }) => map?.divergence },
+  ahead: { detect: ({ map }) => map?.divergence === undefined && map?.changesAhead },
   'readers-diverged': { detect: ({ map }) => unlessEmpty(map?.readers?.diverged) },
   full: {
     detect: ({ memory }) => memory.nearlyFull && (memory.boundBy !== 'disk' || DISK_NEARLY_FULL),

@@ -18,6 +18,9 @@ export const MapStatus = z.strictObject({
     .strictObject({ since: wallClock, changesAhead: count, itemsMissing: count })
     .describe('Present on a reader that differs from its member in a way that only a resync cures.')
     .exactOptional(),
+  changesAhead: count
+    .describe('Present on a reader that has had changes for five seconds which its member lacks.')
+    .exactOptional(),
   readers: z
     .strictObject({ connected: count, diverged: z.array(NamedPeer) })
     .describe('On a member: the leaves that read this map from it. They are not among `peers`.')

@@ -4,7 +4,7 @@ import { DEFAULT_MAP } from '../api/maps.ts'
 import type { LeafProblemKind } from '../api/problems.ts'
 import type { Leaf, LeafProblem } from '../api/leaves.ts'
 import { ADVICE_ON_GAP, ADVICE_ON_STALL } from './appenders.ts'
-import { suggestForwarding } from './maps.ts'
+import { adviseOnReaderAhead, suggestForwarding } from './maps.ts'
 import { formatNumber, formatTimeSpan } from './quantities.ts'
 
 /** A smaller clock offset is hard to tell from network delay. */
@@ -42,11 +42,8 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
   'rolled-back': ['its store was an old copy', 'Unless it was restored or cloned, check its disk.'],
   'removals-held': ['it holds back removals', 'Run "hearsay removals" on the leaf.'],
   'not-held': ['its settings name a map that it does not hold', 'Grant the map, or correct them.'],
-  diverged: [
-    'it has diverged from its member',
-    (_, map) =>
-      `If the member is right, ${map === undefined ? 'resync the map' : `run "hearsay map resync ${map}"`}.`,
-  ],
+  diverged: ['it has diverged from its member', (_, map) => adviseOnReaderAhead(map)],
+  ahead: ['it has changes that its member lacks', (_, map) => adviseOnReaderAhead(map)],
   full: [
     'a map is full, or nearly so',
     (_, map) =>

@@ -8,6 +8,14 @@ export function suggestForwarding(map: string | undefined): string {
   return `If it is an outbox, check that a member runs forward for ${which}, and delivers ("hearsay help forward").`
 }
 
+/** A reader sends nothing, so after a restore of all members it may have the only copy of the latest values. */
+export function adviseOnReaderAhead(map = 'MAP'): string {
+  return (
+    `If a member is away, bring it back. If the members were restored from a backup, run "hearsay map resync ${map}" on the leaf: ` +
+    `it moves the newer values into a file, and "hearsay --map ${map} import FILE" on a member gives them to the fleet.`
+  )
+}
+
 /** The cells of a map's row, after its name. */
 export function formatMapRow({ role, keys, bytes, bytesMax, completeness }: HeldMap, now: number) {
   return {

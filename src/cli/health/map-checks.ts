@@ -5,7 +5,7 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
 import { formatShellWord } from '../output/shell-words.ts'
 import { adviseOnLeafProblem, formatLeafProblem } from '../../text/leaves.ts'
-import { suggestForwarding } from '../../text/maps.ts'
+import { adviseOnReaderAhead, suggestForwarding } from '../../text/maps.ts'
 import {
   formatCount,
   formatInstant,
@@ -171,6 +171,7 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
     'Their keys are kept. With the admin key, "hearsay map create NAME" serves one again.',
   ],
   diverged: ['Diverged from the member', 'If the member is right: "hearsay map resync NAME".'],
+  ahead: ['This leaf has changes that its member lacks', adviseOnReaderAhead('NAME')],
   'readers-diverged': ['Readers have diverged', ASK],
   full: ['Full, or nearly so', `${suggestForwarding('NAME')} ${ASK}`],
   'journal-gap': ['Entries of the journal are lost', ASK],
@@ -219,7 +220,7 @@ const allMaps: Check = {
   fine: ({ maps }) => `${formatNumber(maps!.held)} held`,
 }
 
-const OF_NO_OTHER_CHECK = new Set(['not-held', 'resynced'])
+const OF_NO_OTHER_CHECK = new Set(['not-held', 'ahead', 'resynced'])
 
 /** One check for each kind of problem that a map has. The other checks report those of the status's own map. */
 export function createMapChecks(status: Status): Check[] {

@@ -96,6 +96,11 @@ export class EngineView {
     return this.#components.reader?.divergence.describeIfDiverged()
   }
 
+  /** The changes that this read-only replica has, and that its upstream keeps lacking. */
+  get changesAhead(): number {
+    return this.#components.reader?.divergence.changesAhead ?? 0
+  }
+
   /** The number of missing dots that no peer has either. */
   get dotsLost(): number {
     return this.#components.links.dotsLost()

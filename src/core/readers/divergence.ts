@@ -117,6 +117,11 @@ export class DivergenceDetector {
     return Math.max(this.localOnly.unexplainedMs, this.unmatched.unexplainedMs) >= DIVERGED_MS
   }
 
+  /** The changes that only this leaf has, if writes in flight cannot explain them. */
+  get changesAhead(): number {
+    return this.localOnly.durationMs >= SUSPECT_MS ? countDots(this.localOnly.latest) : 0
+  }
+
   get stage(): 'none' | 'suspected' | 'reported' {
     return this.isDiverged ? 'reported' : this.isSuspected ? 'suspected' : 'none'
   }

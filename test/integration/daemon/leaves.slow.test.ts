@@ -99,6 +99,33 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
     assert.ok(second.leaves().leaves.some(({ peer }) => peer === peerId))
   })
 
+  it('names a reader that has newer values than the restored members, and how to get them', async () => {
+    await fleet.admin.createMap({ name: 'prices' })
+    await fleet.admin.grant({ pattern: 'shop', map: 'prices', access: 'read' })
+    await fleet.hub.map('prices').put(utf8('tea'), utf8('old'))
+    await sees(await fleet.join({ name: 'shop', leaf: true }), 'prices', 'tea', 'old')
+    await sees(second, 'prices', 'tea', 'old')
+    await fleet.stop()
+    cpSync(fleet.path('hub'), fleet.path('backup'), { recursive: true })
+    const [hub, shop] = [await fleet.restart('hub'), await fleet.restart('shop')]
+    await hub.map('prices').put(utf8('tea'), utf8('new'))
+    await sees(shop, 'prices', 'tea', 'new')
+    await fleet.stop()
+    rmSync(fleet.path('hub'), { recursive: true })
+    cpSync(fleet.path('backup'), fleet.path('hub'), { recursive: true })
+    await fleet.restart('hub')
+    second = await fleet.restart('second', NO_LEAVES)
+    const ahead = await fleet.restart('shop')
+
+    await has('shop', 'ahead')
+    await shows('doctor', 1, /!! +leaves ahead +1 leaf, shop: it has changes that its member lacks/)
+    await shows('leaves', 0, /"hearsay map resync prices" on the leaf.*--map prices import FILE/)
+    const { file } = await ahead.map('prices').resync()
+    await shows(`--map prices import ${file}`, 0, /./)
+    await sees(ahead, 'prices', 'tea', 'new')
+    await has('shop', '')
+  })
+
   it('reports that a leaf node was cloned, and only the clone shuts down', async () => {
     const first = await pump('pump')
     await first.map('own').put(utf8('k'), utf8('v'))
