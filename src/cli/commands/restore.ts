@@ -253,6 +253,8 @@ async function rehearseTakeOver(dir: string, options: Options): Promise<void> {
   const { maps } = await checkBackup(chosen, data, options.withIdentity === true)
   const isInPlace = (await takeOver.chooseMissingMaps?.(maps)) !== undefined
   await takeOver.rehearse()
+  if (takeOver.lackingMaps.length > 0)
+    throw new HearsayError('NO_SUCH_MAP', describeLackingMaps(takeOver.lackingMaps))
   const { name, notes } = takeOver
   if (options.json === true) return printJson({ data, manifest: toManifestJson(manifests), notes })
   const { items, asOf, inMaps } = summarizeManifests(manifests)
@@ -285,6 +287,8 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
         )
       : undefined
   const maps = await restoreDataDirectory(chosen, data, options.withIdentity === true, takeOver)
+  if (takeOver !== undefined && takeOver.lackingMaps.length > 0)
+    printToStderr(`warning: ${describeLackingMaps(takeOver.lackingMaps)}`)
   if (options.json === true) for (const note of takeOver?.notes ?? []) printToStderr(note)
   if (options.json === true) return printJson({ data, manifest: toManifestJson(maps) })
   const { deriveClusterIdentity } = await import('../../daemon/engine/cluster.ts')
@@ -313,6 +317,10 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
   const advice =
     'a named map is served when the roster lists it. If this directory has none, start with --join and a new ticket, or, if all disks were lost, run "hearsay fleet init"'
   printToStderr(appendSystemdHints(advice, { systemd }))
+}
+
+function describeLackingMaps(names: readonly string[]): string {
+  return `this is not the whole fleet: it lacks ${formatCount(names.length, 'map')} of its roster, ${formatTruncatedList(names)}. With --map or HEARSAY_MAP, "backup" and "restore" take only one map`
 }
 
 /** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */

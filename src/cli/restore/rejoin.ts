@@ -34,6 +34,8 @@ export interface TakeOver {
   name: string
   /** False if the backup has no roster, so that the other members are unknown. */
   knowsMembers: boolean
+  /** The maps of the backup's roster that are not among the restored ones. */
+  lackingMaps: string[]
   /** What the operator must know or do, besides starting the daemon. Complete after `finish` or `rehearse`. */
   notes: string[]
   /** Present if the data directory keeps its stores. Returns the maps of which it has none. */

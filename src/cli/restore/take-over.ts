@@ -6,6 +6,7 @@ import { generateKeyPair, privateKeyFromProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { BackupManifest } from '../../api/daemon.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 import { formatNetworkKey, readKeptKeyFile, toHex } from '../../config/key-file.ts'
 import type { NetworkKey } from '../../config/key-file.ts'
 import { ROSTER_FILE } from '../../config/roster-settings.ts'
@@ -37,6 +38,7 @@ import { upgradeFormatForRoster } from '../../store/data-dir.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'
 import { formatPeerNames, LACKS_LINEAGE } from '../../text/roster.ts'
 import { formatKeyChangePlan, readRecoveryKey } from '../commands/admin-key.ts'
+import { mapNameOf } from './manifests.ts'
 import { prepareRecoveryInPlace } from './recover-in-place.ts'
 import type { TakeOver } from './rejoin.ts'
 import { decodeText } from '../../util/decode-text.ts'
@@ -84,6 +86,9 @@ export async function prepareTakeOver(
       : restored.roster.members().find(({ peer }) => peer === peerId)
   if (old === undefined || (role ?? 'member') !== 'member')
     throw refusal(`${backup} is not the backup of a member that its roster lists`)
+  const backedUp = new Set(manifests.map(mapNameOf))
+  const listed = [DEFAULT_MAP, ...(restored?.roster.maps.sizeLimitsByMap.keys() ?? [])]
+  const lackingMaps = listed.filter((name) => !backedUp.has(name))
   if (data !== undefined && existsSync(path.join(data, ROSTER_FILE))) {
     const { recoveryKey, without = [] } = options
     const self = await readPeerId(data)
@@ -91,14 +96,8 @@ export async function prepareTakeOver(
       throw refusal(
         `${data} has a roster, which may be newer than the backup: leave the flag out, or use an empty directory. To undo a theft there, give --recovery-key FILE and a backup with a roster`,
       )
-    return prepareRecoveryInPlace({
-      backup: restored,
-      data,
-      files: to!,
-      self,
-      recoveryKey,
-      without,
-    })
+    const parts = { backup: restored, data, files: to!, self, recoveryKey, without }
+    return Object.assign(await prepareRecoveryInPlace(parts), { lackingMaps })
   }
   const fileOf = (key: 'networkKey' | 'adminKey'): string | undefined =>
     options[key] ?? [to?.[key], from[key]].find((file) => file !== undefined && existsSync(file))
@@ -131,7 +130,7 @@ export async function prepareTakeOver(
     await to!.write(state)
     await upgradeFormatForRoster(data!, state.roster.maps.isUsed)
   }
-  return { name: old.name, knowsMembers: before !== undefined, notes, rehearse, finish }
+  return { name: old.name, knowsMembers: before !== undefined, lackingMaps, notes, rehearse, finish }
 }
 
 const peerIdOf = (identity: PrivateKey): string => peerIdFromPrivateKey(identity).toString()

@@ -27,6 +27,19 @@ describe('health reporting', () => {
     return out
   }
 
+  it('fails the rehearsal of a backup that lacks maps of its roster', async () => {
+    await fleet.found()
+    await fleet.admin.createMap({ name: 'orders' })
+    await fleet.admin.createMap({ name: 'prices' })
+    const [whole, part] = [fleet.path('whole'), fleet.path('part')]
+    await shows('hub', `backup ${whole} --with-secrets`, 0, /in 3 maps/)
+    await shows('hub', `restore ${whole} --take-over --dry-run`, 0, /is whole/)
+    await shows('hub', `--map orders backup ${part} --with-secrets`, 0, /in the map orders/)
+    const lacks = /lacks 2 maps of its roster, default.* prices/
+    assert.doesNotMatch(await shows('hub', `restore ${part} --take-over --dry-run`, 1, lacks), /./)
+    await shows('hub', `restore ${part} --take-over --data ${fleet.path('new')}`, 0, lacks)
+  })
+
   it('lists a read-only leaf node separately from peers, and includes it in `hearsay converged --leaves`', async () => {
     const hub = await fleet.found()
     const fields = Object.keys(await hub.status())
