@@ -23,7 +23,9 @@ export const Leaf = NamedPeer.extend({
   clockOffsetMs: z.number().describe("Its clock minus its member's.").exactOptional(),
   backlog: z
     .strictObject({ up: count, down: count })
-    .describe('Changes that its member lacks, and that it lacks, by their last comparison. Absent while it is offline, and until the first comparison.')
+    .describe(
+      'Changes that its member lacks, and that it lacks, by their last comparison. Absent while it is offline, and until the first comparison.',
+    )
     .exactOptional(),
   ownMap: z
     .strictObject({ bytes: count, bytesMax: count })

@@ -95,7 +95,10 @@ export function formatLeafRow(leaf: Leaf) {
     member: connected ? (leaf.member?.name ?? '-') : '-',
     seen: connected ? 'now' : lastSeen === undefined ? 'never' : `${formatTimeSpan(silentMs)} ago`,
     version: leaf.release ?? '-',
-    clock: clockOffsetMs === undefined ? '-' : (connected ? '' : 'was ') + formatClockOffset(clockOffsetMs),
+    clock:
+      clockOffsetMs === undefined
+        ? '-'
+        : (connected ? '' : 'was ') + formatClockOffset(clockOffsetMs),
     backlog: connected ? (backlog === undefined ? '-' : describeBacklog(backlog)) : 'offline',
     map: ownMap === undefined ? '-' : `${Math.round((100 * ownMap.bytes) / ownMap.bytesMax)}%`,
   }

@@ -73,7 +73,11 @@ export class RoamingDevice {
       const all = merge(options.settings, own, settings)
       const names =
         hasName && index === DEVICE ? withHubName(hostsFile, network.options(1).host!) : []
-      return fleet.start({ wrap: [...wrap!, ...names, ...withProcOfUnit()], settings: all, ...(program && { program }) })
+      return fleet.start({
+        wrap: [...wrap!, ...names, ...withProcOfUnit()],
+        settings: all,
+        ...(program && { program }),
+      })
     }
     const hub = await start(1, { init: true })
     const hubs = [hub]

@@ -23,7 +23,9 @@ export interface InPlace {
 }
 
 /** Checks everything, and changes nothing. Throws BAD_ARGUMENT, UNKNOWN_PEER, BAD_ROSTER. */
-export async function prepareRecoveryInPlace(parts: InPlace): Promise<Omit<TakeOver, 'lackingMaps'>> {
+export async function prepareRecoveryInPlace(
+  parts: InPlace,
+): Promise<Omit<TakeOver, 'lackingMaps'>> {
   const { backup, data, files, self, without } = parts
   const recoveryKey = await readRecoveryKey(parts.recoveryKey)
   const sign = async () => {

@@ -130,7 +130,14 @@ export async function prepareTakeOver(
     await to!.write(state)
     await upgradeFormatForRoster(data!, state.roster.maps.isUsed)
   }
-  return { name: old.name, knowsMembers: before !== undefined, lackingMaps, notes, rehearse, finish }
+  return {
+    name: old.name,
+    knowsMembers: before !== undefined,
+    lackingMaps,
+    notes,
+    rehearse,
+    finish,
+  }
 }
 
 const peerIdOf = (identity: PrivateKey): string => peerIdFromPrivateKey(identity).toString()

@@ -22,7 +22,12 @@ export interface Replication {
 export function replicationStatusByLeaf(maps: readonly HostedMap[]): Map<PeerId, Replication> {
   const all = new Map<PeerId, Replication>()
   const of = (leaf: PeerId): Replication => {
-    const one = all.get(leaf) ?? { backlog: { up: 0, down: 0 }, isCompared: true, arrivedExpired: 0, diverged: [] }
+    const one = all.get(leaf) ?? {
+      backlog: { up: 0, down: 0 },
+      isCompared: true,
+      arrivedExpired: 0,
+      diverged: [],
+    }
     all.set(leaf, one)
     return one
   }

@@ -16,7 +16,8 @@ export function readPassword({ passfile, dbname, user }: Settings, { host, port 
   try {
     const stats = statSync(passfile)
     if (!stats.isFile()) throw new Error('it is no plain file')
-    if (!isPrivate(stats, currentUserAndGroups())) throw new Error('others have access to it; use chmod 600')
+    if (!isPrivate(stats, currentUserAndGroups()))
+      throw new Error('others have access to it; use chmod 600')
     text = readFileSync(passfile, 'utf8')
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException

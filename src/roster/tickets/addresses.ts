@@ -18,7 +18,10 @@ export function dialableAddresses(advertised: readonly string[]): string[] {
  * address of each other member, the second of each, and so on.
  * The roster does not say who has the admin key, and a member may get it during the life of the ticket.
  */
-export function addressesOfRedeemers(own: string[], others: readonly (readonly string[])[]): string[] {
+export function addressesOfRedeemers(
+  own: string[],
+  others: readonly (readonly string[])[],
+): string[] {
   const lists = [own, ...others.map((addresses) => addresses.filter(isDialable))]
   const byRank = Array.from({ length: ADDRESSES_MAX }, (_, rank) =>
     lists.flatMap((addresses) => addresses[rank] ?? []),

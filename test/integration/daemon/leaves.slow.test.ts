@@ -107,13 +107,14 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
     await sees(second, 'prices', 'tea', 'old')
     await fleet.stop()
     cpSync(fleet.path('hub'), fleet.path('backup'), { recursive: true })
-    const [hub, shop] = [await fleet.restart('hub'), await fleet.restart('shop')]
+    const ofHub = { networkKey: fleet.path('fleet.key') }
+    const [hub, shop] = [await fleet.restart('hub', ofHub), await fleet.restart('shop')]
     await hub.map('prices').put(utf8('tea'), utf8('new'))
     await sees(shop, 'prices', 'tea', 'new')
     await fleet.stop()
     rmSync(fleet.path('hub'), { recursive: true })
     cpSync(fleet.path('backup'), fleet.path('hub'), { recursive: true })
-    await fleet.restart('hub')
+    await fleet.restart('hub', ofHub)
     second = await fleet.restart('second', NO_LEAVES)
     const ahead = await fleet.restart('shop')
 

@@ -35,6 +35,11 @@ const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status
     { leaf: {}, map: { name: 'm', role: 'reader', divergence } },
   ],
   [
+    'ahead',
+    'a local read-only replica with changes that its upstream lacks',
+    { leaf: {}, map: { name: 'm', role: 'reader', changesAhead: 3 } },
+  ],
+  [
     'readers-diverged',
     'downstream replicas that have diverged',
     { leaves, map: { name: 'm', role: 'member', readers } },

@@ -250,13 +250,14 @@ describe('leaf node networking:', () => {
       const own = await fleet().member()
       const leaf = await fleet().leaf(await fleet().listLeaf(), [own.address])
       await until('the link', () => memberOf(leaf) === own.peer)
-      const before = own.network.counters().connectionsInbound
       own.impairment = 'store-failing'
       const other = await fleet().member(await own.machine.add('b'), { bootstrap: [own.address] })
       other.impairment = 'store-failing'
-      await until('some searches', () => leaf.network.counters().dialsFailed >= 4)
-      // The one connection is that of the other member.
-      assert.equal(own.network.counters().connectionsInbound, before + 1)
+      const searches = (): number => other.network.counters().handshakesInbound
+      await until('some searches', () => searches() >= 3)
+      const [failed, before] = [leaf.network.counters().dialsFailed, searches()]
+      await until('more searches', () => searches() >= before + 3)
+      assert.equal(leaf.network.counters().dialsFailed, failed)
     })
 
     it('periodically switches to another upstream cluster member (L4)', async () => {
