@@ -280,13 +280,13 @@ groups:
           description: Entries are lost, or "hearsay append" no longer stores them. "hearsay doctor" there says more.
 
       - alert: HearsayForwardBacklog
-        # From "hearsay forward --metrics-file". If that process has stopped, HearsayMetricsOld fires.
+        # From --metrics-file of "hearsay forward" and "hearsay mirror". If that process has stopped, HearsayMetricsOld fires.
         # Without the file, a backlog shows when a map is nearly full: HearsayLeafProblem, HearsayMapsNeedAttention.
         expr: hearsay_forward_backlog_seconds > 900
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} has had a backlog in {{ $labels.prefix }} for {{ $value | humanizeDuration }}'
-          description: The target is down, too slow, or rejects values. The log of "hearsay forward" says which. Devices wait when their maps are full.
+          description: The target is down, too slow, or rejects values. The log of "hearsay forward" or "mirror" says which. Devices wait when their maps are full.
 
       - alert: HearsayLeavesRefused
         expr: hearsay_leaves_connected >= hearsay_leaves_limit and hearsay_leaves > hearsay_leaves_connected

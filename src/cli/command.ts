@@ -31,7 +31,7 @@ export interface GlobalOptions extends UrlOptions, MapOptions {
 export function daemonAddress(options: GlobalOptions): DaemonAddress {
   const address = findDaemon(processEnvironment(), options)
   if (address.map?.endsWith('*') !== true || options.takesPattern === true) return address
-  const message = `--map: ${address.map} is a pattern, which only "list", "export", "forward" and "watch" without --exec take: name one map`
+  const message = `--map: ${address.map} is a pattern, which only "list", "export", "forward", "mirror" and "watch" without --exec take: name one map`
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 

@@ -27,6 +27,7 @@ import { LIST_COMMANDS } from './commands/lists.ts'
 import { mapCommand } from './commands/map.ts'
 import { membersCommand } from './commands/members.ts'
 import { metricsCommand } from './commands/metrics.ts'
+import { mirrorCommand } from './commands/mirror.ts'
 import { networkKeyCommand } from './commands/network-key.ts'
 import { peersCommand } from './commands/peers.ts'
 import { putCommand } from './commands/put.ts'
@@ -62,6 +63,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     importCommand,
     exportCommand,
     forwardCommand,
+    mirrorCommand,
   ],
   'Service discovery and config files:': [registerCommand, renderCommand],
   'Counters, hashes and sets:': [...COUNTER_COMMANDS, ...HASH_COMMANDS, ...SET_COMMANDS],

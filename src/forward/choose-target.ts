@@ -1,8 +1,9 @@
-/** The target that the command line of `hearsay forward` names. No message quotes its URL, which may have credentials. */
+/** The target that the command line of `hearsay forward` or `mirror` names. No message quotes its URL, which may have credentials. */
 import { HearsayError } from '../errors.ts'
 import { parseDurationFlag } from '../terminal/durations.ts'
 import { createSubprocessTarget } from './command-target.ts'
 import { readSettings } from './postgres/settings.ts'
+import type { Settings } from './postgres/settings.ts'
 import { parsePostgresUrl, POSTGRES_SCHEME } from './postgres/url.ts'
 import type { Target } from './target.ts'
 
@@ -39,21 +40,15 @@ export async function chooseTarget(
       parseTimeoutFlag('--command-timeout', options.commandTimeout),
     )
   }
-  const text = (options.to ?? (process.env['HEARSAY_FORWARD_TO'] || undefined))?.trim()
+  const text = urlOf(options)
   if (text === undefined) return undefined
-  const timeoutMs = parseTimeoutFlag('--to-timeout', options.toTimeout)
   // The targets are loaded on use, so that no other command pays for them.
   if (POSTGRES_SCHEME.test(text)) {
-    rejectInapplicableFlags('PostgreSQL', options)
-    const settings = readSettings(text, process.env)
-    if (
-      options.to !== undefined &&
-      parsePostgresUrl(text).some(([name]) => name.endsWith('password'))
-    )
-      throw visiblePasswordError('~/.pgpass, PGPASSWORD')
+    const { settings, timeoutMs } = chooseDatabase(options)!
     const { PostgresTarget } = await import('./postgres/postgres-target.ts')
     return new PostgresTarget(settings, { table: options.table ?? 'hearsay', timeoutMs })
   }
+  const timeoutMs = parseTimeoutFlag('--to-timeout', options.toTimeout)
   const url = URL.parse(text)
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:') {
     const message =
@@ -61,15 +56,42 @@ export async function chooseTarget(
     throw new HearsayError('BAD_ARGUMENT', message)
   }
   rejectInapplicableFlags('HTTP', options)
-  if (options.to !== undefined && (url.password !== '' || url.searchParams.has('password')))
-    throw visiblePasswordError('--to-header-file')
+  // The user name of an HTTP URL is often a token.
+  const hasSecret = url.username + url.password !== '' || url.searchParams.has('password')
+  if (options.to !== undefined && hasSecret)
+    throw visibleSecretError('credentials', '--to-header-file')
   const { HttpTarget } = await import('./http-target.ts')
   const { toHeaderFile: headerFile, toCaFile: caFile, plainHttp = false } = options
   return new HttpTarget(url, { headerFile, caFile, plainHttp, timeoutMs })
 }
 
-function visiblePasswordError(betterPlace: string): HearsayError {
-  const message = `other users could see the password in --to. Use ${betterPlace} or HEARSAY_FORWARD_TO`
+/** As `chooseTarget`, where only PostgreSQL will do. */
+export function chooseDatabase(
+  options: TargetOptions,
+): { settings: Settings; timeoutMs: number } | undefined {
+  const text = urlOf(options)
+  if (text === undefined) return undefined
+  if (!POSTGRES_SCHEME.test(text))
+    throw new HearsayError(
+      'BAD_ARGUMENT',
+      'the target must look like postgres://USER@HOST/DATABASE',
+    )
+  rejectInapplicableFlags('PostgreSQL', options)
+  const settings = readSettings(text, process.env)
+  if (
+    options.to !== undefined &&
+    parsePostgresUrl(text).some(([name]) => name.endsWith('password'))
+  )
+    throw visibleSecretError('password', '~/.pgpass, PGPASSWORD')
+  return { settings, timeoutMs: parseTimeoutFlag('--to-timeout', options.toTimeout) }
+}
+
+function urlOf({ to }: TargetOptions): string | undefined {
+  return (to ?? (process.env['HEARSAY_FORWARD_TO'] || undefined))?.trim()
+}
+
+function visibleSecretError(secret: string, betterPlace: string): HearsayError {
+  const message = `other users could see the ${secret} in --to. Use ${betterPlace} or HEARSAY_FORWARD_TO`
   return new HearsayError('BAD_ARGUMENT', message)
 }
 

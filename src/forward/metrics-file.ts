@@ -1,4 +1,4 @@
-/** The metrics of `hearsay forward`, as a file for the textfile collector of node_exporter. */
+/** The metrics of `hearsay forward` and `mirror`, as a file for the textfile collector of node_exporter. */
 import { renameSync, writeFileSync } from 'node:fs'
 
 import { HearsayError } from '../errors.ts'

@@ -47,8 +47,7 @@ export class Outbox {
    * every sibling, and it takes turns among the maps of a pattern.
    */
   async startScan(): Promise<OutboxScan> {
-    // The id has the real name of the map, which `own`, a socket or a token may stand for.
-    const only = this.#isPattern ? '' : ((await this.#client.status()).map?.name ?? 'default')
+    const only = this.#isPattern ? '' : await nameOfMap(this.#client)
     const closed = new AbortController()
     const events = await this.#client.watch(this.#prefix, { after: '', signal: closed.signal })
     return new OutboxScan(events, (event) => this.#extractValues(event.map ?? only, event), closed)
@@ -190,7 +189,7 @@ export class OutboxScan {
       }
       if (this.#isBufferFull()) this.#scheduleBufferFlush(0)
     }
-    throw new HearsayError('DAEMON_FAILED', 'the daemon has ended the watch')
+    throw watchEndedError()
   }
 
   #isBufferFull(): boolean {
@@ -210,6 +209,15 @@ export class OutboxScan {
     })
     clearTimeout(timer)
   }
+}
+
+/** The real name of the client's map, which `own`, a socket or a token may stand for. */
+export async function nameOfMap(client: ControlClient): Promise<string> {
+  return (await client.status()).map?.name ?? 'default'
+}
+
+export function watchEndedError(): HearsayError {
+  return new HearsayError('DAEMON_FAILED', 'the daemon has ended the watch')
 }
 
 export function groupByMap(values: readonly Value[]): Map<string, Value[]> {

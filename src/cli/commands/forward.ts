@@ -10,6 +10,7 @@ import { EXIT } from '../../terminal/exit.ts'
 import { chooseTarget } from '../../forward/choose-target.ts'
 import type { TargetOptions } from '../../forward/choose-target.ts'
 import { Forwarder } from '../../forward/forwarder.ts'
+import type { Progress } from '../../forward/forwarder.ts'
 import { startMetricsFileWriter } from '../../forward/metrics-file.ts'
 import { BATCH, Outbox } from '../../forward/outbox.ts'
 import { toNdjson, TargetError } from '../../forward/target.ts'
@@ -18,8 +19,9 @@ import { formatKey, parseKey } from '../../terminal/bytes.ts'
 import { parseCount } from '../options/numbers.ts'
 import { print, printJson, printToStderr } from '../../terminal/output.ts'
 
-type Options = GlobalOptions &
-  TargetOptions & { once?: boolean; dryRun?: boolean; metricsFile?: string; batchSize?: string }
+export type DeliveryOptions = GlobalOptions &
+  TargetOptions & { once?: boolean; dryRun?: boolean; metricsFile?: string }
+type Options = DeliveryOptions & { batchSize?: string }
 
 type Source = {
   map?: string
@@ -42,12 +44,7 @@ export function forwardCommand(): Command {
     .option('--batch-size <n>', 'the most values in a batch, up to 1000 (default)')
     .option('--once', 'exit after the values that are there')
     .option('--dry-run', 'print these values; deliver and delete nothing')
-    .addOption(
-      new Option('--metrics-file <file>', 'keep metrics in it, for node_exporter').conflicts([
-        'once',
-        'dryRun',
-      ]),
-    )
+    .addOption(metricsFileOption())
     .action((_prefix: string, _command: string[], _options: unknown, self: Command) => run(self))
     .addHelpText(
       'after',
@@ -78,6 +75,11 @@ With --once the exit code is 1 if the target is down, or has rejected a value.`,
   ])
 }
 
+export function metricsFileOption(): Option {
+  const help = 'keep metrics in it, for node_exporter'
+  return new Option('--metrics-file <file>', help).conflicts(['once', 'dryRun'])
+}
+
 async function run(self: Command): Promise<void> {
   const options = { ...self.optsWithGlobals<Options>(), takesPattern: true }
   const expected = { usage: USAGE, least: 1, most: 1, needsCommand: false }
@@ -103,7 +105,7 @@ async function run(self: Command): Promise<void> {
       )
       return options.dryRun === true
         ? dryRun(outbox, source)
-        : forward(outbox, target!, { ...options, batchSize }, source)
+        : forward(outbox, target!, batchSize, options, source)
     },
     null,
   )
@@ -118,39 +120,46 @@ function parseBatchSize(text = String(BATCH.values)): number {
   )
 }
 
-async function forward(
-  outbox: Outbox,
-  target: Target,
-  {
-    once = false,
-    metricsFile,
-    json,
-    batchSize,
-  }: Omit<Options, 'batchSize'> & { batchSize: number },
-  source: Source,
-): Promise<void> {
+/** Runs a forwarder or a mirror with its metrics file, and sets the exit code. `start` is logged unless it runs once. */
+export async function runDelivery(
+  delivery: { progress: Progress; run(): Promise<boolean> },
+  options: DeliveryOptions & { labels: Record<string, string>; start: string; target: string },
+): Promise<boolean> {
+  const { metricsFile, labels } = options
   limitYoungGeneration()
-  const forwarder = new Forwarder(outbox, target, { once, batchSize, say: printToStderr })
   const stopMetrics =
     metricsFile === undefined
       ? undefined
-      : startMetricsFileWriter(metricsFile, source, () => forwarder.progress)
-  if (!once)
-    printToStderr(
-      `delivering the keys with the prefix ${source.prefix} to ${target.name}, and deleting them`,
-    )
+      : startMetricsFileWriter(metricsFile, labels, () => delivery.progress)
+  if (options.once !== true) printToStderr(options.start)
   let isComplete = false
   try {
-    isComplete = await forwarder.run()
+    isComplete = await delivery.run()
   } catch (error) {
     if (!(error instanceof TargetError)) throw error
-    printToStderr(`delivery to ${target.name} failed: ${error.message}`)
+    printToStderr(`delivery to ${options.target} failed: ${error.message}`)
   } finally {
     stopMetrics?.()
-    target.close?.()
   }
-  const { delivered, rejected } = forwarder.progress
   if (!isComplete) process.exitCode = EXIT.failed
+  return isComplete
+}
+
+async function forward(
+  outbox: Outbox,
+  target: Target,
+  batchSize: number,
+  options: Options,
+  source: Source,
+): Promise<void> {
+  const { once = false, json } = options
+  const forwarder = new Forwarder(outbox, target, { once, batchSize, say: printToStderr })
+  const start = `delivering the keys with the prefix ${source.prefix} to ${target.name}, and deleting them`
+  const about = { labels: source, start, target: target.name }
+  const isComplete = await runDelivery(forwarder, { ...options, ...about }).finally(() =>
+    target.close?.(),
+  )
+  const { delivered, rejected } = forwarder.progress
   if (json === true) await printJson({ delivered, rejected, complete: isComplete })
   // Cron mails all output, so a success is silent there.
   else if (!isComplete)

@@ -25,7 +25,7 @@ one to /etc/hearsay/hearsay.yaml and adapt it. In the same directory:
 
   hearsayd.service   for systemd; its first lines say how to install it
   hearsay-append@.service    the same for "hearsay append --journal"
-  hearsay-forward@.service   the same for "hearsay forward"
+  hearsay-forward@.service   the same for "hearsay forward" and "hearsay mirror"
   Containerfile      for podman and docker
   alerts.yaml        alerts for Prometheus
 

@@ -53,6 +53,7 @@ import type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconne
 import { VALUE_KINDS } from '../../api/data-types.ts'
 import * as header from '../format/headers.ts'
 import { formatBytesField, parseObject } from '../format/json.ts'
+import type { JsonObject } from '../format/json.ts'
 import { formatMutationJson } from '../format/mutation-json.ts'
 import type { SentOperation } from '../format/mutation-json.ts'
 import { percentEncode, formatQueryString } from '../format/percent.ts'
@@ -262,12 +263,15 @@ export class ControlClient extends DaemonClient {
 
   /** @internal Those of the keys that exist, with their values at one moment. */
   async getMany(keys: readonly Uint8Array[]): Promise<ListedKey[]> {
-    const body = keys.map((key) => `{${formatBytesField('key', key)}}\n`).join('')
-    const headers = { 'content-type': header.NDJSON }
-    const answer = await this.#requests.open({ method: 'POST', path: '/v1/read', headers, body })
+    const answer = await this.#requests.open(readCall('/v1/read', keys))
     const found: ListedKey[] = []
     for await (const line of readBodyLines(answer)) found.push(parseListingLine(line) as ListedKey)
     return found
+  }
+
+  /** @internal The lines of an export, for those of the keys that exist. */
+  exportKeys(keys: readonly Uint8Array[]): Promise<Stream<JsonObject>> {
+    return this.#requests.stream(readCall('/v1/read?export=true', keys), parseObject)
   }
 
   /** Writes a value, and resolves when it is on the disk of the daemon. */
@@ -530,6 +534,11 @@ function mergeSummaries(sum: ListingSummary | undefined, next: ListingSummary): 
   const total = { count: count + next.count, scanned: scanned + next.scanned }
   if (candidates === undefined || next.candidates === undefined) return total
   return { ...total, candidates: candidates + next.candidates }
+}
+
+function readCall(path: string, keys: readonly Uint8Array[]): Call {
+  const body = keys.map((key) => `{${formatBytesField('key', key)}}\n`).join('')
+  return { method: 'POST', path, headers: { 'content-type': header.NDJSON }, body }
 }
 
 function parseErrorMessage(body: Buffer): string {

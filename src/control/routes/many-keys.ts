@@ -3,9 +3,12 @@ import { setImmediate } from 'node:timers/promises'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
 import type { EntryView, MapReader } from '../../api/daemon.ts'
+import { flag } from '../../api/fields.ts'
 import { isDeferred } from '../../util/deferred-value.ts'
 import { formatListedKeyJsonChunks } from '../format/entry-json.ts'
+import { formatExportLines } from '../format/export-lines.ts'
 import { NDJSON } from '../format/headers.ts'
+import { formatStreamError } from '../format/http-errors.ts'
 import { badRequest, refuseUnknownFields, requireBytesField } from '../format/json.ts'
 import { CHUNK_BYTES, LINE_BYTES_MAX, READ_KEYS_MAX } from '../format/limits.ts'
 import { estimateParsedJsonBytes, lineCount } from '../format/lines.ts'
@@ -20,6 +23,7 @@ import {
 import { outOfMemoryError } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
 import { isLarge } from '../server/held-values.ts'
+import type { ValueHolder } from '../server/held-values.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
 import { sendNdjson } from './streams.ts'
 import { parseRequestLines, parseRequestObject } from '../format/request-lines.ts'
@@ -42,10 +46,17 @@ export function manyKeysRoute(app: App, context: ControlContext): void {
         summary: `Up to ${READ_KEYS_MAX} keys with their values, as they are at one moment`,
         consumes: [NDJSON],
         sent,
-        querystring: z.strictObject({ view: ViewId }),
+        querystring: z.strictObject({
+          view: ViewId,
+          export: flag
+            .describe(
+              'answer with the lines of an export, which have whole collections; at one moment only with `view`',
+            )
+            .exactOptional(),
+        }),
         response: ndjsonOrErrorResponse(
           'one line for each key that exists, in the order of the request',
-          ndjsonLineOrErrorSchema('ListedKey'),
+          ndjsonLineOrErrorSchema('ListedKey', 'ExportedKey'),
           COMPLETENESS_HEADERS,
         ),
       },
@@ -53,30 +64,41 @@ export function manyKeysRoute(app: App, context: ControlContext): void {
     (request, reply) => {
       const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
       const map = context.resolveMapToRead(reply, request.query.view)
-      sendNdjson(reply, formatEntries(readEntries(context, reply, map, body)))
+      const { keys, reserve } = admitKeys(context, reply, body)
+      const holder = context.createValueHolder(reply)
+      if (request.query.export === true) {
+        const signal = context.createStreamSignal(reply)
+        return sendNdjson(reply, inChunks(exportKeys(map, keys, holder, signal)))
+      }
+      context.admitLongResponse(reply)
+      sendNdjson(reply, inChunks(formatEntries(readEntries(map, keys, holder, reserve))))
     },
   )
 }
 
-/** Accounts for the values, which a slow reader keeps in memory after they were overwritten. */
-function readEntries(
-  context: ControlContext,
-  reply: FastifyReply,
-  map: MapReader,
-  body: Buffer,
-): EntryView[] {
+type Reserve = (heap: number, external: number) => void
+
+function admitKeys(context: ControlContext, reply: FastifyReply, body: Buffer) {
   const lines = lineCount(body.subarray(0, -1))
   if (lines > READ_KEYS_MAX)
     throw badRequest(`a read takes at most ${READ_KEYS_MAX} keys; for more, use a read view`)
   const memory = context.createMemoryReservation(reply)
-  const reserve = (heap: number, external: number): void => {
+  const reserve: Reserve = (heap, external) => {
     if (!memory.grow({ heap, external }))
       throw outOfMemoryError('a read of this size', 'ask for fewer keys')
   }
   reserve(KEY_HEAP_BYTES * lines + estimateParsedJsonBytes(body), body.length)
-  context.admitLongResponse(reply)
-  const holder = context.createValueHolder(reply)
-  return parseRequestLines(body, parseWantedKey).flatMap((key) => {
+  return { keys: parseRequestLines(body, parseWantedKey), reserve }
+}
+
+/** Accounts for the values, which a slow reader keeps in memory after they were overwritten. */
+function readEntries(
+  map: MapReader,
+  keys: Uint8Array[],
+  holder: ValueHolder,
+  reserve: Reserve,
+): EntryView[] {
+  return keys.flatMap((key) => {
     const entry = map.get(key)
     if (entry === undefined) return []
     holder.holdEntry(() => map, entry)
@@ -92,17 +114,39 @@ function parseWantedKey(line: string): Uint8Array {
   return requireBytesField(object, 'key')
 }
 
-async function* formatEntries(entries: readonly EntryView[]): AsyncGenerator<string> {
-  let text = ''
+function* formatEntries(entries: readonly EntryView[]): Generator<string> {
   for (const entry of entries) {
-    for (const piece of formatListedKeyJsonChunks(entry, { values: true })) {
-      text += piece
-      if (text.length < CHUNK_BYTES) continue
-      yield text
-      text = ''
-      await setImmediate()
+    yield* formatListedKeyJsonChunks(entry, { values: true })
+    yield '\n'
+  }
+}
+
+/** Reads each key at its turn, so it holds the values of only one. */
+function* exportKeys(map: MapReader, keys: Uint8Array[], holder: ValueHolder, signal: AbortSignal) {
+  const kinds = holder.holdingElements(map.kinds)
+  try {
+    for (const key of keys) {
+      signal.throwIfAborted()
+      const entry = map.get(key)
+      if (entry === undefined) continue
+      holder.holdEntry(() => map, entry)
+      yield* formatExportLines({ kinds }, entry)
+      yield '\n'
+      holder.release()
     }
-    text += '\n'
+  } catch (error) {
+    yield formatStreamError(error)
+  }
+}
+
+async function* inChunks(pieces: Iterable<string>): AsyncGenerator<string> {
+  let text = ''
+  for (const piece of pieces) {
+    text += piece
+    if (text.length < CHUNK_BYTES) continue
+    yield text
+    text = ''
+    await setImmediate()
   }
   if (text !== '') yield text
 }

@@ -1,22 +1,26 @@
 /** A table of PostgreSQL as the target: one transaction for each batch. The commit acknowledges it. */
-import { isAscii, isUtf8 } from 'node:buffer'
-import { DatabaseError, escapeIdentifier } from 'pg'
+import { escapeIdentifier } from 'pg'
 import type { Client } from 'pg'
 
-import { HearsayError } from '../../errors.ts'
 import { timeoutSignal } from '../../net/deadlines.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { TargetError } from '../target.ts'
 import type { FailureKind, Target, Value } from '../target.ts'
 import { Connection } from './connection.ts'
-import { formatServer } from './settings.ts'
 import type { Settings } from './settings.ts'
+import {
+  beginSql,
+  createIfMissing,
+  formatDatabase,
+  isRefusal,
+  quoteTable,
+  readTextRule,
+} from './sql.ts'
+import type { IsText } from './sql.ts'
 
 /** SQLSTATE only says how much evidence a rejection needs, since a trigger can raise any. These blame the data. */
 const BAD_DATA = /^(?:22|23|44|54)/
-/** A lost connection, a deadlock, a full disk, a lock timeout, a cancellation, or an I/O error. */
-const STRAINED_SERVER = /^(?:08|40|53|55P03|57|58)/
 
 const COLUMNS = `
   id text primary key,
@@ -47,15 +51,8 @@ const PRIMARY_KEY = `
     left join pg_attrdef on adrelid = conrelid and adnum = attnum
   where conrelid = to_regclass($1) and contype = 'p'`
 
-/**
- * With a weaker commit, a crash or a failover would lose rows whose values are already deleted.
- * The server needs the timeout too: the locks of an abandoned transaction would block every hub.
- */
-const beginTransactionSql = (timeoutMs: number): string => `
-  begin isolation level read committed;
-  set local statement_timeout = ${Math.ceil(timeoutMs)};
-  set local idle_in_transaction_session_timeout = ${Math.ceil(timeoutMs)};
-  set local client_min_messages = warning;
+/** With a weaker commit, a crash or a failover would lose rows whose values are already deleted. */
+const beginTransactionSql = (timeoutMs: number): string => `${beginSql(timeoutMs)};
   select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') in ('off', 'local')`
 
 /**
@@ -67,8 +64,7 @@ const WRITE_WAL = `select pg_logical_emit_message(true, 'hearsay', ''::text)`
 interface Session {
   connection: Connection
   insert: string
-  /** Whether a column of type text can hold these bytes. */
-  isText(bytes: Uint8Array): boolean
+  isText: IsText
 }
 
 export class PostgresTarget implements Target {
@@ -84,14 +80,9 @@ export class PostgresTarget implements Target {
 
   /** Throws BAD_ARGUMENT. */
   constructor(settings: Settings, { table, timeoutMs }: { table: string; timeoutMs: number }) {
-    if (!/^(?:[^.\0]{1,63}\.)?[^.\0]{1,63}$/.test(table)) {
-      const message = `--table: expected NAME or SCHEMA.NAME, found ${table}`
-      throw new HearsayError('BAD_ARGUMENT', message)
-    }
-    const servers = settings.servers.map(formatServer).join()
-    this.name = sanitizeForTerminal(`postgres://${servers}/${settings.dbname}`)
+    this.name = formatDatabase(settings)
     this.#settings = settings
-    this.#table = table.split('.').map(escapeIdentifier).join('.')
+    this.#table = quoteTable(table)
     this.#timeoutMs = timeoutMs
   }
 
@@ -173,8 +164,7 @@ export class PostgresTarget implements Target {
     this.#connection = connection
     signal.throwIfAborted()
     const { client } = connection
-    const { rows } = await client.query<{ server_encoding: string }>('show server_encoding')
-    const fits = ['UTF8', 'SQL_ASCII'].includes(rows[0]!.server_encoding) ? isUtf8 : isAscii
+    const isText = await readTextRule(client)
     // The order of ids keeps two hubs that insert the same rows from a deadlock.
     const insert = `
       insert into ${this.#table} (id, map, key, key_bytes, value, value_bytes, time, writer)
@@ -183,18 +173,13 @@ export class PostgresTarget implements Target {
         as batch (id, map, key, key_bytes, value, value_bytes, ms, writer)
       order by id collate "C"
       on conflict on constraint ${escapeIdentifier(await this.#ensureTable(client))} do nothing`
-    return { connection, insert, isText: (bytes) => fits(bytes) && !bytes.includes(0) }
+    return { connection, insert, isText }
   }
 
   /** The name of the constraint. It creates the table if there is none. */
   async #ensureTable(client: Client): Promise<string> {
-    const table = [this.#table]
-    // `create table if not exists` needs the right to create, and fails if two hubs run it at once.
     await client.query(beginTransactionSql(this.#timeoutMs))
-    await client.query('select pg_advisory_xact_lock(hashtext($1))', table)
-    const missing = await client.query('select where to_regclass($1) is null', table)
-    if (missing.rowCount === 1)
-      await client.query(`create table if not exists ${this.#table} (${COLUMNS})`)
+    await createIfMissing(client, this.#table, COLUMNS)
     const { rows } = await client.query<{
       conname: string
       attname: string
@@ -229,6 +214,6 @@ async function commit(client: Client): Promise<void> {
 }
 
 function kindOf(error: unknown): FailureKind {
-  if (!(error instanceof DatabaseError) || STRAINED_SERVER.test(error.code ?? '')) return 'overload'
+  if (!isRefusal(error)) return 'overload'
   return BAD_DATA.test(error.code ?? '') ? 'rejected' : 'unknown'
 }

@@ -249,6 +249,7 @@ describe('the PostgreSQL forwarder ("hearsay forward")', () => {
     const [, line] = /^ExecStart=hearsay (.*)$/m.exec(unit)!
     const metrics = home.path('hearsay.prom')
     const words = line!
+      .replace('${COMMAND}', /^Environment=COMMAND=(.*)$/m.exec(unit)![1]!)
       .replace('${PREFIX}', 'out/')
       .replace('$OPTIONS', `--metrics-file ${metrics}`)
     const child = home.spawn('hearsay', words.split(' '), {

@@ -74,6 +74,7 @@ describe('hearsay', function () {
         'map',
         'members',
         'metrics',
+        'mirror',
         'network-key',
         'peers',
         'persist',

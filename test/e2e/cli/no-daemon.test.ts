@@ -49,6 +49,7 @@ describe('the CLI', function () {
       ['render', '/dev/null', '-'],
       ['export'],
       ['forward', 'out/', '--dry-run'],
+      ['mirror', '--dry-run'],
       ['import', '-'],
       ['status'],
       ['top', '--once'],

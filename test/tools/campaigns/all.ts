@@ -14,6 +14,7 @@ const IN_THIS_FOLDER = [
   'large-fleet',
   'lifecycle',
   'memory',
+  'mirror',
   'nat',
   'power-loss',
   'proxied',

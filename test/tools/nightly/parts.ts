@@ -38,6 +38,7 @@ export const PARTS: readonly Part[] = [
   campaign('age'),
   campaign(`age --upgrade-from ${RELEASES.at(-1)!.version}`, 'age-upgrade'),
   campaign('forward'),
+  campaign('mirror'),
   campaign('fuzz --minutes 20'),
   { name: 'mutations', command: ['dist/test/tools/mutations/mutations.js'] },
   {

@@ -245,7 +245,7 @@ tests:
           - exp_labels: { severity: ticket, instance: a, job: node, map: pump-*, prefix: out/ }
             exp_annotations:
               summary: a has had a backlog in out/ for 20m 0s
-              description: The target is down, too slow, or rejects values. The log of "hearsay forward" says which. Devices wait when their maps are full.
+              description: The target is down, too slow, or rejects values. The log of "hearsay forward" or "mirror" says which. Devices wait when their maps are full.
       - eval_time: 25m
         alertname: HearsayForwardBacklog
 

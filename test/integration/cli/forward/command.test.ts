@@ -102,12 +102,23 @@ describe('hearsay forward', () => {
         ['out/', '--to', 'http://127.0.0.1:1', '--to-header-file', daemons.path('headers')],
         /line 1/,
       ],
-      [['out/', '--dry-run', '--to', 'http://secret@ingest.invalid'], /not encrypted/],
+      [
+        ['out/', '--dry-run', '--to', 'http://ingest.invalid', '--to-header-file', 'h'],
+        /not encrypted/,
+      ],
       ...[
         'postgres://me:secret@127.0.0.1:1/db',
         'postgres://127.0.0.1:1/db?password=secret',
         'http://me:secret@127.0.0.1:1',
-      ].map((url) => [['out/', '--once', '--to', url], /could see the password in --to/] as const),
+        'https://secret@127.0.0.1:1',
+        'http://secret:@127.0.0.1:1',
+      ].map(
+        (url) =>
+          [
+            ['out/', '--once', '--to', url],
+            /could see the (password|credentials) in --to/,
+          ] as const,
+      ),
       [['out/', '--batch-size', '0', '--', 'true'], /--batch-size/],
       [['out/', '--batch-size', '1001', '--', 'true'], /at most 1000/],
       [['out/', '--metrics-file', daemons.path('no/file'), '--', 'true'], /--metrics-file: ENOENT/],
