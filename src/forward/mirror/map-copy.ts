@@ -16,6 +16,7 @@ import type { Rejection, Table } from './table.ts'
 
 /** The memory for changed keys. If more have changed, the whole map is compared. */
 const CHANGED = { bytes: 32 * 2 ** 20, bytesPerKey: 64 }
+const PAGE_KEYS = 5000
 const RETRIED_KEYS = 100
 
 export interface CopyOptions {
@@ -32,6 +33,8 @@ export class MapCopy {
   readonly #options: CopyOptions
   #view: ReadSnapshotHandle | undefined
   #rejections = 0
+  /** The table stores one batch while the next is read. */
+  #writing = Promise.resolve()
 
   constructor(client: ControlClient, table: Table, options: CopyOptions) {
     this.#client = client
@@ -50,7 +53,7 @@ export class MapCopy {
         view = await this.#renewView()
         const after = await this.#cursorNow()
         const changed = cursors && (await this.#keysChangedSince(cursors))
-        await (changed === undefined ? this.#compare() : this.#copyChanged(changed))
+        await (changed === undefined ? this.#compare() : this.#copyAll(changed))
         if (retriesRejected) await this.#retryRejected()
         cursors = [before, after]
       }
@@ -100,7 +103,7 @@ export class MapCopy {
     let bytes = 0
     const events = await this.#client.watch(this.#options.prefix, { after: before })
     for await (const { key, notice } of events) {
-      if (notice === 'caught-up') return [...keys]
+      if (notice === 'caught-up') return [...keys].sort()
       bytes += key.length + CHANGED.bytesPerKey
       if (notice === 'anew' || bytes > CHANGED.bytes) return undefined
       keys.add(latin1Of(key))
@@ -108,9 +111,13 @@ export class MapCopy {
     throw watchEndedError()
   }
 
-  async #copyChanged(keys: string[]): Promise<void> {
-    for (let at = 0; at < keys.length; at += BATCH.values)
-      await this.#copy(keys.slice(at, at + BATCH.values).map((key) => Buffer.from(key, 'latin1')))
+  async #copyAll(keys: string[]): Promise<void> {
+    try {
+      for (let at = 0; at < keys.length; at += BATCH.values)
+        await this.#copy(keys.slice(at, at + BATCH.values).map((key) => Buffer.from(key, 'latin1')))
+    } finally {
+      await this.#writing
+    }
   }
 
   /** Copies the keys of the map and those of the table, a page at a time. */
@@ -118,10 +125,10 @@ export class MapCopy {
     const { map, prefix } = this.#options
     for (let after: Buffer | undefined; ;) {
       const listed = await this.#inView((client) => listKeys(client, prefix, after))
-      const stored = await this.#table.keysAfter(map, after, BATCH.values)
-      const all = [...new Set([...listed, ...stored].map(latin1Of))].sort().slice(0, BATCH.values)
-      await this.#copyChanged(all)
-      if (all.length < BATCH.values) return
+      const stored = await this.#table.keysAfter(map, after, PAGE_KEYS)
+      const all = [...new Set([...listed, ...stored].map(latin1Of))].sort().slice(0, PAGE_KEYS)
+      await this.#copyAll(all)
+      if (all.length < PAGE_KEYS) return
       after = Buffer.from(all.at(-1)!, 'latin1')
     }
   }
@@ -131,7 +138,7 @@ export class MapCopy {
     for (const before = this.#rejections; this.#rejections === before;) {
       const keys = await this.#table.rejectedKeys(this.#options.map, RETRIED_KEYS)
       if (keys.length === 0) return
-      await this.#copy(keys)
+      await this.#copyAll(keys.map(latin1Of))
     }
   }
 
@@ -151,6 +158,13 @@ export class MapCopy {
   }
 
   async #write(rows: Row[]): Promise<void> {
+    await this.#writing
+    this.#writing = this.#store(rows)
+    // A failure is thrown where the promise is awaited, which may be later.
+    this.#writing.catch(() => undefined)
+  }
+
+  async #store(rows: Row[]): Promise<void> {
     const rejections = await this.#table.write(this.#options.map, rows)
     this.#rejections += rejections.length
     this.copied += rows.length - rejections.length
@@ -166,7 +180,7 @@ function catchingUpError(): HearsayError {
 /** One page. */
 export async function listKeys(client: ControlClient, prefix: Uint8Array, after?: Buffer) {
   const keys: Buffer[] = []
-  for await (const { key } of await client.list({ prefix, after, limit: BATCH.values }))
+  for await (const { key } of await client.list({ prefix, after, limit: PAGE_KEYS }))
     keys.push(Buffer.from(key))
   return keys
 }

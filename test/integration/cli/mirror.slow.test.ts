@@ -181,13 +181,13 @@ describe('hearsay mirror', () => {
   })
 
   it('without a position writes only the rows that differ, and spares other maps and prefixes', async () => {
-    const keys = Array.from({ length: 2500 }, (_, i) => `p/${String(i).padStart(4, '0')}`)
+    const keys = Array.from({ length: 5500 }, (_, i) => `p/${String(i).padStart(4, '0')}`)
     await fleet.hub.writeBlock(keys.map((key) => put(key)))
     await copied('p/')
     await postgres.query(`
       insert into hearsay_keys (map, key, key_bytes, type, value, siblings)
         select map, key, convert_to(key, 'UTF8'), 'string', '0', 1 from (
-          select 'default', 'p/0999-' || n from generate_series(1, 1500) n
+          select 'default', 'p/0999-' || n from generate_series(1, 5500) n
           union values ('default', 'p/'), ('default', 'p/z'), ('default', 'p0'), ('other', 'p/x')) as stale (map, key);
       update hearsay_keys set value = '5' where key = 'p/2000';
       delete from hearsay_keys where key = 'p/1000';
