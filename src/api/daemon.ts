@@ -11,6 +11,7 @@ import type { HearsayError } from '../errors.ts'
 import type { Collection, KindMutation, KindWritten, ValueKind } from './data-types.ts'
 import { count, hex32, text, texts, wallClock } from './fields.ts'
 import type { HeldMap, Resynced } from './held-maps.ts'
+import type { IndexQuery } from './indexes.ts'
 import type { KeyRestore, SkipCause } from './key-restore.ts'
 import type { LeafFilter, LeafList } from './leaves.ts'
 import type { MapProblem } from './map-status.ts'
@@ -282,10 +283,21 @@ export interface ScanOptions extends KeyRange {
 
 export type CountOptions = Omit<ScanOptions, 'limit'>
 
+export interface SelectOptions extends ScanOptions {
+  /** Of keys that an index has chosen, so many are likely to be enough. */
+  wanted: number
+}
+
+export interface Candidates {
+  /** There may be none, also before the last step. */
+  entries: EntryView[]
+  isLast: boolean
+}
+
 /** The reads that a map and a view of it share. */
 export type MapReader = Pick<
   DaemonMap,
-  'get' | 'scan' | 'quickCount' | 'kinds' | 'completeness' | 'order'
+  'get' | 'scan' | 'select' | 'quickCount' | 'kinds' | 'completeness' | 'order'
 >
 
 /**
@@ -358,6 +370,8 @@ export interface DaemonMap {
   readonly kinds: Kinds
   /** Visible keys in byte order, at most `limit` of them. */
   scan(options: ScanOptions): EntryView[]
+  /** @internal One step of a filtered listing: `scan`, without keys that an index rules out. It builds the indexes. A view lacks it. */
+  select?(options: SelectOptions, query: IndexQuery): Candidates
   /** How many keys `scan` has, without reading them. Undefined if the indexes cannot tell. A view lacks it. */
   quickCount?(options: CountOptions): number | undefined
   /**

@@ -449,6 +449,10 @@ export const Status = z.strictObject({
     heapUsedBytes: count,
     heapLimitBytes: count,
     ...MapRoom.shape,
+    indexes: z
+      .strictObject({ count, bytes: count })
+      .describe('The indexes that filters have built for this map. They are no part of mapBytes.')
+      .exactOptional(),
   }),
   eventLoop: EventLoop,
   peers: z.array(PeerStatus),

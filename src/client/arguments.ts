@@ -157,6 +157,7 @@ const QUERY = {
   delimiter: text,
   where: conditions,
   whereJson: conditions,
+  siblings: parseBooleanOption,
   onScanned: listener,
   ...ANY_READ,
 }

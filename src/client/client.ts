@@ -414,5 +414,6 @@ function encodeListOptions(prefix: string, options: QueryOptions): DelimitedList
     limit: options.limit,
     where: [options.where ?? []].flat().map((condition) => encodeKey(condition, 'where')),
     whereJson: [options.whereJson ?? []].flat().map((one) => encodeKey(one, 'whereJson')),
+    siblings: options.siblings ?? false,
   }
 }

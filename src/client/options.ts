@@ -94,8 +94,10 @@ export interface QueryOptions extends AnyReadOptions {
   delimiter?: string
   /** Only hashes that meet all these conditions, such as `category=shoes` and `price<50`. */
   where?: string | readonly string[]
-  /** Only JSON values that meet all these conditions, such as `size.width<50`, `added>=2026-03-01` and `tags=sale`. */
+  /** Only JSON values and hashes that meet all these conditions, such as `size.width<50`, `added>=2026-03-01` and `tags=sale`. */
   whereJson?: string | readonly string[]
+  /** Only keys that have siblings, also in a field of a hash. */
+  siblings?: boolean
   /** Gets the number of keys that the daemon read, at the end of a count or of a listing with a filter. */
   onScanned?: (keys: number) => void
 }

@@ -26,22 +26,30 @@ export class MachineRoom {
   readonly #memory: ProcessMemory
   readonly #machineBytes: number
   readonly #scale: number
+  readonly #dropCaches: () => boolean
   /** What was free after the latest collection, and when its pause ends. */
   #collected = { free: Infinity, pauseUntil: -Infinity }
 
-  constructor(memory: ProcessMemory) {
+  /** @param dropCaches returns whether it has freed anything */
+  constructor(memory: ProcessMemory, dropCaches: () => boolean) {
+    this.#dropCaches = dropCaches
     this.#memory = memory
     this.#machineBytes = memory.machineMemory()
     this.#scale = Math.min(1, this.#machineBytes / SMALL_MACHINE_BYTES)
   }
 
-  /** Collects garbage first, if less than `wanted` is free and that may help. */
+  /** Collects garbage first, if less than `wanted` is free and that may help. If that is not enough, it drops the caches. */
   readonly free = (wanted: number): number => {
     const free = this.#measure()
     if (free >= wanted) return free
-    const began = performance.now()
     const hasGrown = free < this.#collected.free - GROWTH_SHARE * this.#machineBytes
-    if (!hasGrown && began < this.#collected.pauseUntil) return free
+    const isPaused = !hasGrown && performance.now() < this.#collected.pauseUntil
+    const found = isPaused ? free : this.#collect()
+    return found < wanted && this.#dropCaches() ? this.#collect() : found
+  }
+
+  #collect(): number {
+    const began = performance.now()
     this.#memory.collect()
     // V8 counts dead buffers until its next collection begins.
     this.#memory.collect('young')
@@ -51,9 +59,9 @@ export class MachineRoom {
     return this.#collected.free
   }
 
-  /** By how much the maps may grow. Garbage counts, and is not collected. */
-  mapGrowth(): MapSizeLimits {
-    const [free, requests] = [this.#measure(), this.#scale * REQUESTS_BYTES]
+  /** By how much the maps may grow. Garbage counts, and is not collected. Caches would make room. */
+  mapGrowth(cacheBytes: number): MapSizeLimits {
+    const [free, requests] = [this.#measure() + cacheBytes, this.#scale * REQUESTS_BYTES]
     return { writes: free - requests, peers: free - requests / 2 }
   }
 

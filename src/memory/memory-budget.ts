@@ -10,6 +10,7 @@ import type { MapSizeLimits } from '../core/memory/memory-limiter.ts'
 import {
   DEFAULT_RESERVE_SHARE,
   HEAP_SHARE,
+  INDEXES_SHARE,
   NAMED_SHARES,
   SPILL_SHARES,
 } from '../core/memory/memory-shares.ts'
@@ -17,6 +18,7 @@ import type { Replica } from '../core/map/replica.ts'
 import { RequestMemoryBudget } from '../core/memory/request-memory.ts'
 import type { FreeMemory } from '../core/memory/request-memory.ts'
 import type { SpillPlan, ValueDisk } from '../core/items/value-disk.ts'
+import { CacheBudget } from './cache-budget.ts'
 import { MemoryMonitor, memoryLimit } from './memory-monitor.ts'
 import type { SpillBounds } from './memory-monitor.ts'
 import { processMemory } from './process-memory.ts'
@@ -47,12 +49,16 @@ export interface MemoryShare {
   room(): MapRoom
   /** A write was refused because the map is full. */
   onWriteRefused(): void
+  /** Lets the caches yield what the map has grown by, without waiting for the next measurement. */
+  onCommitted(): void
   stop(): void
 }
 
 export class MemoryBudget {
   /** For the requests of all maps and listeners. */
   readonly #requests = new RequestMemoryBudget()
+  /** A collection that has begun still counts a dropped cache. As with the peak of requests, that must lower no limit. */
+  readonly caches = new CacheBudget((bytes) => (this.#requests.ledger.peakBytes += bytes))
   readonly #limit: number | undefined
   readonly #memory: typeof processMemory
   readonly #disk: MeasuredValueDisk | undefined
@@ -98,6 +104,7 @@ export class MemoryBudget {
       refused.size === map.bytesMax?.() &&
       performance.now() < refused.at + REFUSED_RECENTLY_MS
     const isAtSize = (): boolean => map.replica().memory.capacity === map.bytesMax?.()
+    let committedBytes = memoryBytesOf(map.replica())
     return {
       room: () => {
         const { bytes: mapBytes, diskBytes, memory } = map.replica()
@@ -133,6 +140,11 @@ export class MemoryBudget {
         refused = { at: performance.now(), size: map.bytesMax?.(), isByDisk }
         if (!isAtSize() && !isByDisk) monitor.collectGarbageIfDue()
       },
+      onCommitted: () => {
+        const bytes = memoryBytesOf(map.replica())
+        this.caches.takeRoom(bytes - committedBytes)
+        committedBytes = bytes
+      },
       stop: () => {
         // Its last commit may never end.
         map.replica().memory.releaseCommitReservations()
@@ -153,6 +165,7 @@ export class MemoryBudget {
     const limit = memoryLimit(this.#limit, this.#memory)
     let ownBytes = 0
     const excessBytes = (bytes: number): number => {
+      this.caches.takeRoom(bytes - ownBytes)
       this.#loadingBytes += bytes - ownBytes
       ownBytes = bytes
       const total = this.#openBytes + this.#loadingBytes
@@ -189,6 +202,7 @@ export class MemoryBudget {
       diskBytes: () => this.#sum(diskBytesOf),
       everySecond: () => this.#spill(),
       requests: this.#requests,
+      caches: this.caches,
       compact: () => this.#maps.forEach((map) => map.replica().compact()),
       measured: (bounds: MapSizeLimits, spare: () => FreeMemory, spill: SpillBounds) =>
         this.#divideBudget(bounds, spare, spill),
@@ -200,6 +214,7 @@ export class MemoryBudget {
     const total = (this.#openBytes = this.#sum(memoryBytesOf))
     const heapBounds = shifted(spill.heap, -this.#sum(diskBytesOf))
     this.#residentBound = spill.resident
+    this.caches.setRoom(INDEXES_SHARE * bounds.writes - total)
     this.#requests.setFreeMemoryProbe(spare)
     this.#setBounds = (map) => {
       const { memory, diskBytes } = map.replica()

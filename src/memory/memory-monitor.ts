@@ -22,6 +22,7 @@ import {
 import type { FreeMemory, RequestMemoryBudget } from '../core/memory/request-memory.ts'
 import type { MapRoom } from '../api/daemon.ts'
 import { runEverySecond } from '../util/every-second.ts'
+import type { CacheBudget } from './cache-budget.ts'
 import { MachineRoom } from './machine-room.ts'
 import { processMemory } from './process-memory.ts'
 import type { ProcessMemory } from './process-memory.ts'
@@ -73,6 +74,8 @@ export interface MemoryMonitorHost {
   /** Called before the measurement of each second. */
   everySecond?(): void
   requests: RequestMemoryBudget
+  /** Their memory counts as free, because they yield it. */
+  caches: CacheBudget
   /** Turns the holes that deletes left in the slabs into garbage. */
   compact(): void
   /** Takes the bounds of all maps together, and a function that says what is free for requests. */
@@ -103,7 +106,7 @@ export class MemoryMonitor {
   constructor(host: MemoryMonitorHost, memory = processMemory) {
     this.#host = host
     this.#memory = memory
-    this.#machine = new MachineRoom(memory)
+    this.#machine = new MachineRoom(memory, () => host.caches.dropAll())
     this.#limit = memoryLimit(host.limit, memory)
     this.#requestsHeapMin = REQUESTS_MIN.heapShare * memory.heapLimit()
     this.#endObserving = memory.onCollections((collections) => {
@@ -197,15 +200,16 @@ export class MemoryMonitor {
   }
 
   #measure(collected: boolean): void {
-    const heap = this.#memory.heapUsed()
+    const cached = this.#host.caches.footprint
+    const heap = this.#memory.heapUsed() - cached.heap
     if (collected) this.#collectYoungGenerationIfNeeded()
-    const all = heap + this.#memory.external()
+    const all = heap + this.#memory.external() - cached.external
     const map = this.#host.mapBytes()
     const heapLimit = this.#memory.heapLimit()
     const reserve = Math.min(HEAP_RESERVE.bytes, HEAP_RESERVE.share * heapLimit)
     const ofHeap = (share: number): number => share * (heapLimit - reserve) - heap
     const ofAll = (share: number): number => (share / FILL_SHARES.writes) * this.#limit - all
-    const onMachine = this.#machine.mapGrowth()
+    const onMachine = this.#machine.mapGrowth(cached.heap + cached.external)
     const found = {
       writes:
         map + Math.min(ofHeap(FILL_SHARES.writes), ofAll(FILL_SHARES.writes), onMachine.writes),

@@ -19,10 +19,11 @@ export function parseListArguments(args: unknown[], warn: Warn): DelimitedListOp
     else if (name === 'where_json' || name === 'where-json') {
       query.whereJson = [...(query.whereJson ?? []), parseTextArgument(name, value)]
     } else if (name === 'limit') query.limit = parseNumberArgument(name, value)
-    else if (name === 'reverse') query.reverse = parseBooleanArgument(name, value)
+    else if (name === 'reverse' || name === 'siblings')
+      query[name] = parseBooleanArgument(name, value)
     else
       warn(
-        `${name} is ignored; a listing takes from, before, reverse, after, limit, delimiter, where and where_json`,
+        `${name} is ignored; a listing takes from, before, reverse, after, limit, delimiter, where, where_json and siblings`,
       )
   }
   return Object.keys(query).length === 0 ? undefined : { delimiter: undefined, ...query }

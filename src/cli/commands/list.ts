@@ -47,6 +47,7 @@ interface Options extends GlobalOptions, EncodingOptions, KeyRangeOptions {
   delimiter?: string
   where?: string[]
   whereJson?: string[]
+  siblings?: boolean
   limit?: string
   after?: string
   database?: string
@@ -57,7 +58,8 @@ const SHOWN_BYTES_MAX = 200
 
 const JSON_CONDITIONS = `A PATH has dots, as in size.width. It looks at every element of an array, unless
 it names one, as in tags[0]. A number is compared as a number, and anything else
-as text, which suits ISO 8601 dates. A value in double quotes is always text.`
+as text, which suits ISO 8601 dates. A value in double quotes is always text.
+In a hash, the first step names the field.`
 
 function collectWhereOption(condition: string, previous: string[] = []): string[] {
   return [...previous, condition]
@@ -81,11 +83,12 @@ export function listCommand(): Command {
     .addOption(
       new Option(
         '--where-json <condition>',
-        'only JSON values with PATH=VALUE, or < <= > >=; repeatable',
+        'only JSON or hashes with PATH=VALUE, or < <= > >=; repeatable',
       )
         .argParser(collectWhereOption)
         .conflicts('where'),
     )
+    .option('--siblings', 'only keys with concurrent values, also in a field')
     .option('--values', 'with the value, after a tab')
     .option('--fields', 'with each FIELD=VALUE of a hash, after a tab')
     .addOption(new Option('--count', 'print only how many').conflicts(['values', 'fields']))
@@ -101,6 +104,7 @@ export function listCommand(): Command {
     "hearsay --map 'pump-*' list --reverse --limit 1    # one of each map",
     "hearsay list products/ --where category=shoes --where 'price<50' --fields",
     "hearsay list products/ --where-json tags=sale --where-json 'added>=2026-03-01'",
+    'hearsay list --siblings    # the conflicts of the map',
     'hearsay list services/ --values --json | jq -r .value',
   ])
 }
@@ -122,6 +126,7 @@ async function list(prefix = '', options: Options): Promise<void> {
     reverse,
     where,
     whereJson,
+    siblings: options.siblings,
     values,
     fields,
   }
@@ -172,7 +177,7 @@ async function printCount(client: ControlClient, query: DelimitedListOptions, op
   if (options.json === true) await printJson({ count: summary.count, scanned: summary.scanned })
   else {
     await printLine(String(summary.count))
-    if ((query.where ?? query.whereJson) !== undefined)
+    if ((query.where ?? query.whereJson ?? query.siblings) !== undefined)
       printToStderr(`read ${formatCount(summary.scanned, 'key')}`)
   }
   printFilterTypeHint(summary, query)

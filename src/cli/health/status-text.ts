@@ -150,6 +150,7 @@ function buildDaemonStatusRows(status: Status, now: number): string[][] {
       : `; to be freed later: ${formatCount(status.itemsExpired, 'item')} of expired or deleted keys${waits === undefined ? '' : `; ${waits}`}`
   const gaps = context.gaps === 0 ? 'no gaps' : formatCount(context.gaps, 'gap')
   const more = context.catchingUp ? '; peers have reported more' : ''
+  const { indexes } = status.memory
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses
   return [
     ['answers', describeSyncState(status.completeness, now)],
@@ -166,6 +167,9 @@ function buildDaemonStatusRows(status: Status, now: number): string[][] {
       `${status.dataDir}, ${formatByteSize(store.sizeBytes)}${store.failing === undefined ? '' : ', FAILED'}`,
     ],
     ['memory', describeMemory(status)],
+    ...(indexes?.count
+      ? [['indexes', `${indexes.count}, of ${formatByteSize(indexes.bytes)} together`]]
+      : []),
     ...(tombstones === undefined ? [] : [['resets', tombstones]]),
     ...(status.socket === undefined ? [] : [['socket', status.socket]]),
     ...(status.http === undefined ? [] : [['http', describeHttpStatus(status.http)]]),

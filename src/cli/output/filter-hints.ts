@@ -19,6 +19,6 @@ export function typoHints(where: readonly string[] = []): string[] {
 export function filterTypeHint(summary: ListingSummary, isJson: boolean): string | undefined {
   if (summary.candidates !== 0 || summary.scanned === 0) return undefined
   return isJson
-    ? 'hint: --where-json met no JSON object or array; for hashes use --where'
+    ? 'hint: --where-json met no hash, and no JSON object or array'
     : 'hint: --where met no hash; for values that are JSON use --where-json'
 }

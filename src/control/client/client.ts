@@ -79,8 +79,10 @@ export interface ListOptions extends KeyRange {
   limit?: number | undefined
   /** Only hashes that meet all these conditions, such as `category=shoes` and `price<50`. */
   where?: readonly (string | Uint8Array)[] | undefined
-  /** Only JSON values that meet all these conditions, such as `size.width<50` and `tags=sale`. */
+  /** Only JSON values and hashes that meet all these conditions, such as `size.width<50` and `tags=sale`. */
   whereJson?: readonly (string | Uint8Array)[] | undefined
+  /** Only keys that have siblings, also in a field of a hash. */
+  siblings?: boolean | undefined
   values?: boolean | undefined
   /** With the fields of hashes. */
   fields?: boolean | undefined
@@ -387,9 +389,11 @@ export class ControlClient extends DaemonClient {
     const { prefix, from, before, reverse, after, limit, delimiter, where, values, fields } =
       options
     const page = { prefix, from, before, reverse, after, limit }
+    const { siblings = false } = options
     const filter = { where, 'where-json': options.whereJson }
-    const path = `/v1/keys${formatQueryString({ ...page, delimiter, ...filter, values, fields, count })}`
-    const mayBeSilent = count || Object.values(filter).some((all) => (all?.length ?? 0) > 0)
+    const path = `/v1/keys${formatQueryString({ ...page, delimiter, ...filter, siblings, values, fields, count })}`
+    const mayBeSilent =
+      count || siblings || Object.values(filter).some((all) => (all?.length ?? 0) > 0)
     const call: Call = { method: 'GET', path, mayBeSilent }
     const lines = await this.#requests.stream(call, parseListingLine)
     const listing: Listing<ListedKey | ListedFolder> = {
@@ -425,8 +429,9 @@ export class ControlClient extends DaemonClient {
 
   async #export(range: ExportOptions): Promise<Answer> {
     // The options of a listing are a range, too. Without this check, a filter would be ignored.
-    if ((range as ListOptions).whereJson !== undefined) {
-      throw new HearsayError('BAD_REQUEST', 'an export takes no whereJson; list has filters')
+    for (const name of ['where', 'whereJson', 'siblings'] as const) {
+      if ((range as ListOptions)[name] === undefined) continue
+      throw new HearsayError('BAD_REQUEST', `an export takes no ${name}; list has filters`)
     }
     const { prefix, from, before, allowIncomplete } = range
     const query = formatQueryString({ prefix, from, before, 'allow-incomplete': allowIncomplete })

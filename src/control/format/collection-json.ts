@@ -108,15 +108,11 @@ export function* paginateElements(
   }
 }
 
-/** Adds the fields of the hash `key` to its line in a listing, in pieces of about one chunk. */
-export function* appendHashFields(
-  line: string,
-  collections: Pick<DaemonMap['kinds'], 'parts'>,
-  key: Uint8Array,
-): Generator<string> {
+/** Adds the fields of a hash to its line in a listing, in pieces of about one chunk. */
+export function* appendHashFields(line: string, pages: Iterable<PartView[]>): Generator<string> {
   let text = `${line.slice(0, -1)},"fields":[`
   let comma = ''
-  for (const page of paginateElements(collections, key, COLLECTIONS.hash)) {
+  for (const page of pages) {
     for (const { name, siblings } of page) {
       text += comma
       comma = ','

@@ -3,6 +3,7 @@ import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
 import type { EntryView, KeyRange, MapReader, WatchEvent } from '../../api/daemon.ts'
+import { COLLECTIONS } from '../../api/data-types.ts'
 import { count, flag, text, texts } from '../../api/fields.ts'
 import { DATABASE_COUNT, DATABASES_PREFIX, databasePrefix } from '../../core/data-types/index.ts'
 import { fromBinaryString } from '../../core/dots/bytes.ts'
@@ -26,7 +27,7 @@ import {
 } from '../format/headers.ts'
 import { badRequest, formatBytesField } from '../format/json.ts'
 import { PAGE_ITEMS, READ_AHEAD_BYTES } from '../format/limits.ts'
-import { appendHashFields } from '../format/collection-json.ts'
+import { appendHashFields, paginateElements } from '../format/collection-json.ts'
 import { queryParamBytes, queryParamValues } from '../format/percent.ts'
 import {
   acceptsOnlyEventStream,
@@ -43,7 +44,7 @@ import {
   componentRef,
   ndjsonLineOrErrorSchema,
 } from '../schemas/responses.ts'
-import { parseWhereFilter } from '../server/conditions.ts'
+import { parseFilter } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
 import { requireFirstSync } from '../server/first-sync.ts'
 import type { ValueHolder } from '../server/held-values.ts'
@@ -104,8 +105,11 @@ const ListQuery = z.strictObject({
     .exactOptional(),
   'where-json': texts
     .describe(
-      'only JSON values that meet all these conditions, such as size.width<50, added>=2026-03-01 or tags=sale',
+      'only JSON values and hashes that meet all these conditions, such as size.width<50, added>=2026-03-01 or tags=sale',
     )
+    .exactOptional(),
+  siblings: flag
+    .describe('only keys that have siblings, also in a field of a hash')
     .exactOptional(),
   values: flag.describe("whether to send the winners' values").exactOptional(),
   fields: flag.describe('whether to send the fields of hashes').exactOptional(),
@@ -157,10 +161,11 @@ function parseListingOptions(
     reverse,
     countsOnly,
     omitsValues: !values,
-    filter: parseWhereFilter(
+    filter: parseFilter(
       kinds,
       [...queryParamValues(url, 'where')],
       [...queryParamValues(url, 'where-json')],
+      query.siblings === true,
     ),
     folders: delimiter && {
       delimiter,
@@ -171,8 +176,7 @@ function parseListingOptions(
       return hasFields(entry)
         ? appendHashFields(
             formatListedKeyJson(listed, { values }),
-            holder.holdingElements(kinds),
-            entry.key,
+            paginateElements(holder.holdingElements(kinds), entry.key, COLLECTIONS.hash),
           )
         : formatListedKeyJsonChunks(listed, { values })
     },
@@ -217,7 +221,11 @@ export function streamRoutes(app: App, context: ControlContext): void {
         ? [listingOf(context.resolveMapToRead(reply, query.view))]
         : mapsMatching(daemon, pattern).map((name) => ({ name, ...listingOf(daemon.map(name)) }))
     // A scan may find its first line later than a client waits for the headers.
-    if (query.count === true || (query.where ?? query['where-json']) !== undefined) {
+    if (
+      query.count === true ||
+      query.siblings === true ||
+      (query.where ?? query['where-json']) !== undefined
+    ) {
       void reply.headers(UNBUFFERED)
       reply.raw.once('pipe', () => flushHeaders(reply))
     }
@@ -273,6 +281,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
         limit: ONLY_RANGE,
         where: ONLY_RANGE,
         'where-json': ONLY_RANGE,
+        siblings: ONLY_RANGE,
         view: ONLY_RANGE,
         database: ONLY_RANGE,
       }),

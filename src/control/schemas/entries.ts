@@ -172,10 +172,12 @@ export const ListingSummary = z
     count: count.describe('how many keys and folders the listing has'),
     scanned: count.describe('how many keys were read for it'),
     candidates: count
-      .describe('if a filter found nothing: how many were hashes, or with where-json JSON')
+      .describe(
+        'if a filter found nothing: how many were hashes, or with where-json hashes or JSON',
+      )
       .exactOptional(),
   })
-  .describe('with where, where-json or count: the last line')
+  .describe('with a filter or count: the last line')
 
 export const Page = z
   .strictObject({

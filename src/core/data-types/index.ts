@@ -28,6 +28,7 @@ export { isTombstone } from './counter/item-state.ts'
 export { isInKeyIncarnations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './old-ttl/reading.ts'
 export { countKeysFromIndexes } from './read/count-keys.ts'
 export { updateKeyIndexes } from './read/key-expiry.ts'
+export { keysWithConcurrentItems, mayHaveSiblings, possibleValues } from './read/possible-values.ts'
 export { SnapshotView } from './read/snapshot-view.ts'
 export { normalizeRankRange, getRankIndex } from './read/rank-access.ts'
 export {

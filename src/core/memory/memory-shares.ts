@@ -59,6 +59,9 @@ export const NAMED_SHARES = { writes: 0.9, peers: 0.94 }
  */
 export const DEFAULT_RESERVE_SHARE = 1 / 32
 
+/** The indexes of filters get what the maps leave of this share of what local writes may take. */
+export const INDEXES_SHARE = 0.95
+
 /** Each log or cache of a map may take this share of the heap or the limit. Deletes fill them, also when all else is full. */
 export const HEAP_SHARE = 1 / 64
 

@@ -209,7 +209,13 @@ function toListElementView(name: Uint8Array, element: MergedValue): PartView {
     : { name, siblings: [], value: read() }
 }
 
-function toKeyInterval({ prefix, from, before, after, reverse }: CountOptions): UserKeyRange {
+export function toKeyInterval({
+  prefix,
+  from,
+  before,
+  after,
+  reverse,
+}: CountOptions): UserKeyRange {
   const interval = {
     prefix: prefix === undefined ? '' : toBinaryArgument('prefix', prefix),
     from: from === undefined ? '' : toBinaryArgument('from', from),

@@ -5,6 +5,7 @@
 import type {
   BlockOperation,
   BlockWritten,
+  Candidates,
   Completeness,
   CountOptions,
   DaemonMap,
@@ -18,6 +19,7 @@ import type {
   RepairReceipt,
   Resynced,
   ScanOptions,
+  SelectOptions,
   SnapshotPart,
   Status,
   StoreCheck,
@@ -26,6 +28,7 @@ import type {
   WriteOptions,
   Written,
 } from '../../api/daemon.ts'
+import type { IndexQuery } from '../../api/indexes.ts'
 import type { PeerId } from '../../net/transport.ts'
 
 export abstract class MapHandle implements DaemonMap {
@@ -66,6 +69,10 @@ export abstract class MapHandle implements DaemonMap {
 
   scan(options: ScanOptions): EntryView[] {
     return this.resolveMap().scan(options)
+  }
+
+  select(options: SelectOptions, query: IndexQuery): Candidates {
+    return this.resolveMap().select!(options, query)
   }
 
   noteAppendProgress(producerId: string): void {

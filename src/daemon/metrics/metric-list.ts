@@ -163,6 +163,11 @@ export const GAUGES = gauges([
     read: (s) => s.memory.mapBytesMax,
   },
   {
+    name: 'hearsay_index_size_bytes',
+    help: 'Memory of the indexes that filters have built for the map. They yield it to writes.',
+    read: (s) => s.memory.indexes?.bytes ?? 0,
+  },
+  {
     name: 'hearsay_values_on_disk_bytes',
     help: 'The part of hearsay_map_size_bytes that has left memory.',
     read: (s) => s.memory.valuesOnDisk?.bytes ?? 0,

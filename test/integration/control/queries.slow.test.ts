@@ -292,13 +292,13 @@ describeEachMap('queries', (served) => {
   it('with a filter yield to the event loop, and report how many keys they scanned', async () => {
     const keys = Array.from({ length: 1000 }, (_, n) => bytes(String(1000 + n)))
     await served.map.write(keys.map((key) => ({ op: 'hset', key, field: bytes('n'), value: key })))
-    const scan = served.map.scan.bind(served.map)
-    let [runAfterDependencies, most] = [0, 0]
-    replace(served.map, 'scan', (options: ScanOptions) => {
-      const entries = scan(options)
-      most = Math.max(most, (runAfterDependencies += entries.length))
-      setImmediate(() => (runAfterDependencies = 0))
-      return entries
+    const select = served.map.select.bind(served.map)
+    let [inTurn, most] = [0, 0]
+    replace(served.map, 'select', (...args: Parameters<typeof select>) => {
+      const candidates = select(...args)
+      most = Math.max(most, (inTurn += candidates.entries.length))
+      setImmediate(() => (inTurn = 0))
+      return candidates
     })
     const listing = await served.client.list({ where: ['n>=1900'], limit: 2 })
     assert.equal((await collect(listing)).length, 2)

@@ -52,7 +52,7 @@ const LAYERS: Record<string, string[][]> = {
     ['maps'],
     ['members'],
     ['health'],
-    ['data'],
+    ['data', 'indexes'],
     ['engine'],
     ['disk'],
     ['base'],

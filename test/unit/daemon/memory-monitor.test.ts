@@ -6,6 +6,7 @@ import { MemoryLimiter } from '../../../src/core/memory/memory-limiter.ts'
 import type { MapSizeLimits } from '../../../src/core/memory/memory-limiter.ts'
 import { TRANSIT_COPIES } from '../../../src/core/memory/request-memory.ts'
 import type { RequestMemoryBudget } from '../../../src/core/memory/request-memory.ts'
+import type { Cache } from '../../../src/memory/cache-budget.ts'
 import { MemoryBudget } from '../../../src/memory/memory-budget.ts'
 import type { MemoryShare } from '../../../src/memory/memory-budget.ts'
 import { memoryLimit } from '../../../src/memory/memory-monitor.ts'
@@ -89,6 +90,50 @@ describe('the memory monitor', () => {
       memory.report?.(['full'])
     }
   }
+
+  /** A cache on the heap. It is garbage once it is dropped. */
+  function addCache(bytes: number, dropped: number[]): Cache {
+    const cache = {
+      footprint: { heap: bytes, external: 0 },
+      drop() {
+        dropped.push(bytes)
+        memory.live -= bytes
+        memory.garbage += bytes
+        budget.caches.release(cache)
+      },
+    }
+    memory.live += bytes
+    budget.caches.use(cache)
+    memory.report?.(['full'])
+    return cache
+  }
+
+  it('lets caches yield to a growing map, the least recently used first', () => {
+    start()
+    const [bound, dropped] = [boundOf('writes'), [] as number[]]
+    const used = addCache(1_000, dropped)
+    addCache(1_500, dropped)
+    budget.caches.use(used)
+    assert.deepEqual([boundOf('writes'), dropped], [bound, []])
+    while (map.bytes < bound) {
+      map.bytes += KEY_BYTES
+      memory.live += KEY_BYTES
+      watch.onCommitted()
+      assert.ok(map.bytes + budget.caches.footprint.heap <= bound + KEY_BYTES)
+    }
+    memory.report?.(['full'])
+    assert.deepEqual([boundOf('writes'), dropped], [bound, [1_500, 1_000]])
+    assert.equal(budget.caches.makeRoom([]), false)
+  })
+
+  it('drops caches before it refuses a request for the memory of the machine', () => {
+    start()
+    const dropped: number[] = []
+    const free = requests.ledger.probeFreeMemory().onMachine!(0)
+    addCache(1_000, dropped)
+    assert.deepEqual([requests.fitsOnMachine(free - 1_000), dropped], [true, []])
+    assert.deepEqual([requests.fitsOnMachine(free), dropped], [true, [1_000]])
+  })
 
   // `fatal`: the memory in use at which V8 aborts, or the kernel kills the process.
   // `least`: the share of that which writes may use. A machine this small keeps half in reserve.

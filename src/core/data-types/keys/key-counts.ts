@@ -57,6 +57,8 @@ function isStringOrLiveCounter(item: Item): boolean {
 export class KeyCounts {
   /** Keys whose expiry time may have changed in this commit, and must be recomputed. */
   readonly dirtyKeys = new Set<string>()
+  /** The keys that have stored values of several types, expired or not. Such a key is dirty when it gains or loses one. */
+  readonly mixedTypeKeys = new Set<string>()
   /** Recomputes the expiry times that do not hold at `wallMs`. Set by the first `updateKeyIndexes`. */
   moveClock: ((wallMs: number) => void) | undefined
   readonly rangeCounts = new KeyRangeCountIndex()

@@ -1,4 +1,5 @@
 /** Computes when each key stops being visible, for `keys/key-counts.ts`. */
+import { PART_TAGS } from '../../../api/data-types.ts'
 import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../items/item.ts'
 import type { Item } from '../../items/item.ts'
 import { LOAD_STEP_ITEMS } from '../../memory/memory-limiter.ts'
@@ -60,12 +61,12 @@ function recomputeDirtyKeys(replica: Replica, wallMs: number, checkMemory?: Memo
     const itemCount = replica.counters.get(key) ? replica.siblingCount(key) : stringItems.length
     keyCounts.setKeyExpiry(key, computeKeyExpiry(replica, key, stringItems, wallMs), stringItems)
     const hasString = itemCount > 0 && !replica.hasOnlyTombstones(key)
-    keyCounts.rangeCounts.update(
-      key,
-      stringItems,
-      itemCount,
-      hasString || replica.subkeyCounts.of(key) !== undefined,
-    )
+    const elements = replica.subkeyCounts.of(key)
+    keyCounts.rangeCounts.update(key, stringItems, itemCount, hasString || elements !== undefined)
+    let types = hasString ? 1 : 0
+    if (elements !== undefined) for (const tag of PART_TAGS) types += Math.sign(elements[tag])
+    if (types > 1) keyCounts.mixedTypeKeys.add(key)
+    else keyCounts.mixedTypeKeys.delete(key)
     if (++count % LOAD_STEP_ITEMS === 0) checkMemory?.()
   }
   keyCounts.dirtyKeys.clear()

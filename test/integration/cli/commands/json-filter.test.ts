@@ -31,16 +31,16 @@ const MATCHES: [condition: string, keys: string][] = [
   ['name=', 'clog'],
   ['size.width=9.5', 'boot'],
   ['.size.width<10', 'boot'],
-  ['price<50', 'cap mongo'],
+  ['price<50', 'cap hash mongo'],
   ['price>=35.5', 'boot mongo'],
   ['price>35.5', 'boot'],
-  ['price<=9', 'cap'],
+  ['price<=9', 'cap hash'],
   ['price>"9"', 'clog'],
   ['zip=1000', 'boot cap'],
   ['zip=1e3', 'cap'],
   ['zip="1000"', 'boot'],
   ['sold=true', 'cap'],
-  ['sold=null', 'clog'],
+  ['sold=null', 'clog hash'],
   ['added>=2026-03-01', 'boot mongo'],
   ['added<2026-03-01T12', 'cap'],
   ['added<2026', 'cap'],
@@ -66,6 +66,12 @@ const MATCHES: [condition: string, keys: string][] = [
   ['tags.length>0', ''],
   ['grid.length>0', ''],
   ['constructor.name=Object', ''],
+  ['name=Plain text', 'hash'],
+  ['size.width>10', 'hash'],
+  ['serial<9007199254740991.1', 'hash'],
+  ['zip="2000"', 'hash'],
+  ['price="1"', ''],
+  ['tags[0]=old', 'hash'],
 ]
 
 describeEachMap('the --where-json filter', (served) => {
@@ -75,7 +81,15 @@ describeEachMap('the --where-json filter', (served) => {
   beforeEach(async () => {
     map = await connect({ socket: served.socketPath })
     await map.batch(Object.entries(VALUES).map(([key, value]) => ({ op: 'put', key, value })))
-    await map.hset('hash', { price: '1' })
+    await map.hset('hash', {
+      price: '1',
+      name: 'Plain text',
+      size: '{"width":12}',
+      serial: '9007199254740991',
+      zip: '"2000"',
+      tags: '["old"]',
+      sold: 'null',
+    })
   })
 
   it('follows paths, and compares numbers, strings and array elements', async () => {
@@ -91,14 +105,14 @@ describeEachMap('the --where-json filter', (served) => {
       out: lines('boot'),
       err: said('read 7 keys, found 1'),
     })
-    await shows('list --where-json price<50 --count', { out: '2\n', err: said('read 7 keys') })
+    await shows('list --where-json price<50 --count', { out: '3\n', err: said('read 7 keys') })
     const page = async (cursor: string) => {
       const { body } = await http(`/v1/page?where-json=price%3C50&limit=1&cursor=${cursor}`)
       return JSON.parse(body.toString()) as { items: { key: string }[]; next: string }
     }
     const first = await page('')
     const items = [...first.items, ...(await page(first.next)).items]
-    assert.equal(items.map(({ key }) => key).join(' '), 'cap mongo')
+    assert.equal(items.map(({ key }) => key).join(' '), 'cap hash')
     writeFileSync(file('template'), '{{ "" | list: where_json: "tags=sale" | map: "key" | join }}')
     const view = new TrackedMapView(new ControlClient({ socketPath: served.socketPath }))
     assert.equal(await (await loadTemplate(file('template')))(view), 'boot cap')
@@ -182,10 +196,10 @@ describeEachMap('the --where-json filter', (served) => {
       out: lines('{"count":0,"scanned":2}'),
       err: said(noHash),
     })
-    await shows('list hash --where-json price<50', {
+    await shows('list text --where-json price<50', {
       err: said(
         'read 1 key, found 0',
-        'hint: --where-json met no JSON object or array; for hashes use --where',
+        'hint: --where-json met no hash, and no JSON object or array',
       ),
     })
     await shows('list --where price>50', { err: said('read 7 keys, found 0') })

@@ -1,0 +1,163 @@
+/**
+ * The terms of some thousand neighbouring keys, outside of the heap, and sorted both by key and by term.
+ *
+ * The buffer only grows at its end. A text in it is its length (2 bytes) and its bytes. A key is a text. An *entry* is the offset
+ * of its key (4 bytes) and the text of a term, and is known by the offset of that text.
+ */
+import type { Interval } from '../../api/indexes.ts'
+import { bisect } from './intervals.ts'
+
+/** A search compares the keys of up to this many matching entries. With more, a walk in key order soon meets one. */
+const SPARSE_MAX = 128
+const GROWTH = 1.2
+const GARBAGE_SHARE_MAX = 1 / 8
+const GARBAGE_BYTES_MIN = 4096
+
+export class TermBlock {
+  /** The number of entries. */
+  size = 0
+  #texts = Buffer.alloc(0)
+  #used = 0
+  #garbage = 0
+  #byKey: Uint32Array = new Uint32Array(0)
+  /** Equal terms are in the order of their offsets. */
+  #byTerm: Uint32Array = new Uint32Array(0)
+
+  get bytes(): number {
+    return this.#texts.length + this.#byKey.byteLength + this.#byTerm.byteLength
+  }
+
+  get hasMuchGarbage(): boolean {
+    return this.#garbage > Math.max(GARBAGE_BYTES_MIN, GARBAGE_SHARE_MAX * this.#used)
+  }
+
+  endsBefore(key: string): boolean {
+    return this.#rankOfKey(key) === this.size
+  }
+
+  /** Replaces the terms of a key. */
+  set(key: string, terms: readonly string[]): void {
+    const rank = this.#rankOfKey(key)
+    const old = this.#termsAt(rank, key)
+    if (old.length === terms.length && old.every((term, at) => term === terms[at])) return
+    for (const term of old) this.#remove(rank, term)
+    if (old.length > 0) this.#garbage += 2 + key.length
+    if (terms.length === 0) return
+    const keyOffset = this.#append(key, 0)
+    for (const [at, term] of terms.entries()) {
+      const entry = this.#append(term, 4)
+      this.#texts.writeUInt32LE(keyOffset, entry - 4)
+      this.#byTerm = insert(this.#byTerm, this.size, this.#rankOfEntry(term, entry), entry)
+      this.#byKey = insert(this.#byKey, this.size++, rank + at, entry)
+    }
+  }
+
+  /** The keys in their order, with their terms. */
+  *keys(): Generator<[key: string, terms: string[]]> {
+    for (let rank = 0; rank < this.size;) {
+      const key = this.#text(this.#keyOf(this.#byKey[rank]!))
+      const terms = this.#termsAt(rank, key)
+      rank += terms.length
+      yield [key, terms]
+    }
+  }
+
+  /** The first key beyond a bound that has a term in one of the intervals. */
+  seek(terms: readonly Interval[], bound: string, isReverse: boolean): string | undefined {
+    const matches: number[] = []
+    for (const { from, before } of terms) {
+      for (let at = from === '' ? 0 : this.#rankOfEntry(from, 0); at < this.size; at++) {
+        if (this.#compare(this.#byTerm[at]!, before) >= 0) break
+        if (matches.push(this.#byTerm[at]!) > SPARSE_MAX) return this.#walk(terms, bound, isReverse)
+      }
+    }
+    let first: string | undefined
+    for (const entry of matches) {
+      const key = this.#keyOf(entry)
+      if (this.#compare(key, bound) < 0 !== isReverse) continue
+      if (first === undefined || this.#compare(key, first) < 0 !== isReverse)
+        first = this.#text(key)
+    }
+    return first
+  }
+
+  #walk(terms: readonly Interval[], bound: string, isReverse: boolean): string | undefined {
+    const step = isReverse ? -1 : 1
+    for (
+      let at = this.#rankOfKey(bound) + Math.min(step, 0);
+      at >= 0 && at < this.size;
+      at += step
+    ) {
+      const entry = this.#byKey[at]!
+      for (const { from, before } of terms) {
+        if (this.#compare(entry, from) >= 0 && this.#compare(entry, before) < 0)
+          return this.#text(this.#keyOf(entry))
+      }
+    }
+    return undefined
+  }
+
+  #termsAt(rank: number, key: string): string[] {
+    const terms: string[] = []
+    for (let at = rank; at < this.size; at++) {
+      if (this.#compare(this.#keyOf(this.#byKey[at]!), key) !== 0) break
+      terms.push(this.#text(this.#byKey[at]!))
+    }
+    return terms
+  }
+
+  #remove(rank: number, term: string): void {
+    const at = this.#rankOfEntry(term, this.#byKey[rank]!)
+    this.#byTerm.copyWithin(at, at + 1, this.size)
+    this.#byKey.copyWithin(rank, rank + 1, this.size--)
+    this.#garbage += 6 + term.length
+  }
+
+  #rankOfKey(key: string): number {
+    return bisect(this.size, (at) => this.#compare(this.#keyOf(this.#byKey[at]!), key) < 0)
+  }
+
+  #rankOfEntry(term: string, entry: number): number {
+    const all = this.#byTerm
+    return bisect(this.size, (at) => (this.#compare(all[at]!, term) || all[at]! - entry) < 0)
+  }
+
+  #keyOf(entry: number): number {
+    return this.#texts.readUInt32LE(entry - 4)
+  }
+
+  #text(offset: number): string {
+    return this.#texts.toString('latin1', offset + 2, offset + 2 + this.#texts.readUInt16LE(offset))
+  }
+
+  /** It makes no string, because a lookup compares thousands of texts. */
+  #compare(offset: number, text: string): number {
+    const texts = this.#texts
+    const length = texts[offset]! | (texts[offset + 1]! << 8)
+    for (let at = 0; at < length && at < text.length; at++) {
+      const difference = texts[offset + 2 + at]! - text.charCodeAt(at)
+      if (difference !== 0) return difference
+    }
+    return length - text.length
+  }
+
+  /** Returns the offset of the text, before which it leaves a gap. */
+  #append(text: string, gapBytes: number): number {
+    const offset = this.#used + gapBytes
+    this.#used = offset + 2 + text.length
+    if (this.#used > this.#texts.length) {
+      const old = this.#texts
+      old.copy((this.#texts = Buffer.allocUnsafeSlow(Math.ceil(GROWTH * this.#used))))
+    }
+    this.#texts.writeUInt16LE(text.length, offset)
+    this.#texts.write(text, offset + 2, 'latin1')
+    return offset
+  }
+}
+
+function insert(array: Uint32Array, length: number, at: number, value: number): Uint32Array {
+  const grown = length < array.length ? array : new Uint32Array(Math.ceil(GROWTH * (length + 1)))
+  if (grown !== array) grown.set(array)
+  grown.copyWithin(at + 1, at, length)[at] = value
+  return grown
+}
