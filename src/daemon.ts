@@ -60,6 +60,7 @@ import { LogDestination } from './util/log-destination.ts'
 import { readRestoredAt, removeMarker } from './store/markers.ts'
 import { SERVERS } from './servers.ts'
 import { EARLIEST_DATE, VERSION } from './version.ts'
+import { MemoryBudget } from './memory/memory-budget.ts'
 import { planFirstSpill } from './memory/spill.ts'
 import { RunningDaemon } from './daemon/running-daemon.ts'
 import type { DaemonOptions } from './daemon/running-daemon.ts'
@@ -202,6 +203,7 @@ async function startMemberDaemon(
   }
   const spillPlan = planFirstSpill(config, data.path, options.log)
   const loaded = await loadEngine(data, engineOptions, options.log, spillPlan)
+  const memory = new MemoryBudget(config.limits.memory, undefined, spillPlan?.disk)
   const tracker = new LeafNodeTracker({
     self: peerId,
     records: await LeafStatusRecords.loadFromFile(path.join(data.path, LEAVES_FILE), options.log),
@@ -243,6 +245,7 @@ async function startMemberDaemon(
     log: options.log,
     addressBookFile: path.join(data.path, ADDRESS_BOOK_FILE),
     namesFile: path.join(data.path, NAMES_FILE),
+    memory: memory.requests,
     tuning: networkTuning(config),
   })
   const membership = new FleetAdmin({
@@ -275,6 +278,7 @@ async function startMemberDaemon(
     fleet,
     servers: SERVERS,
     tls,
+    memory,
     valueFile: spillPlan?.disk,
   })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log: options.log }
@@ -293,6 +297,8 @@ async function startLeafDaemon(
   const { log } = options
   const cluster = deriveClusterIdentity(leafKey)
   const roster = new FleetRoster(opened, { ...options, data })
+  const spillPlan = planFirstSpill(config, data.path, log)
+  const memory = new MemoryBudget(config.limits.memory, undefined, spillPlan?.disk)
   const network = createLeafNetwork({
     privateKey: data.identity,
     fingerprintKey: leafKey!.fingerprintKey,
@@ -302,6 +308,7 @@ async function startLeafDaemon(
     namesFile: path.join(data.path, NAMES_FILE),
     tls,
     log,
+    memory: memory.requests,
     tuning: networkTuning(config),
   })
   const engineOptions: EngineOptions = {
@@ -311,7 +318,6 @@ async function startLeafDaemon(
   const parts = { config, roster, network, log }
   const maps = new RosterMaps({ ...parts, cluster, data: data.path, options: engineOptions })
   await maps.prepareStoreForRole(data, DEFAULT_MAP, 'reader')
-  const spillPlan = planFirstSpill(config, data.path, log)
   const loaded = await loadEngine(data, engineOptions, log, spillPlan)
   const fleet = new LeafNodeFleet({ ...parts, maps })
   const daemon = new RunningDaemon({
@@ -321,6 +327,7 @@ async function startLeafDaemon(
     fleet,
     servers: SERVERS,
     tls,
+    memory,
     valueFile: spillPlan?.disk,
   })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log }

@@ -55,10 +55,10 @@ export interface MemoryShare {
 }
 
 export class MemoryBudget {
-  /** For the requests of all maps and listeners. */
-  readonly #requests = new RequestMemoryBudget()
+  /** For the requests of all maps and listeners, and the messages of peers that are kept in part. */
+  readonly requests = new RequestMemoryBudget()
   /** A collection that has begun still counts a dropped cache. As with the peak of requests, that must lower no limit. */
-  readonly caches = new CacheBudget((bytes) => (this.#requests.ledger.peakBytes += bytes))
+  readonly caches = new CacheBudget((bytes) => (this.requests.ledger.peakBytes += bytes))
   readonly #limit: number | undefined
   readonly #memory: typeof processMemory
   readonly #disk: MeasuredValueDisk | undefined
@@ -87,13 +87,13 @@ export class MemoryBudget {
     this.#memory = memory
     const limitBytes = memoryLimit(limit, memory)
     this.#tighterLimit = Math.min(limitBytes, memory.heapLimit())
-    this.#requests.ledger.setLimit(limitBytes)
+    this.requests.ledger.setLimit(limitBytes)
   }
 
   /** Keeps the bounds of a map up to date, until `stop`. */
   registerMap(map: BudgetedMap): MemoryShare {
     this.#maps.add(map)
-    map.replica().memory.requests = this.#requests
+    map.replica().memory.requests = this.requests
     const monitor = (this.#monitor ??= this.#startMonitor())
     if (this.#maps.size > 1 && map.replica().bytes < SMALL_MAP_BYTES) this.#setBounds(map)
     else monitor.measure()
@@ -201,7 +201,7 @@ export class MemoryBudget {
       mapBytes: () => this.#sum(memoryBytesOf),
       diskBytes: () => this.#sum(diskBytesOf),
       everySecond: () => this.#spill(),
-      requests: this.#requests,
+      requests: this.requests,
       caches: this.caches,
       compact: () => this.#maps.forEach((map) => map.replica().compact()),
       measured: (bounds: MapSizeLimits, spare: () => FreeMemory, spill: SpillBounds) =>
@@ -215,7 +215,7 @@ export class MemoryBudget {
     const heapBounds = shifted(spill.heap, -this.#sum(diskBytesOf))
     this.#residentBound = spill.resident
     this.caches.setRoom(INDEXES_SHARE * bounds.writes - total)
-    this.#requests.setFreeMemoryProbe(spare)
+    this.requests.setFreeMemoryProbe(spare)
     this.#setBounds = (map) => {
       const { memory, diskBytes } = map.replica()
       const own = memoryBytesOf(map.replica())

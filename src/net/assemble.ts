@@ -65,6 +65,7 @@ export async function assembleTransport(
     tuning,
     counters,
     events: changes,
+    partials: host.channels.partials,
     log,
   })
   node.addEventListener('connection:open', ({ detail }) => changes.onConnectionOpened(detail))

@@ -1,5 +1,6 @@
 /** The settings of a transport over libp2p, and what it offers in addition to the port that the core needs. */
 import type { PrivateKey } from '@libp2p/interface'
+import type { RequestMemoryBudget } from '../core/memory/request-memory.ts'
 import type { AdmissionSecret } from './admission/admission.ts'
 import type { BookEntry } from './address/address-book.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
@@ -45,6 +46,8 @@ export interface Libp2pTransportOptions {
   addressBookFile?: string
   /** The same for the IP addresses of names. */
   namesFile?: string
+  /** Bounds the parts of interrupted messages that are kept. */
+  memory?: RequestMemoryBudget
   tuning?: Partial<Libp2pTransportTuning>
 }
 

@@ -100,6 +100,7 @@ class Libp2pTransport implements FleetTransport {
       started: () => this.#running?.memberStreams.openMissingStreams(),
       wrote: () => this.#running?.dialler.onWrite(),
       reopenMs: tuning.reopenMs,
+      memory: options.memory,
       log,
     })
     this.#host = {

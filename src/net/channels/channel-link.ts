@@ -12,6 +12,8 @@ import type { MessageStream } from '@libp2p/interface'
 import type { MapRole } from '../../api/maps.ts'
 import { Link, MEMBER_LIMITS } from '../link/link.ts'
 import type { LinkLimits, LinkProgress, LinkTuning } from '../link/link.ts'
+import type { PartialMessages } from '../link/partial-messages.ts'
+import { Resumption } from '../link/resumption.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane, Neighbour, PeerId, TransportCounters } from '../transport.ts'
 import { LEAF_LIMITS, leafMessageBytesMax } from './leaf-limits.ts'
@@ -43,6 +45,7 @@ export interface Channel {
 
 /** The maps of this daemon. */
 export interface ChannelHost {
+  readonly partials: PartialMessages
   /** The role with which this daemon wants a channel for the map on that link now, if it wants one. */
   roleForChannelIfAllowed(link: ChannelLink, map: string): MapRole | undefined
   /** Bytes that a named map may hold. */
@@ -100,7 +103,8 @@ export class ChannelLink {
       gossipSkipped: () => this.#reportSkippedGossip(),
       down: (reason: string, isViolation: boolean) => this.#onDown(reason, isViolation),
     }
-    this.#link = new Link(stream, tuning, counters, events, this.#limits)
+    const resumption = new Resumption(host.partials, `channels of ${peer}`)
+    this.#link = new Link(stream, tuning, counters, events, this.#limits, resumption)
     this.#link.openOnDuplexStream(stream)
   }
 

@@ -2,9 +2,11 @@
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
 import { toBinaryString } from '../../core/dots/bytes.ts'
+import type { RequestMemoryBudget } from '../../core/memory/request-memory.ts'
 import type { Log } from '../../log.ts'
 import { callCatchingErrors } from '../guard.ts'
 import { SeenCache } from '../libp2p/patches/seen-cache.ts'
+import { PartialMessages } from '../link/partial-messages.ts'
 import type { Grants } from '../map-network.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { PeerId, Transport, TransportCounters } from '../transport.ts'
@@ -28,10 +30,13 @@ export interface ChannelsOptions extends Pick<Transport, 'self' | 'addresses' | 
   /** A write of this daemon, or of one of its leaves, is on its way to the members. */
   wrote?(): void
   reopenMs: number
+  memory?: RequestMemoryBudget | undefined
   log: Log
 }
 
 export class Channels implements ChannelHost {
+  /** Of all links of the daemon. */
+  readonly partials: PartialMessages
   readonly #options: ChannelsOptions
   readonly #network: SharedNetwork
   readonly #maps = new Map<string, MapTransport>()
@@ -43,6 +48,7 @@ export class Channels implements ChannelHost {
   constructor(options: ChannelsOptions) {
     const { self, isLeaf, reopenMs, log } = options
     this.#options = options
+    this.partials = new PartialMessages(options.memory)
     this.#network = {
       self,
       reopenMs,
@@ -109,6 +115,7 @@ export class Channels implements ChannelHost {
   }
 
   async close(): Promise<void> {
+    this.partials.close()
     await Promise.all([...this.#maps.values()].map((transport) => transport.close()))
   }
 

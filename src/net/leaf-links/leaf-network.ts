@@ -12,6 +12,7 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { tcp } from '@libp2p/tcp'
 import { createLibp2p } from 'libp2p'
 import type { Libp2p } from 'libp2p'
+import type { RequestMemoryBudget } from '../../core/memory/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { addressWithoutPeerId, isDialable, parseAddress } from '../address/addresses.ts'
@@ -57,6 +58,8 @@ export interface LeafNetworkOptions {
   /** For `wss` addresses. */
   tls?: WebSocketTls
   log: Log
+  /** Bounds the parts of interrupted messages that are kept. */
+  memory?: RequestMemoryBudget
   tuning?: Partial<Libp2pTransportTuning>
 }
 
@@ -149,6 +152,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
       mayWrite: () => true,
       wrote: () => this.#dialler.onWrite(),
       reopenMs: this.#tuning.reopenMs,
+      memory: options.memory,
       log: options.log,
     })
     this.#names = new KnownNames(options.namesFile, options.log)

@@ -20,6 +20,9 @@
  * Feature bit 0 says that the sender accepts deflated pieces (`compression.ts`), which bit 3 of a header then marks. Feature bit 1
  * and header bit 4 do the same for zstd. All limits of pieces and messages apply to the inflated size.
  *
+ * Feature bit 2 says that the sender resumes interrupted messages (`resumption.ts`). The header 32 then marks the offer of a part,
+ * and the header 64, with the bit of the lane, the first frame of a message that continues one.
+ *
  * A frame that breaks these rules is a PROTOCOL_VIOLATION. After it nobody can tell where the next frame begins, so the link
  * ends.
  */
@@ -31,6 +34,7 @@ import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane } from '../transport.ts'
 import { CODECS, inflateMessagePiece } from './compression.ts'
 import type { Codec } from './compression.ts'
+import type { Resumption } from './resumption.ts'
 
 /**
  * Largest frame without its length prefix, bytes. Small enough that a control message waits only some milliseconds behind a
@@ -47,6 +51,9 @@ const PREFIX_BYTES_MAX = 3
 const BULK_BIT = 1
 const LAST_BIT = 2
 const ACK_HEADER = 4
+const OFFER_HEADER = 32
+const RESUMED_BIT = 64
+const RESUMPTION_FEATURE = 4
 const HEADER_BITS: Record<Codec, number> = { deflate: 8, zstd: 16 }
 const FEATURE_BITS: Record<Codec, number> = { deflate: 1, zstd: 2 }
 
@@ -66,8 +73,20 @@ export function encodeFrame(
 ): Uint8ArrayList {
   const header =
     (lane === 'bulk' ? BULK_BIT : 0) | (last ? LAST_BIT : 0) | (codec ? HEADER_BITS[codec] : 0)
-  const frame = new Uint8ArrayList(Uint8Array.of(header), piece)
+  return frameOf(header, piece)
+}
+
+function frameOf(header: number, body: Uint8Array): Uint8ArrayList {
+  const frame = new Uint8ArrayList(Uint8Array.of(header), body)
   return encode.single(frame, { maxDataLength: FRAME_BYTES_MAX })
+}
+
+export function encodeResumedFrame(lane: Lane, body: Uint8Array): Uint8ArrayList {
+  return frameOf(RESUMED_BIT | (lane === 'bulk' ? BULK_BIT : 0), body)
+}
+
+export function encodeOffer(body: Uint8Array): Uint8ArrayList {
+  return frameOf(OFFER_HEADER, body)
 }
 
 export interface Ack {
@@ -75,15 +94,19 @@ export interface Ack {
   pingAfterMs: number
   /** What the sender can decompress from now on. */
   codecs?: readonly Codec[]
+  resumes?: boolean
 }
 
 /** The frame with its length prefix, and its length without. */
-export function encodeAck({ position, pingAfterMs, codecs = [] }: Ack): {
+export function encodeAck({ position, pingAfterMs, codecs = [], resumes = false }: Ack): {
   bytes: Uint8ArrayList
   size: number
 } {
   const parts = [Uint8Array.of(ACK_HEADER), varint.encode(position), varint.encode(pingAfterMs)]
-  const features = codecs.reduce((bits, codec) => bits | FEATURE_BITS[codec], 0)
+  const features = codecs.reduce(
+    (bits, codec) => bits | FEATURE_BITS[codec],
+    resumes ? RESUMPTION_FEATURE : 0,
+  )
   if (features !== 0) parts.push(Uint8Array.of(features))
   const frame = new Uint8ArrayList(...parts)
   return { bytes: encode.single(frame), size: frame.byteLength }
@@ -99,7 +122,8 @@ export function decodeAck(frame: Uint8ArrayList): Ack | undefined {
     const featuresAt = pingAt + varint.encodingLength(pingAfterMs)
     const features = featuresAt < frame.byteLength ? frame.get(featuresAt) : 0
     const codecs = CODECS.filter((codec) => (features & FEATURE_BITS[codec]) !== 0)
-    return { position, pingAfterMs, codecs }
+    const resumes = (features & RESUMPTION_FEATURE) !== 0
+    return { position, pingAfterMs, codecs, ...(resumes && { resumes }) }
   } catch {
     throw protocolViolationError('a malformed acknowledgement')
   }
@@ -128,12 +152,15 @@ export class FrameAssembler {
   readonly #pieceBytesMin: number
   readonly #limits: { messageBytesMax: number }
   readonly #codecs: readonly Codec[]
+  readonly #resumption: Resumption | undefined
 
   constructor(
     pieceBytesMin = PIECE_BYTES,
     limits = { messageBytesMax: MESSAGE_BYTES_MAX },
     codecs: readonly Codec[] = [],
+    resumption?: Resumption,
   ) {
+    this.#resumption = resumption
     this.#codecs = codecs
     this.#pieceBytesMin = pieceBytesMin
     this.#limits = limits
@@ -144,18 +171,28 @@ export class FrameAssembler {
     return Object.values(this.#unfinished).flatMap(({ pieces }) => pieces.slice(0, 1))
   }
 
+  /** Call it when the link has ended. */
+  keepUnfinished(): void {
+    for (const { pieces } of Object.values(this.#unfinished))
+      this.#resumption?.keep(pieces.splice(0))
+  }
+
   /** Takes one frame, and returns the message that it completes. The message shares no memory with the frame. */
   push(frame: Bytes): Message | undefined {
     if (frame.byteLength < HEADER_BYTES) throw protocolViolationError('an empty frame')
     const bytes = frame.subarray()
     const header = bytes[0] ?? 0
+    const lane: Lane = (header & BULK_BIT) === 0 ? 'control' : 'bulk'
+    const body = bytes.subarray(HEADER_BYTES)
+    if (this.#resumption?.isSupported === true) {
+      if (header === OFFER_HEADER) return void this.#resumption.onOffer(body)
+      if ((header & ~BULK_BIT) === RESUMED_BIT) return void this.#resume(lane, body)
+    }
     const codecBits = header & ~(BULK_BIT | LAST_BIT)
     const codec = this.#codecs.find((one) => HEADER_BITS[one] === codecBits)
     if (codecBits !== 0 && codec === undefined)
       throw protocolViolationError(`unknown frame header ${header}`)
-    const lane: Lane = (header & BULK_BIT) === 0 ? 'control' : 'bulk'
     const unfinished = this.#unfinished[lane]
-    const body = bytes.subarray(HEADER_BYTES)
     const piece = codec === undefined ? body : this.#inflate(codec, body, unfinished.pieces)
     if ((header & LAST_BIT) === 0) {
       if (piece.byteLength < this.#pieceBytesMin || piece.byteLength > PIECE_BYTES) {
@@ -175,6 +212,15 @@ export class FrameAssembler {
     unfinished.pieces.push(isCopied ? new Uint8Array(piece) : piece)
     unfinished.size += piece.byteLength
     return (header & LAST_BIT) === 0 ? undefined : this.#assembleMessage(lane)
+  }
+
+  /** The next piece checks the size of the message. */
+  #resume(lane: Lane, body: Uint8Array): void {
+    if (this.#unfinished[lane].size > 0)
+      throw protocolViolationError('a message that resumes within another')
+    const pieces = this.#resumption!.expand(body)
+    const size = pieces.reduce((sum, piece) => sum + piece.byteLength, 0)
+    this.#unfinished[lane] = { pieces, size }
   }
 
   #inflate(codec: Codec, compressed: Uint8Array, earlier: readonly Uint8Array[]): Uint8Array {

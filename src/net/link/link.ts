@@ -9,7 +9,8 @@
  * Frames are acknowledged. That gives flow control (`flow-control.ts`, and
  * `gossip-window.ts` for gossip) and cheap pings (`failure-detector.ts`).
  *
- * The first acknowledgement offers compression (`compression.ts`). A link uses it only if both ends have offered it.
+ * The first acknowledgement offers compression (`compression.ts`) and resumption (`resumption.ts`). A link uses each only if both
+ * ends have offered it.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { pipe } from 'it-pipe'
@@ -23,8 +24,10 @@ import { ACK_EVERY_BYTES, FlowControl } from './flow-control.ts'
 import {
   decodeAck,
   encodeAck,
+  encodeOffer,
   FRAME_BYTES_MAX,
   FrameAssembler,
+  HEADER_BYTES,
   PIECE_BYTES,
   PIECE_BYTES_MIN,
   splitFrames,
@@ -34,6 +37,7 @@ import { timeoutSignal, setPauseAwareTimeout } from '../deadlines.ts'
 import { pacedFrames, PACKET_COST_BYTES } from './pacer.ts'
 import { Arrivals } from '../policy/link-watch.ts'
 import type { LinkSample } from '../policy/link-watch.ts'
+import type { Resumption } from './resumption.ts'
 import { SendQueue } from './send-queue.ts'
 import { read, send } from '../libp2p/streams.ts'
 import type { Duplex } from '../libp2p/streams.ts'
@@ -54,6 +58,8 @@ export const LINK_STREAMS_MAX = 4
 
 /** How often a transfer reports progress. */
 const PROGRESS_MS = 250
+/** A link that has carried no large message for this long will not resume one. */
+const UNCLAIMED_MS = 5 * 60_000
 /** Two seconds at 64 kbit/s. */
 const QUEUED_GOSSIP_BYTES_MAX = 16 * 1024
 /** 64 kbit/s: the rate at which a queue is given time to drain. */
@@ -131,6 +137,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   readonly #counters: TransportCounters
   readonly #limits: Readonly<LinkLimits>
   readonly #queue: SendQueue
+  readonly #resumption: Resumption | undefined
   /** Stops the current deadline: for the link to be up, or for the peer to have read the last messages. */
   #cancelWait: () => void
   #left: () => void = () => undefined
@@ -170,9 +177,11 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     counters: TransportCounters,
     events: LinkEvents,
     limits = MEMBER_LIMITS,
+    resumption?: Resumption,
   ) {
     this.#limits = limits
-    this.#queue = new SendQueue(limits.backlogBytesMax)
+    this.#queue = new SendQueue(limits.backlogBytesMax, resumption)
+    this.#resumption = resumption
     this.connection = connection
     this.#tuning = tuning
     this.#counters = counters
@@ -311,11 +320,17 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#frameAt = performance.now()
     this.#arrivals.record(this.#frameAt)
     // Tells the peer how often to ping, and measures the idle round-trip time.
-    this.#sendAck(flow, pingAfterMs, this.#offeredCodecs)
+    const resumes = this.#resumption !== undefined
+    this.#sendAck(flow, pingAfterMs, { codecs: this.#offeredCodecs, resumes })
   }
 
   async #receive(source: ReturnType<typeof read>): Promise<void> {
-    const assembler = new FrameAssembler(PIECE_BYTES_MIN, this.#limits, this.#offeredCodecs)
+    const assembler = new FrameAssembler(
+      PIECE_BYTES_MIN,
+      this.#limits,
+      this.#offeredCodecs,
+      this.#resumption,
+    )
     this.#assembler = assembler
     const rate = this.#limits.readBytesPerSecond
     await pipe(
@@ -340,6 +355,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#frameAt = this.#arrivals.receivedAt
     const ack = this.#acks && decodeAck(frame)
     if (this.#acks !== undefined) this.#handleAcksForReceivedFrame(frame, ack, this.#acks)
+    this.#offerKeptParts()
     if (ack !== undefined) return
     const message = assembler.push(frame)
     if (this.#state !== 'up') return
@@ -347,6 +363,14 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#counters.messagesReceived++
     this.#counters.bytesReceived += message.bytes.byteLength
     this.#events.message(message.bytes)
+  }
+
+  #offerKeptParts(): void {
+    if (this.#outbound?.writeStatus !== 'writable') return
+    for (const body of this.#resumption?.takeNewOffers() ?? []) {
+      this.#acks?.flow.recordSent(HEADER_BYTES + body.byteLength, performance.now())
+      this.#outbound.send(encodeOffer(body))
+    }
   }
 
   #handleAcksForReceivedFrame(
@@ -359,6 +383,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     if (ack === undefined) return
     if (ack.codecs?.includes('deflate') === true && this.#offeredCodecs.length > 0)
       this.#compressor ??= new Compressor(PIECE_BYTES, ack.codecs)
+    if (ack.resumes === true && this.#resumption) this.#resumption.isSupported = true
     const hasAdvanced = ack.position > flow.ackedBytes
     if (!flow.onAck(ack.position, this.#frameAt)) {
       throw badFrame('an acknowledgement of more than was sent')
@@ -378,13 +403,17 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Sends an acknowledgement, which is also a ping unless `pingAfterMs` is 0. Returns the position after it. */
-  #sendAck(flow: FlowControl, pingAfterMs: number, codecs: readonly Codec[] = []): number {
+  #sendAck(
+    flow: FlowControl,
+    pingAfterMs: number,
+    features?: Pick<Ack, 'codecs' | 'resumes'>,
+  ): number {
     const stream = this.#outbound
     if (stream?.writeStatus !== 'writable') return flow.sentBytes
     const { bytes, size } = encodeAck({
       position: flow.takeAckPosition(),
       pingAfterMs,
-      codecs,
+      ...features,
     })
     flow.recordSent(size, performance.now())
     if (pingAfterMs > 0) this.#acks?.detector.onPingSent(flow.sentBytes)
@@ -412,8 +441,9 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   sampleProgress(): LinkProgress {
     const detector = this.#acks?.detector
     const { arriving, leaving } = this.inFlight()
-    if (arriving.length + leaving.length === 0) this.#transferSince = undefined
-    // A message that the end of its link interrupts is sent again from its beginning.
+    // Without resumption, a message that the end of its link interrupts is sent again from its beginning.
+    if (arriving.length + leaving.length === 0 || this.#resumption?.isSupported === true)
+      this.#transferSince = undefined
     const wastedMs = this.#transferSince === undefined ? 0 : this.#progressAt - this.#transferSince
     return {
       upAt: this.#establishedAt,
@@ -438,6 +468,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   checkLiveness(stepMs: number): void {
+    if (performance.now() - Math.max(this.#establishedAt, this.#progressAt) > UNCLAIMED_MS)
+      this.#resumption?.dropOffered()
     this.#acks?.detector.pingOrDeclareDead(performance.now() - this.#frameAt, stepMs)
   }
 
@@ -535,6 +567,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#state = 'down'
     for (const ping of this.#pings) ping.settle(false)
     this.#counters.messagesDropped += this.#queue.messageCount
+    if (!violation) this.#assembler?.keepUnfinished()
     const error = new Error(reason)
     this.#outbound?.abort(error)
     this.#inbound?.abort(error)

@@ -11,8 +11,10 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import { DuplicateIdentity } from './duplicate-identity.ts'
 import { PING_PROTOCOL } from '../failure-detection/keep-alive.ts'
-import { Link, LINK_PROTOCOL } from './link.ts'
-import type { LinkTuning } from './link.ts'
+import { Link, LINK_PROTOCOL, MEMBER_LIMITS } from './link.ts'
+import type { LinkEvents, LinkTuning } from './link.ts'
+import type { PartialMessages } from './partial-messages.ts'
+import { Resumption } from './resumption.ts'
 import type { Log } from '../../log.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
 import { answerTimeoutMs } from '../policy/link-watch.ts'
@@ -72,6 +74,7 @@ export class Links {
   readonly #counters: TransportCounters
   readonly #events: LinksEvents
   readonly #log: Log
+  readonly #partials: PartialMessages | undefined
   readonly #peers = new Map<PeerId, PeerState>()
   /** Connections that stay open only until the peer has read the last messages. */
   readonly #leaving = new WeakSet<Connection>()
@@ -87,8 +90,10 @@ export class Links {
     tuning: LinksTuning
     counters: TransportCounters
     events: LinksEvents
+    partials?: PartialMessages
     log: Log
   }) {
+    this.#partials = options.partials
     this.#self = options.self
     this.#connections = options.connections
     this.#tuning = options.tuning
@@ -377,7 +382,7 @@ export class Links {
 
   #createLink(peer: PeerId, state: PeerState, connection: Connection): Link {
     state.cancelWait()
-    const link: Link = new Link(connection, this.#tuning, this.#counters, {
+    const events: LinkEvents = {
       up: () => {
         this.#events.onLinkUp(peer, connection)
         for (const waiter of state.waiters) waiter.resolve()
@@ -388,7 +393,16 @@ export class Links {
       gossipSkipped: () => this.#events.gossipSkipped?.(peer),
       suspect: (isSuspect) => this.#events.suspect?.(peer, isSuspect),
       down: (reason, violation) => this.#onLinkLost(peer, state, link, reason, violation),
-    })
+    }
+    const resumption = this.#partials && new Resumption(this.#partials, peer)
+    const link: Link = new Link(
+      connection,
+      this.#tuning,
+      this.#counters,
+      events,
+      MEMBER_LIMITS,
+      resumption,
+    )
     state.link = link
     return link
   }

@@ -12,7 +12,14 @@
 import { Uint8ArrayList } from 'uint8arraylist'
 import { sliceUncompressedPiece } from './compression.ts'
 import type { Compressor } from './compression.ts'
-import { encodeFrame, FRAME_BYTES_MAX, HEADER_BYTES, PIECE_BYTES } from './frames.ts'
+import {
+  encodeFrame,
+  encodeResumedFrame,
+  FRAME_BYTES_MAX,
+  HEADER_BYTES,
+  PIECE_BYTES,
+} from './frames.ts'
+import type { Resumption } from './resumption.ts'
 import { SEND_QUEUE_BYTES_MAX } from '../transport.ts'
 import type { Lane } from '../transport.ts'
 
@@ -47,12 +54,14 @@ export class SendQueue {
     bulk: new RoundRobinQueue(),
   }
   readonly #backlogBytesMax: number
+  readonly #resumption: Resumption | undefined
 
   /**
    * A lane holds `backlogBytesMax`, and one message of any size. That may be anywhere in it: the
    * end of a pull follows its largest value at once.
    */
-  constructor(backlogBytesMax = Infinity) {
+  constructor(backlogBytesMax = Infinity, resumption?: Resumption) {
+    this.#resumption = resumption
     this.#backlogBytesMax = backlogBytesMax
   }
 
@@ -119,6 +128,14 @@ export class SendQueue {
     const flows = this.#lanes[lane]
     const message = flows.nextMessage
     if (message === undefined) return
+    const resumed = flows.offset === 0 ? this.#resumption?.shorten(message) : undefined
+    if (resumed !== undefined) {
+      chunk.bytes.append(encodeResumedFrame(lane, resumed.body))
+      chunk.payloadBytes += resumed.body.byteLength
+      chunk.frameBytes += HEADER_BYTES + resumed.body.byteLength
+      flows.offset = resumed.end
+      return
+    }
     const { bytes, end, codec } =
       lane === 'bulk' && compressor !== undefined
         ? compressor.compressPiece(
