@@ -349,6 +349,11 @@ export const Status = z.strictObject({
   bootstrap: texts.describe('Configured addresses that the daemon tries for as long as it runs.'),
   cluster: Cluster,
   completeness: Completeness,
+  unconfirmedWrites: count
+    .describe(
+      'Changes of this daemon that no other member is known to have, by the last comparison. Absent up to 0.9.0.',
+    )
+    .exactOptional(),
   order: Order,
   keys: count,
   siblingsMax: count.describe('The largest number of siblings that a local write may make.'),

@@ -208,6 +208,7 @@ export function rejectMapPattern(map: string | undefined): void {
 
 export const METHODS = {
   ready: { before: 0, options: { waitMs: anyNumber, ...CALL } },
+  syncState: { before: 0, options: CALL },
   get: GET,
   getAll: GET,
   getMany: { before: 1, options: { ...AS, ...ANY_READ }, refuses: READ_GUARANTEES },

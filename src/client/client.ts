@@ -37,6 +37,7 @@ import type {
   AsBytes,
   AsText,
   BatchOptions,
+  CallOptions,
   DeleteOptions,
   GetOptions,
   ListOptions,
@@ -56,7 +57,7 @@ import {
   tokenOfAbsentKey,
   withToken,
 } from './results.ts'
-import type { Change, ChangeBatch, Entry, Siblings, Written } from './results.ts'
+import type { Change, ChangeBatch, Entry, Siblings, SyncState, Written } from './results.ts'
 import { decodeKey, encodeKey, encodeValue } from './text.ts'
 import type { Value } from './text.ts'
 import type { WatchMode } from './watch.ts'
@@ -139,6 +140,22 @@ export class Client extends DataTypesClient {
       return retry(settings.retryTimeoutMs, (error) => mayRepeat('read', error), ask, signal)
     }
     return (await this.#calls.run(options, poll, Infinity)).ready
+  }
+
+  /** How this map stands with the fleet, as for a banner "offline since". The daemon answers at once. */
+  async syncState(options: CallOptions = {}): Promise<SyncState> {
+    const { control, settings } = this.#calls
+    const ask = ({ signal }: Call) => {
+      const status = () => control.forAttempt({ signal }).status()
+      return retry(settings.retryTimeoutMs, (error) => mayRepeat('read', error), status, signal)
+    }
+    const { completeness, peers, unconfirmedWrites } = await this.#calls.run(options, ask)
+    return {
+      connected: peers.some(({ role }) => role === undefined),
+      complete: completeness.state === 'complete',
+      completeAsOf: 'asOf' in completeness ? new Date(completeness.asOf) : undefined,
+      waitingWrites: unconfirmedWrites,
+    }
   }
 
   /** The value of a string, or the digits of a counter; undefined if there is none. */

@@ -21,7 +21,16 @@ export type {
   UpdateOptions,
   WatchOptions,
 } from './options.ts'
-export type { Change, ChangeBatch, Entry, Kind, Scored, Siblings, Written } from './results.ts'
+export type {
+  Change,
+  ChangeBatch,
+  Entry,
+  Kind,
+  Scored,
+  Siblings,
+  SyncState,
+  Written,
+} from './results.ts'
 export type { Appended } from '../control/format/append.ts'
 export type { HealthCheck } from './health-check.ts'
 export type { Lease, LeaseOptions, LeaseStatus } from './lease.ts'

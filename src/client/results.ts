@@ -127,3 +127,17 @@ export function decodeChange(
     ...(uncertain && { uncertain }),
   }
 }
+
+export interface SyncState {
+  /** Whether the daemon has a link to another member. */
+  connected: boolean
+  /** Whether a member has lately confirmed that the map lacks nothing. The only member of a fleet is always complete. */
+  complete: boolean
+  /** Since when writes of others may be missing. Undefined while the map is complete, and before its first sync. */
+  completeAsOf: Date | undefined
+  /**
+   * At most this many writes of this daemon, one for each changed key or element, have reached no other member. It falls
+   * with each comparison, and outlasts a restart. Undefined with a daemon of 0.9.0.
+   */
+  waitingWrites: number | undefined
+}

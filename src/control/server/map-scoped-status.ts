@@ -28,7 +28,7 @@ const SCOPES = {
   itemsExpired: 'map', garbage: 'map', expiredOnArrival: 'map', tombstones: 'map', format: 'map',
   digest: 'map', context: 'map', clock: 'map', store: 'map', doubts: 'map', memory: 'map',
   peers: 'map', redis: 'map', counters: 'map', transport: 'map', appenders: 'map',
-  largeCounters: 'map',
+  largeCounters: 'map', unconfirmedWrites: 'map',
 
   members: 'redacted', leaves: 'redacted', roster: 'redacted', http: 'redacted',
 

@@ -122,7 +122,11 @@ export interface RepairHost extends PeerReportChecks {
    */
   onMissingDotsKnown(missingDots: Map<ActorId, Intervals>, coversAllActors: boolean): void
   /** `reported`: the dots that the pull has delivered, or reported as dead. */
-  onPullCommitted(isPeerFullySynced: boolean, reported: MutableDotSet): void
+  onPullCommitted(
+    isPeerFullySynced: boolean,
+    reported: MutableDotSet,
+    dotsPeerLacks: DotsByActor,
+  ): void
   /**
    * Called when the peer has reported its write-order watermarks. `actorsAhead`: the actors for
    * which the peer is ahead of this replica.

@@ -96,6 +96,11 @@ export class EngineView {
     return this.#components.reader?.divergence.describeIfDiverged()
   }
 
+  /** At most this many changes of this daemon are on no other member. 0 if there is none to wait for. */
+  get unconfirmedWrites(): number {
+    return this.#engine.completeness.isOnlyMember ? 0 : this.#components.sessions.unconfirmed.count
+  }
+
   /** The changes that this read-only replica has, and that its upstream keeps lacking. */
   get changesAhead(): number {
     return this.#components.reader?.divergence.changesAhead ?? 0

@@ -26,6 +26,7 @@ import type { DeferredRemovals } from '../readers/deferred-removals.ts'
 import type { DivergenceDetector } from '../readers/divergence.ts'
 import type { Completeness, SyncTime } from '../self/completeness.ts'
 import { RollbackDetector } from '../self/rollback.ts'
+import { UnconfirmedWrites } from '../self/unconfirmed-writes.ts'
 import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
 import type { LinkBodies } from '../wire/link.ts'
 import type { LocalWrites } from '../writes/local-writes.ts'
@@ -53,6 +54,7 @@ interface Dependencies {
 
 export class RepairSessions {
   readonly rollback: RollbackDetector
+  readonly unconfirmed: UnconfirmedWrites
   readonly tentativeRemovals: TentativeRemovalChecker
   readonly #engine: EngineContext
   readonly #deps: Dependencies
@@ -74,6 +76,7 @@ export class RepairSessions {
       engine.replica.watermarks.rolledBackRuns,
       engine.options.wasReader,
     )
+    this.unconfirmed = new UnconfirmedWrites(engine.replica, engine.peerHash)
     this.tentativeRemovals = new TentativeRemovalChecker(engine, {
       onRevoked: () => this.#restartAll(),
     })
@@ -130,6 +133,7 @@ export class RepairSessions {
    * below its size limit for local writes, and at least one skipped item must fit.
    */
   onCommitted({ removed }: Change): void {
+    this.unconfirmed.onCommitted()
     if (removed.size === 0) return
     const { memory, bytes, context } = this.#engine.replica
     if (memory.freeBytesForLocalWrites(bytes) === 0 || !memory.hasRoomForSkippedItem(bytes)) return
@@ -244,6 +248,7 @@ export class RepairSessions {
     const { replica, completeness, options, peers } = this.#engine
     const { trust, reader, order } = this.#deps
     const gaps = findContextGaps(replica.context)
+    const { written } = this.unconfirmed
     return {
       replica,
       sizes: options.sizes,
@@ -280,7 +285,8 @@ export class RepairSessions {
         const asOf = this.#syncedAsOfAfterPull(peer, startedAt)
         if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
       },
-      onPullCommitted: (complete, reported) => {
+      onPullCommitted: (complete, reported, lacked) => {
+        if (!peer.isLeaf) this.unconfirmed.confirm(written, lacked, peers.size === 1)
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context, reported)
         this.#abortedStaging.delete(peer.id)
@@ -326,6 +332,7 @@ export class RepairSessions {
     if (fingerprintsEqual) trust.onPeerInSync(peer.id)
     reader?.divergence.onDigestsCompared(comparison, theirs)
     if (contextsEqual) {
+      if (!peer.isLeaf) this.unconfirmed.confirm(this.unconfirmed.written, new Map(), true)
       this.tentativeRemovals.onCausalContextsEqual(peer)
       this.#pruneSkippedItems()
       if (fingerprintsEqual) reader?.earlyRemovals.applyAll()

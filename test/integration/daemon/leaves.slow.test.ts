@@ -1,6 +1,7 @@
 /** What any member says of the leaves of the whole fleet, with whole daemons. */
 import assert from 'node:assert/strict'
 import { rmSync, cpSync } from 'node:fs'
+import { connect } from '../../../src/client/index.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { Daemon, HearsayError } from '../../../src/index.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
@@ -125,6 +126,32 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
     await shows(`--map prices import ${file}`, 0, /./)
     await sees(ahead, 'prices', 'tea', 'new')
     await has('shop', '')
+  })
+
+  it('lets a program on a leaf know since when it is offline, and how many writes wait', async () => {
+    const leaf = await pump('till')
+    const till = await connect({ socket: socketOf('till'), map: 'own' })
+    const isInSync = async (): Promise<boolean> => {
+      const { connected, complete, waitingWrites } = await till.syncState()
+      return connected && complete && waitingWrites === 0
+    }
+    await till.put('delivered', '1')
+    await until('the confirmation', isInSync)
+    await fleet.hub.stop()
+    const offlineAt = Date.now()
+    await till.put('sale', '1')
+    await till.put('sale', '2')
+    await till.delete('delivered')
+    assert.equal((await till.syncState()).waitingWrites, 3)
+    await leaf.stop()
+    await fleet.restart('till')
+    await till.put('later', '1')
+    const { completeAsOf, ...state } = await till.syncState()
+    assert.deepEqual(state, { connected: false, complete: false, waitingWrites: 4 })
+    assert.ok(completeAsOf!.getTime() <= offlineAt)
+    assert.equal((await till.map('default').syncState()).waitingWrites, 4)
+    await fleet.restart('hub', { networkKey: fleet.path('fleet.key') })
+    await until('the delivery', isInSync)
   })
 
   it('reports that a leaf node was cloned, and only the clone shuts down', async () => {

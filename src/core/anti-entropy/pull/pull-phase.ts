@@ -447,8 +447,9 @@ export class PullPhase {
       this.#pull = undefined
       this.#peerView.recordFinishedPull(pull)
       if (pull.hasMoreBuckets) return this.start()
-      this.#channel.host.divergenceListener?.recordDotsAhead(this.#peerView.dotsPeerLacks())
-      this.#channel.host.onPullCommitted(isPeerFullySynced, this.#deadDots.reported)
+      const lacked = this.#peerView.dotsPeerLacks()
+      this.#channel.host.divergenceListener?.recordDotsAhead(lacked)
+      this.#channel.host.onPullCommitted(isPeerFullySynced, this.#deadDots.reported, lacked)
       this.#onDone()
     })
   }

@@ -253,12 +253,14 @@ export class PendingWatermarks {
     const isVerified = marks !== undefined
     const isDamaged =
       this.#before.state.isDamaged && !(isVerified && [...marks.values()].every(isActorInOrder))
+    const { confirmedWrites } = this.#before
     return (this.#stateAfterCommit = {
       marks: marks ?? NO_WATERMARKS,
       isVerified,
       isDamaged,
       lastRun: this.#lastLocalActor,
       removalCredit: this.removalCredit + this.earnedCredit,
+      ...(confirmedWrites > 0 && { confirmedWrites }),
     })
   }
 
@@ -270,6 +272,7 @@ export class PendingWatermarks {
       after.isVerified !== before.isVerified ||
       after.lastRun !== before.lastRun ||
       after.removalCredit !== before.removalCredit ||
+      after.confirmedWrites !== before.confirmedWrites ||
       after.marks.size !== before.marks.size
     )
   }

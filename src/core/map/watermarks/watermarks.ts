@@ -75,6 +75,8 @@ export interface WatermarkState {
    * before the dots of their mutations.
    */
   removalCredit: number
+  /** How many changes of this daemon a member is known to have (`self/unconfirmed-writes.ts`). */
+  confirmedWrites?: number
 }
 
 export class WriteOrderWatermarks {
@@ -89,6 +91,8 @@ export class WriteOrderWatermarks {
   #outOfOrderActors: ActorId[] = []
   /** Whether the store has the current watermarks. */
   isPersisted = false
+  /** The value for the state of the next commit. */
+  confirmedWrites = 0
   /**
    * Earlier runs of this daemon of which the store has lost writes, as far as this run has found.
    * Peers send those writes back, so they are no more in order than the writes of others.
@@ -178,6 +182,7 @@ export class WriteOrderWatermarks {
     const { isVerified = false, isDamaged } = record
     const removalCredit = (record.removalCredit ?? Infinity) - record.removalDebt
     this.setState({ marks: stored, isVerified, isDamaged, lastRun, removalCredit })
+    this.confirmedWrites = { confirmedWrites: 0, ...record }.confirmedWrites
   }
 
   /**
@@ -198,6 +203,7 @@ export class WriteOrderWatermarks {
     const storedCredit = areStoredValid ? this.#state.removalCredit : Infinity
     const { marks, isVerified } =
       dots > 0 && areStoredValid ? this.#state : { marks: NO_WATERMARKS, isVerified: dots === 0 }
+    if (peerHashOfActor(lastRun) !== peerHash) this.confirmedWrites = 0
     this.setState({
       marks,
       isVerified,
