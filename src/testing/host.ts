@@ -18,7 +18,7 @@ const fleet = new LocalFleet(directory)
 
 async function answer(request: Request): Promise<Reply> {
   try {
-    if (request.type === 'start') await fleet.start(request.names)
+    if (request.type === 'start') await fleet.start(request.names, request)
     else if (request.type === 'connect') await fleet.connect(request.groups)
     else await fleet.converge()
     return { sockets: fleet.sockets }

@@ -6,12 +6,15 @@ import { setMaxListeners } from 'node:events'
 import { connect, HearsayError } from '../client/index.ts'
 import type { Client } from '../client/index.ts'
 import { HostProcess } from './host-process.ts'
+import type { FleetOptions, LeafOptions } from './messages.ts'
 
-/** Each daemon is connected to all others. */
+export type { FleetOptions, LeafOptions }
+
+/** Each member is connected to all others. */
 const DAEMONS_MAX = 16
 
 export interface Fleet<Name extends string = string> {
-  /** A client of each daemon. Its `socket` is for an application that connects by itself. */
+  /** A client of each member and leaf, for the map `default`. Its `socket` is for an application that connects by itself. */
   readonly clients: Readonly<Record<Name, Client>>
   /** Cuts each group of daemons off from all others. Those that no group names stay together. It replaces an earlier partition. */
   partition(...groups: readonly (readonly Name[])[]): Promise<void>
@@ -23,19 +26,25 @@ export interface Fleet<Name extends string = string> {
   stop(): Promise<void>
 }
 
-/** Starts one daemon for each name, with an empty map, on free loopback ports. Resolves when all are connected and ready. */
-export async function startFleet<const Name extends string>(
-  names: readonly Name[],
-): Promise<Fleet<Name>> {
-  if (!isListOfNames(names) || names.length > DAEMONS_MAX || new Set(names).size < names.length)
-    throw new TypeError(`startFleet takes an array of 1 to ${DAEMONS_MAX} different names`)
+/** Starts a member for each name, and the leaves, with empty maps, on free loopback ports. Resolves when all are connected and ready. */
+export async function startFleet<const Member extends string, const Leaf extends string = never>(
+  members: readonly Member[],
+  options: FleetOptions<Leaf> = {},
+): Promise<Fleet<Member | Leaf>> {
+  type Name = Member | Leaf
+  checkOptions(options)
+  const names = isListOfNames(members) ? [...members, ...Object.keys(options.leaves ?? {})] : []
+  if (names.length === 0 || names.length > DAEMONS_MAX || new Set(names).size < names.length)
+    throw new TypeError(
+      `startFleet takes an array of 1 to ${DAEMONS_MAX} different names, leaves included`,
+    )
   const host = new HostProcess()
   const stopped = new AbortController()
   // All clients listen to it while they connect.
   setMaxListeners(0, stopped.signal)
   const { signal } = stopped
   try {
-    const sockets = await host.ask({ type: 'start', names })
+    const sockets = await host.ask({ type: 'start', names: members, ...options })
     // The environment may name the map of a daemon outside of the test.
     const clients = await Promise.all(
       sockets.map((socket) => connect({ socket, map: 'default', signal })),
@@ -63,6 +72,18 @@ export async function startFleet<const Name extends string>(
     await host.stop()
     throw error
   }
+}
+
+function checkOptions({ maps, leaves = {}, ...unknown }: FleetOptions): void {
+  const isMaps = (names: unknown = []): boolean =>
+    Array.isArray(names) && (names.length === 0 || isListOfNames(names))
+  const isLeaf = ({ ownMap = false, read, write, ...more }: LeafOptions): boolean =>
+    typeof ownMap === 'boolean' && isMaps(read) && isMaps(write) && Object.keys(more).length === 0
+  if (isMaps(maps) && Object.values(leaves).every(isLeaf) && Object.keys(unknown).length === 0)
+    return
+  throw new TypeError(
+    "the options of startFleet are such as { maps: ['a'], leaves: { shop: { ownMap: true, read: ['a'], write: [] } } }",
+  )
 }
 
 function isListOfNames(names: unknown): boolean {

@@ -58,7 +58,45 @@ describe('hearsay/testing', () => {
     await assert.rejects(a.get('k'), { code: 'NO_DAEMON', message: /was stopped/ })
   })
 
+  it('starts leaves and named maps, and takes a leaf offline', async () => {
+    const shops = await startFleet(['north', 'south'], {
+      maps: ['audit'],
+      leaves: { till: { ownMap: true, read: ['prices'] }, office: { write: ['prices'] } },
+    })
+    try {
+      const { north, south, till, office } = shops.clients
+      const [sales, prices] = [till.map('own'), till.map('prices')]
+      await south.map('audit').put('k', 'v')
+      await shops.partition(['till'])
+      await office.map('prices').put('tea', '3')
+      await sales.put('sale', 'tea')
+      await shops.converged()
+      const { connected, waitingWrites } = await sales.syncState()
+      assert.deepEqual([connected, waitingWrites, await prices.get('tea')], [false, 1, undefined])
+
+      await shops.partition(['till', 'south'])
+      await shops.converged()
+      const sale = () => Promise.all([north, south].map((hub) => hub.map('till').get('sale')))
+      assert.deepEqual([await sale(), await prices.get('tea')], [[undefined, 'tea'], '3'])
+
+      await shops.heal()
+      await office.map('prices').put('tea', '4')
+      await shops.converged()
+      assert.deepEqual([await sale(), await prices.get('tea')], [['tea', 'tea'], '4'])
+      await assert.rejects(prices.put('tea', '0'), { code: 'READ_ONLY' })
+    } finally {
+      await shops.stop()
+    }
+  })
+
   it('refuses names that make no fleet', async () => {
+    for (const options of [
+      { maps: 'a' },
+      { leafs: {} },
+      { leaves: { a: {} } },
+      { leaves: { b: { own: true } } },
+    ])
+      await assert.rejects(startFleet(['a'], options as never), TypeError)
     for (const names of [[], ['a', 'a'], 3])
       await assert.rejects(startFleet(names as never), TypeError)
   })
