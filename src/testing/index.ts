@@ -14,7 +14,7 @@ export type { FleetOptions, LeafOptions }
 const DAEMONS_MAX = 16
 
 export interface Fleet<Name extends string = string> {
-  /** A client of each member and leaf, for the map `default`. Its `socket` is for an application that connects by itself. */
+  /** A client of each member for `default`, and of each leaf for its own map, or else the first that it writes or reads. Its `socket` is for an application that connects by itself. */
   readonly clients: Readonly<Record<Name, Client>>
   /** Cuts each group of daemons off from all others. Those that no group names stay together. It replaces an earlier partition. */
   partition(...groups: readonly (readonly Name[])[]): Promise<void>
@@ -38,6 +38,7 @@ export async function startFleet<const Member extends string, const Leaf extends
     throw new TypeError(
       `startFleet takes an array of 1 to ${DAEMONS_MAX} different names, leaves included`,
     )
+  const leaves = Object.values<LeafOptions>(options.leaves ?? {})
   const host = new HostProcess()
   const stopped = new AbortController()
   // All clients listen to it while they connect.
@@ -47,7 +48,9 @@ export async function startFleet<const Member extends string, const Leaf extends
     const sockets = await host.ask({ type: 'start', names: members, ...options })
     // The environment may name the map of a daemon outside of the test.
     const clients = await Promise.all(
-      sockets.map((socket) => connect({ socket, map: 'default', signal })),
+      sockets.map((socket, at) =>
+        connect({ socket, map: firstMapOf(leaves[at - members.length]), signal }),
+      ),
     )
     return {
       clients: Object.fromEntries(names.map((name, at) => [name, clients[at]!])) as Record<
@@ -72,6 +75,10 @@ export async function startFleet<const Member extends string, const Leaf extends
     await host.stop()
     throw error
   }
+}
+
+function firstMapOf({ ownMap = false, read = [], write = [] }: LeafOptions = {}): string {
+  return ownMap ? 'own' : (write[0] ?? read[0] ?? 'default')
 }
 
 function checkOptions({ maps, leaves = {}, ...unknown }: FleetOptions): void {

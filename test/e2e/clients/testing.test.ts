@@ -65,7 +65,7 @@ describe('hearsay/testing', () => {
     })
     try {
       const { north, south, till, office } = shops.clients
-      const [sales, prices] = [till.map('own'), till.map('prices')]
+      const [sales, prices] = [till, till.map('prices')]
       await south.map('audit').put('k', 'v')
       await shops.partition(['till'])
       await office.map('prices').put('tea', '3')

@@ -12,6 +12,7 @@ import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { Members } from '../../../src/daemon/members/members.ts'
 import { FleetAdmin } from '../../../src/daemon/members/fleet-admin.ts'
 import { RunningDaemon } from '../../../src/daemon/running-daemon.ts'
+import { MemoryBudget } from '../../../src/memory/memory-budget.ts'
 import { SERVERS } from '../../../src/servers.ts'
 import type { HearsayError } from '../../../src/errors.ts'
 import type { FleetTransport } from '../../../src/net/fleet-transport.ts'
@@ -107,6 +108,7 @@ describe('a running daemon', () => {
     const engineOptions = { ...optionsOf('a'), peerHash: peerHash('a') }
     const loaded = await loadEngine(data, engineOptions, log.logger)
     const daemon = new RunningDaemon({
+      memory: new MemoryBudget(config.limits.memory),
       servers: SERVERS,
       config,
       options,
