@@ -196,7 +196,7 @@ describe('the status of an unhealthy daemon', () => {
     const driver = {
       ...parts,
       status: () => ({ ...core, lossAt }),
-      view: { storeFailed: 'no space' },
+      view: { storeFailed: 'no space', unconfirmedWrites: 27 },
       peers: () => new Map([['known', state]]),
       memoryUsage: { mapBytes: 16, mapBytesMax: 17, nearlyFull: true, boundBy: 'heap' },
     }
@@ -259,6 +259,7 @@ describe('the status of an unhealthy daemon', () => {
       bootstrap: [],
       cluster: { id: '0'.repeat(32), local: true },
       completeness: core.completeness,
+      unconfirmedWrites: 27,
       order: core.order,
       keys: 1,
       siblingsMax: 64,
