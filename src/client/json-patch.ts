@@ -3,11 +3,18 @@
  * stripped and values transformed. So each part that it returns unchanged is written with its stored text.
  *
  * The *origin* of a part of the result is the stored part that it came from. An object is matched by identity, or else
- * by its path. An element of an array is matched only by identity, or by value if it is a primitive, so a copy is a new
- * element.
+ * by its path. An element of an array is matched by identity, by value if it is a primitive, or else by its index if it
+ * equals what was read there. Any other copy is a new element.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { findRoundedNumbers, formatStored, isRecord, parseStored, partAt } from './stored-json.ts'
+import {
+  findRoundedNumbers,
+  formatOutput,
+  formatStored,
+  isRecord,
+  parseStored,
+  partAt,
+} from './stored-json.ts'
 import type { Path, Stored } from './stored-json.ts'
 
 /** A part of one stored value of the key, as it was before `merge` could mutate it. */
@@ -18,7 +25,7 @@ interface Origin {
   fields?: Map<string, Origin>
   elements?: Origin[]
   /** The JSON of an object that is neither a record nor an array, such as a Date. It reveals a mutation by `merge`. */
-  json?: string
+  json?: string | undefined
 }
 
 export class JsonPatch {
@@ -29,11 +36,15 @@ export class JsonPatch {
    */
   roundedAt: Path | undefined
   untracedAt: Path | undefined
+  /** The first array in which a new object may be a changed copy of a lost one with stripped fields. The update must fail. */
+  copiedAt: Path | undefined
   /** The paths of the fields that `merge` received and left out of its result. */
   readonly removed: Path[] = []
   readonly #roots: Origin[]
   readonly #byIdentity = new Map<unknown, Origin>()
   readonly #rounded: Set<unknown>
+  /** The objects and arrays in the result. */
+  readonly #returned = new Set<unknown>()
 
   /** Call it before `merge`. `values` are the outputs of the schema for `texts`. */
   constructor(texts: readonly string[], values: readonly unknown[]) {
@@ -43,6 +54,10 @@ export class JsonPatch {
 
   /** Undefined if JSON cannot represent the result. */
   format(result: unknown): string | undefined {
+    this.#returned.add(result)
+    for (const part of this.#returned)
+      if (isContainer(part))
+        for (const one of Object.values(part)) if (isContainer(one)) this.#returned.add(one)
     return this.#format(result, this.#roots, [])
   }
 
@@ -57,7 +72,7 @@ export class JsonPatch {
       origin.fields = new Map()
       for (const [name, one] of Object.entries(seen))
         origin.fields.set(name, this.#record(partAt(stored, [`s${name}`]) as Stored, one))
-    } else origin.json = JSON.stringify(seen)
+    } else origin.json = formatOutput(seen)
     return origin
   }
 
@@ -73,9 +88,9 @@ export class JsonPatch {
       return (
         Array.isArray(value) &&
         value.length === elements.length &&
-        elements.every((one, at) => one.seen === value[at] && this.#isUnchanged(one, value[at]))
+        elements.every((one, at) => this.#isUnchanged(one, value[at]))
       )
-    return isDeepStrictEqual(seen, value) && (json === undefined || json === JSON.stringify(value))
+    return isDeepStrictEqual(seen, value) && (json === undefined || json === formatOutput(value))
   }
 
   /** Returns the JSON text of a part of the result, or undefined if the part is to be omitted. */
@@ -102,7 +117,7 @@ export class JsonPatch {
     if (Array.isArray(value)) return this.#formatArray(value, origins, path)
     if (isRecord(value)) return this.#formatObject(value, origins, path)
     if (this.#rounded.has(value)) this.untracedAt ??= path
-    return JSON.stringify(value)
+    return formatOutput(value)
   }
 
   #formatObject(value: Record<string, unknown>, all: readonly Origin[], path: Path): string {
@@ -135,10 +150,57 @@ export class JsonPatch {
       byValue.set(one.seen, other && other.stored === one.stored ? [one] : [])
     }
     const same = origins.find((one) => this.#isUnchanged(one, value))?.elements
-    const originsAt = (at: number): Origin[] => (same ? [same[at]!] : byValue.get(value[at])) ?? []
+    const copies = same ?? this.#matchCopies(value, origins, path)
+    const originsAt = (at: number): Origin[] =>
+      copies[at] ? [copies[at]] : (byValue.get(value[at]) ?? [])
     const texts = Array.from(value, (one, at) => this.#format(one, originsAt(at), [...path, at]))
     return `[${texts.map((text) => text ?? 'null').join(',')}]`
   }
+
+  /** For each object in a changed array that `merge` has made, the element that was read at its index, if it is equal. */
+  #matchCopies(
+    value: readonly unknown[],
+    origins: readonly Origin[],
+    path: Path,
+  ): (Origin | undefined)[] {
+    const isMade = (one: unknown): boolean => isContainer(one) && !this.#byIdentity.has(one)
+    if (!value.some(isMade)) return []
+    const equals = value.map((one, at) =>
+      origins
+        .map(({ elements }) => elements?.[at])
+        .find((old) => old && isMade(one) && this.#isUnchanged(old, one)),
+    )
+    const stored = origins
+      .flatMap(({ elements = [] }) => elements)
+      .filter((one) => one.stored !== undefined)
+    const textOf = (one: Origin): string => formatStored(one.stored!)
+    const matched = new Set(equals)
+    const kept = new Set(
+      stored.filter((one) => matched.has(one) || this.#returned.has(one.seen)).map(textOf),
+    )
+    const lost = stored.filter((one) => isContainer(one.seen) && !kept.has(textOf(one)))
+    // A copy that also equals a lost element may be that one, which has moved up.
+    const ambiguous = new Set(lost.map(({ seen }) => formatOutput(seen)))
+    const copies = equals.map((old, at) =>
+      old && !ambiguous.has(formatOutput(value[at])) ? old : undefined,
+    )
+    if (value.some((one, at) => isMade(one) && !copies[at]) && lost.some(hasStrippedFields))
+      this.copiedAt ??= path
+    return copies
+  }
+}
+
+function isContainer(value: unknown): value is object {
+  return Array.isArray(value) || isRecord(value)
+}
+
+function hasStrippedFields({ stored, fields, elements = [] }: Origin): boolean {
+  if (fields === undefined) return elements.some(hasStrippedFields)
+  if (!isRecord(stored)) return false
+  return (
+    Object.keys(stored).some((name) => !fields.has(name.slice(1))) ||
+    [...fields.values()].some(hasStrippedFields)
+  )
 }
 
 /** Whether the stored text of each field or element of this origin is known. */

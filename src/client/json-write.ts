@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { HearsayError } from '../errors.ts'
 import type { JsonPatch } from './json-patch.ts'
-import { formatStored, isRecord, parseStored, partAt } from './stored-json.ts'
+import { formatOutput, formatStored, isRecord, parseStored, partAt } from './stored-json.ts'
 import type { Path } from './stored-json.ts'
 import { formatJson } from './text.ts'
 
@@ -21,7 +21,7 @@ export async function textOfPut(key: string, text: string, read: Read): Promise<
 
 /**
  * Returns the text to store for `result`, which the update's `merge` callback returned: the stored text with only the
- * changes applied, or else plain JSON, whichever first reads back as `result`. Throws INVALID_VALUE.
+ * changes applied, or else plain JSON, whichever first reads back as `result`, or as the schema normalises it. Throws INVALID_VALUE.
  */
 export async function textOfUpdate(
   key: string,
@@ -29,35 +29,43 @@ export async function textOfUpdate(
   result: unknown,
   read: Read,
 ): Promise<string> {
-  const check = async (text: string, removed: readonly Path[]): Promise<string> => {
+  const plainText = formatOutput(result) ?? formatJson(result)
+  const check = async (text: string, patched?: JsonPatch): Promise<string> => {
     const { complete, output, unstableAt } = await addDefaults(text, result, read)
-    const differsAt = findDifference(result, output)
+    const differsAt =
+      findDifference(result, output) &&
+      findDifference(
+        result,
+        output,
+        await normalizedParts(plainText, output, patched !== undefined, read),
+      )
     if (differsAt !== undefined) throw refusal(key, differsAt, DIFFERS)
     if (unstableAt !== undefined) throw refusal(key, unstableAt, UNSTABLE)
     // A stored field that the schema stripped must not become visible, as it could if the result matches another branch
     // of a union.
     const stored: unknown = JSON.parse(text)
-    const added = findAddedFields(JSON.parse(formatJson(result)), output)
+    const added = findAddedFields(JSON.parse(plainText), output)
     const revealedAt = added.find((path) => partAt(stored, path) !== undefined)
     if (revealedAt !== undefined) throw refusal(key, revealedAt, DIFFERS)
     // The schema is allowed to give a default to a field that `merge` removed. If it computes the field from a stored
     // one that it strips, the removal would have no effect, so the update is refused.
-    const returned = removed.filter((path) => partAt(output, path) !== undefined)
+    const returned = (patched?.removed ?? []).filter((path) => partAt(output, path) !== undefined)
     const json: unknown = returned.length > 0 && JSON.parse(complete)
     const computed = returned.filter((path) => partAt(json, path) === undefined)
-    const plain = computed.length > 0 && (await read(JSON.parse(formatJson(result))))
+    const plain = computed.length > 0 && (await read(JSON.parse(plainText)))
     const keptAt = computed.find((at) => !isDeepStrictEqual(partAt(output, at), partAt(plain, at)))
     if (keptAt !== undefined) throw refusal(key, keptAt, DIFFERS)
     return complete
   }
-  const patched = patch.format(result) ?? formatJson(result)
+  const text = patch.format(result) ?? plainText
   if (patch.untracedAt !== undefined) throw refusal(key, patch.untracedAt, ROUNDED)
+  if (patch.copiedAt !== undefined) throw refusal(key, patch.copiedAt, COPIED)
   try {
-    return await check(patched, patch.removed)
+    return await check(text, patch)
   } catch (error) {
     let whole: string
     try {
-      whole = await check(formatJson(result), [])
+      whole = await check(plainText)
     } catch {
       throw error
     }
@@ -66,6 +74,31 @@ export async function textOfUpdate(
   }
 }
 
+/**
+ * Returns whether a part of `output` is what the schema makes of the result, and is left unchanged by it, as a trimmed
+ * text is. A part may vanish only from a patched text: one that is stored whole has lost the input of that part, too.
+ */
+async function normalizedParts(
+  resultText: string,
+  output: unknown,
+  mayVanish: boolean,
+  read: Read,
+): Promise<(path: Path) => boolean> {
+  try {
+    const once = await read(JSON.parse(resultText))
+    const twice = await read(JSON.parse(formatOutput(once)!))
+    return (path) => {
+      const part = partAt(output, path)
+      const isSame = (other: unknown): boolean => isDeepStrictEqual(partAt(other, path), part)
+      return (mayVanish || part !== undefined) && isSame(once) && isSame(twice)
+    }
+  } catch {
+    return () => false
+  }
+}
+
+const COPIED =
+  'has new objects, and lacks old ones with fields that the schema strips, which a copy would lose. Change an element in place, or add and remove in two updates'
 const DIFFERS =
   'would not read back as merge returned it, because the schema transforms, computes or strips it. To store input of the schema, use put with the token of getAll'
 const UNSTABLE = 'would read differently each time, and the schema does not take it as input'
@@ -168,7 +201,12 @@ function findChange(one: unknown, other: unknown): Path | undefined {
 }
 
 /** The first part of `wanted` that `output` does not have. A Date equals its text, and `output` may have further fields. */
-function findDifference(wanted: unknown, output: unknown, path: Path = []): Path | undefined {
+function findDifference(
+  wanted: unknown,
+  output: unknown,
+  mayDiffer?: (path: Path) => boolean,
+  path: Path = [],
+): Path | undefined {
   if (wanted === output || (typeof wanted === 'function' && typeof output === 'function'))
     return undefined
   let parts: [string | number, unknown][]
@@ -176,9 +214,10 @@ function findDifference(wanted: unknown, output: unknown, path: Path = []): Path
     parts = Object.entries(wanted).filter(([, field]) => field !== undefined)
   else if (Array.isArray(wanted) && Array.isArray(output) && wanted.length === output.length)
     parts = [...wanted.entries()]
-  else return isDeepStrictEqual(toJson(wanted), toJson(output)) ? undefined : path
+  else
+    return isDeepStrictEqual(toJson(wanted), toJson(output)) || mayDiffer?.(path) ? undefined : path
   for (const [step, part] of parts) {
-    const found = findDifference(part, partAt(output, [step]), [...path, step])
+    const found = findDifference(part, partAt(output, [step]), mayDiffer, [...path, step])
     if (found !== undefined) return found
   }
   return undefined

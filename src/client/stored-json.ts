@@ -22,6 +22,11 @@ export function formatStored(stored: Stored): string {
   return JSON.stringify(stored).replace(STRING_OR_NUMBER, untag)
 }
 
+/** `JSON.stringify` for an output of a schema. A bigint becomes its digits as a string, from which schemas read one. */
+export function formatOutput(value: unknown): string | undefined {
+  return JSON.stringify(value, (_name, one: unknown) => (typeof one === 'bigint' ? `${one}` : one))
+}
+
 /** The values of those numbers in JSON text whose digits JavaScript does not keep. */
 export function findRoundedNumbers(text: string): number[] {
   const significant = (digits: string): string | undefined =>

@@ -69,14 +69,82 @@ describe('a typed update', () => {
     assert.equal(text, cart(line('c'), line('b', 2)))
   })
 
-  it('gives no stripped field to a new element of an array, or to a copy', async () => {
-    const schema = z.array(z.object({ sku: z.string(), n: z.number() }))
-    const stored = ['[{"sku":"tea","n":1,"discount":90}]']
-    for (const sku of ['tv', 'tea'])
+  describe('of a clone', () => {
+    const schema = z.object({ name: z.string(), all: z.array(z.object({ sku: z.string() })) })
+    const [tea, jam] = ['{"sku":"tea","used":true}', '{"sku":"jam","used":false}']
+    const text = (all: string[], name = 'A'): string => `{"name":"${name}","all":[${all.join()}]}`
+    const edit = (all: string[], change: (draft: z.infer<typeof schema>) => unknown) =>
+      update(schema, [text(all)], ([old]) => {
+        const draft = structuredClone(old!)
+        change(draft)
+        return draft
+      })
+
+    it('keeps the text of each element that equals what was read at its index', async () => {
+      assert.equal(await edit([tea, jam], (one) => (one.name = 'B')), text([tea, jam], 'B'))
+      assert.equal(await edit([tea, jam], ({ all }) => all.pop()), text([tea]))
       assert.equal(
-        await update(schema, stored, ([all]) => [{ ...all![0], sku }]),
-        `[{"sku":"${sku}","n":1}]`,
+        await edit([tea, jam], ({ all }) => all.push({ sku: 'tv' })),
+        text([tea, jam, '{"sku":"tv"}']),
       )
+    })
+
+    it('is refused if an element with stripped fields may have changed or moved', async () => {
+      const refused = { code: 'INVALID_VALUE', message: /all has new objects/ }
+      await assert.rejects(
+        edit([tea, jam], ({ all }) => (all[1]!.sku = 'tv')),
+        refused,
+      )
+      await assert.rejects(
+        edit([tea, jam], ({ all }) => all.shift()),
+        refused,
+      )
+      await assert.rejects(
+        edit([tea, '{"sku":"tea","used":false}'], ({ all }) => all.shift()),
+        refused,
+      )
+    })
+
+    it('may replace an element without stripped fields', async () => {
+      assert.equal(
+        await edit([tea, '{"sku":"jam"}'], ({ all }) => (all[1]!.sku = 'tv')),
+        text([tea, '{"sku":"tv"}']),
+      )
+    })
+  })
+
+  it('takes a new element in the place of one that has moved to another array', async () => {
+    const list = z.array(z.object({ n: z.number() }))
+    const text = await update(
+      z.object({ a: list, b: list }),
+      ['{"a":[{"n":1,"by":"x"}],"b":[]}'],
+      ([one]) => ({ a: [{ n: 2 }], b: one!.a }),
+    )
+    assert.equal(text, '{"a":[{"n":2}],"b":[{"n":1,"by":"x"}]}')
+  })
+
+  it('keeps a field that is read as a bigint, and stores a new one as its digits', async () => {
+    for (const id of [z.coerce.bigint(), z.string().transform(BigInt)]) {
+      const [schema, stored] = [z.object({ id, n: z.number() }), [`{"id":"${LONG}","n":1}`]]
+      assert.equal(
+        await update(schema, stored, ([one]) => ({ ...one, n: 2 })),
+        `{"id":"${LONG}","n":2}`,
+      )
+      assert.equal(await update(schema, stored, () => ({ id: 7n, n: 1 })), '{"id":"7","n":1}')
+    }
+  })
+
+  it('takes input that the schema normalises, also beside a transform that it must not repeat', async () => {
+    const schema = Item.extend({ name: z.string().trim(), id: z.string().transform(BigInt) })
+    const text = (name: string): string => `{"price":1999,"stock":5,"id":"7","name":"${name}"}`
+    assert.equal(
+      await update(schema, [text('A')], ([one]) => ({ ...one, name: 'Anna ' })),
+      text('Anna '),
+    )
+    await assert.rejects(
+      update(schema, [text('A')], ([one]) => ({ ...one, name: 'Anna ', price: 25 })),
+      { message: /price would not read back/ },
+    )
   })
 
   it('moves the stripped fields of an object with it to another field', async () => {
@@ -169,8 +237,13 @@ describe('a typed update', () => {
     const moved = update(z.looseObject({}), [`{"id":${LONG}}`], ([one]) => ({ old: one!['id'] }))
     await assert.rejects(moved, { code: 'INVALID_VALUE', message: /old is a long number/ })
     const renamed = z.object({ name: z.string() }).transform(({ name }) => ({ title: name }))
-    const lost = update(renamed, ['{"name":"a"}'], () => ({ title: 'b' }))
-    await assert.rejects(lost, { code: 'INVALID_VALUE', message: /title would not read back/ })
+    const optional = z
+      .object({ name: z.string().optional() })
+      .transform(({ name }) => ({ title: name }))
+    for (const schema of [renamed, optional]) {
+      const lost = update<unknown>(schema, ['{"name":"a"}'], () => ({ title: 'b' }))
+      await assert.rejects(lost, { code: 'INVALID_VALUE', message: /title would not read back/ })
+    }
   })
 
   it('stores exactly what merge returns if the schema changes nothing', async () => {
