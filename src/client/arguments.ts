@@ -287,6 +287,19 @@ export const JSON_METHODS = {
   watchBatches: ofJson(METHODS.watchBatches, { onInvalid: listener }),
 }
 
+/** A hash has neither version tokens nor a fixed TTL. */
+export const RECORD_METHODS = {
+  get: JSON_METHODS.get,
+  getMany: JSON_METHODS.getMany,
+  conflicts: JSON_METHODS.get,
+  put: ofJson(adding(2), { ttlMs }),
+  update: ofJson({ ...adding(2), record: 'the fields' }, { ...AWAITED, ttlMs }),
+  incr: ofJson(adding(3)),
+  delete: ofJson(removing(1)),
+  list: JSON_METHODS.list,
+  watch: JSON_METHODS.watch,
+}
+
 type CallOptionName = keyof typeof CONFIRM | keyof typeof READ
 
 /** The options that belong to the operation itself, and not to how its call waits. */
@@ -338,7 +351,7 @@ type Method = (this: unknown, ...args: unknown[]) => unknown
 /** Wraps each method with the check of its arguments. The call compiles only if each has a signature. */
 export function installArgumentChecks<T>(
   prototype: T,
-  signatures: Record<Exclude<keyof T, 'socket' | 'map' | 'json' | 'session'>, Signature>,
+  signatures: Record<Exclude<keyof T, 'socket' | 'map' | 'json' | 'record' | 'session'>, Signature>,
 ): void {
   const methods = prototype as Record<string, Method>
   for (const [name, signature] of Object.entries<Signature>(signatures)) {

@@ -113,6 +113,9 @@ interface SessionState extends SessionOptions {
 
 export type Ask<T> = Request<T>['ask']
 
+/** A write, or several that are one, with the request that sends it alone. */
+type Prepared = [SentOperation | SentOperation[], Ask<Written>]
+
 /** The calls of one map, or of one session in it. */
 export class MapCalls {
   readonly control: ControlClient
@@ -199,12 +202,12 @@ export class MapCalls {
   writeWhenReady(
     key: Uint8Array,
     options: ConfirmOptions,
-    prepare: () => Promise<[SentOperation, Ask<Written>]>,
+    prepare: () => Promise<Prepared>,
   ): Promise<Written> {
     return this.run(options, async (call) => {
       const turn = this.#takeTurn(call, [{ key }], options)
       const [[operation, ask]] = await Promise.all([prepare(), turn])
-      return this.#sendWrites(call, [operation], options, ask)
+      return this.#sendWrites(call, [operation].flat(), options, ask)
     })
   }
 
@@ -225,7 +228,7 @@ export class MapCalls {
     key: Uint8Array,
     options: ReadOptions & ConfirmOptions,
     read: (control: ControlClient, options: ReadOptions) => Promise<Found>,
-    merge: (found: Found) => Promise<[SentOperation, Ask<Written>]>,
+    merge: (found: Found) => Promise<Prepared>,
   ): Promise<Written> {
     const { wait: _wait, ...reading } = options
     const { after: _after, staleMs: _staleMs, ...writing } = options
@@ -240,7 +243,7 @@ export class MapCalls {
       await this.#takeTurn(call, [{ key }], options)
       const found = await this.#send(call, 'read', {}, session, (control) => read(control, {}))
       const [operation, ask] = await this.#calls.merge(call, () => merge(found))
-      return this.#sendWrites(call, [operation], writing, ask)
+      return this.#sendWrites(call, [operation].flat(), writing, ask)
     })
   }
 

@@ -26,7 +26,6 @@ import { withTimeout } from './calls.ts'
 import type { Ask, MapCalls } from './calls.ts'
 import { DataTypesClient } from './data-types-client.ts'
 import { JsonClient } from './json-client.ts'
-import type { Schema } from './json-client.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import { toOperation } from './operations.ts'
 import type { Write } from './operations.ts'
@@ -48,6 +47,7 @@ import type {
   UpdateOptions,
   WatchOptions,
 } from './options.ts'
+import { RecordClient } from './record-client.ts'
 import {
   decodeChange,
   decodeHashFields,
@@ -58,6 +58,7 @@ import {
   withToken,
 } from './results.ts'
 import type { Change, ChangeBatch, Entry, Siblings, SyncState, Written } from './results.ts'
+import type { Schema } from './schema.ts'
 import { decodeKey, encodeKey, encodeValue } from './text.ts'
 import type { Value } from './text.ts'
 import type { WatchMode } from './watch.ts'
@@ -125,6 +126,12 @@ export class Client extends DataTypesClient {
         preparePut(key, await text(), options),
       ),
     )
+  }
+
+  /** The same map with typed objects that are stored as hashes, so that concurrent edits of different fields merge. */
+  record<T extends object, Input = T>(schema: Schema<T, Input>): RecordClient<T, Input> {
+    if (arguments.length > 1) throw new TypeError('record has too many arguments')
+    return new RecordClient(this, this.#calls, schema)
   }
 
   /**

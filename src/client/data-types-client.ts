@@ -302,14 +302,17 @@ export class DataTypesClient {
     options: ReadOptions,
     read: (kinds: CollectionsClient) => Promise<AsyncIterable<T>>,
   ): Promise<T[]> {
-    return this.#readParts(options, async (kinds) => {
-      const parts: T[] = []
-      try {
-        for await (const part of await read(kinds)) parts.push(part)
-      } catch (error) {
-        if (!(error instanceof HearsayError && error.code === 'NOT_FOUND')) throw error
-      }
-      return parts
-    })
+    return this.#readParts(options, (kinds) => collectParts(read(kinds)))
   }
+}
+
+/** @internal None if the key is absent. */
+export async function collectParts<T>(stream: Promise<AsyncIterable<T>>): Promise<T[]> {
+  const parts: T[] = []
+  try {
+    for await (const part of await stream) parts.push(part)
+  } catch (error) {
+    if (!(error instanceof HearsayError && error.code === 'NOT_FOUND')) throw error
+  }
+  return parts
 }

@@ -3,6 +3,7 @@ export { connect } from './connect.ts'
 export type { ConnectOptions } from './connect.ts'
 export type { Client, Session } from './client.ts'
 export type { JsonClient } from './json-client.ts'
+export type { RecordClient, RecordWriteOptions } from './record-client.ts'
 export type {
   AnyReadOptions,
   AppendOptions,

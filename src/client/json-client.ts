@@ -1,5 +1,5 @@
-/** The values of a map as JSON of one type. Any program may have written them, so each one that is read is validated. */
-import { HearsayError, wrongTypeError } from '../errors.ts'
+/** The values of a map as JSON of one type. */
+import { HearsayError } from '../errors.ts'
 import { installArgumentChecks, JSON_METHODS } from './arguments.ts'
 import type {
   AnyReadOptions,
@@ -11,28 +11,9 @@ import type {
 } from './options.ts'
 import { withToken } from './results.ts'
 import type { Change, ChangeBatch, Entry, Siblings, Written } from './results.ts'
+import { checkSchema, tolerate, validate } from './schema.ts'
+import type { Schema, Tolerance } from './schema.ts'
 import { formatJson } from './text.ts'
-
-interface Issue {
-  readonly message: string
-  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
-}
-
-type Verdict<T> =
-  { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] }
-
-/** A validator that implements Standard Schema, as those of zod, Valibot and ArkType do. */
-export interface Schema<T, Input = T> {
-  readonly '~standard': {
-    readonly validate: (value: unknown) => Verdict<T> | Promise<Verdict<T>>
-    readonly types?: { readonly input: Input; readonly output: T } | undefined
-  }
-}
-
-interface Tolerance {
-  /** If this is given, a key with an invalid value counts as absent. Otherwise the iteration throws INVALID_VALUE. */
-  onInvalid?: (error: HearsayError, key: string) => void
-}
 
 /** The methods of `Client` that the typed client is built on. */
 interface TextClient {
@@ -72,8 +53,7 @@ export class JsonClient<T, Input = T> {
 
   /** @internal Use `json` of a client instead. */
   constructor(map: TextClient, schema: Schema<T, Input>, put: PutWhenReady) {
-    if (typeof (schema as Partial<typeof schema> | null)?.['~standard']?.validate !== 'function')
-      throw wrongTypeError('the schema', 'a Standard Schema, such as one of zod', schema)
+    checkSchema(schema)
     this.#map = map
     this.#schema = schema
     this.#put = put
@@ -104,7 +84,7 @@ export class JsonClient<T, Input = T> {
 
   /**
    * Stores a value that reads back as what `merge` returns, or throws INVALID_VALUE. An object keeps the stored fields
-   * that the schema strips. An element of an array keeps them only if `merge` returns the same object, and not a copy.
+   * that the schema strips. An element of an array keeps them if it is the same object, or an equal one at the same index.
    */
   update(
     key: string,
@@ -160,11 +140,8 @@ export class JsonClient<T, Input = T> {
     return this.#validate(key, json)
   }
 
-  async #validate(key: string, json: unknown): Promise<T> {
-    const verdict = await this.#schema['~standard'].validate(json)
-    if (verdict.issues === undefined) return verdict.value
-    const message = `the value of ${key} does not match the schema: ${describeIssues(verdict.issues)}`
-    throw new HearsayError('INVALID_VALUE', message, { cause: verdict.issues })
+  #validate(key: string, json: unknown): Promise<T> {
+    return validate(this.#schema, key, json)
   }
 
   async #parseIfPresent(key: string, text: string | undefined): Promise<T | undefined> {
@@ -179,23 +156,7 @@ export class JsonClient<T, Input = T> {
     { key, value, uncertain }: Change,
     onInvalid: Tolerance['onInvalid'],
   ): Promise<Change<T>> {
-    try {
-      return { key, value: await this.#parseIfPresent(key, value), ...(uncertain && { uncertain }) }
-    } catch (error) {
-      if (onInvalid === undefined || !(error instanceof HearsayError)) throw error
-      onInvalid(error, key)
-      return { key, value: undefined }
-    }
+    const parsed = await tolerate(key, this.#parseIfPresent(key, value), onInvalid)
+    return { key, value: parsed, ...(uncertain && { uncertain }) }
   }
-}
-
-const ISSUES_SHOWN_MAX = 3
-
-function describeIssues(issues: readonly Issue[]): string {
-  const shown = issues.slice(0, ISSUES_SHOWN_MAX).map(({ message, path = [] }) => {
-    const names = Array.from(path, (step) => String(typeof step === 'object' ? step.key : step))
-    return names.length === 0 ? message : `${names.join('.')}: ${message}`
-  })
-  const more = issues.length - shown.length
-  return shown.join('; ') + (more > 0 ? `; and ${more} more` : '')
 }

@@ -7,10 +7,10 @@ import type { ImportedKey } from '../control/format/import-json.ts'
 import { HearsayError } from '../errors.ts'
 import { itemToFields, itemToJson, parseItem } from './dynamodb-values.ts'
 import type { Item } from './dynamodb-values.ts'
-import { addLineNumberToErrors, badFileError, keyFromTextPair } from './file-key.ts'
+import { addLineNumberToErrors, badFileError } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions, SkipReport } from './file-key.ts'
 import { isObject } from './json-fields.ts'
-import { REMEMBERED_KEYS_MAX } from './json-objects.ts'
+import { keyFromObject, REMEMBERED_KEYS_MAX } from './json-objects.ts'
 import { splitJsonValues } from './json-values.ts'
 import { formatColumnNames, keyColumns, rowToHashKey } from './rows.ts'
 import { parseJson } from '../control/format/json-fault.ts'
@@ -84,10 +84,11 @@ export class DynamoDbReader {
   #readItem(value: unknown): ImportedKey {
     const item = parseItem(attributesOf(value))
     const key = this.#keyOf(item)
-    const fields = this.#options.asJson === true ? undefined : itemToFields(item, this.#skipReport)
+    const { asJson = false, asRecord = false } = this.#options
+    const fields = asJson || asRecord ? undefined : itemToFields(item, this.#skipReport)
     const imported =
       fields === undefined
-        ? keyFromTextPair(key, itemToJson(item))
+        ? keyFromObject(key, itemToJson(item), asRecord)
         : rowToHashKey([key], () => fields)
     const expiresAt = this.#expiryOf(item)
     if (expiresAt !== undefined) imported.siblings[0]!.expiresAt = expiresAt

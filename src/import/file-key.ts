@@ -47,6 +47,8 @@ export interface ReadOptions {
   key?: string
   /** With `key`: each JSON object is stored as it is, not as a hash. */
   asJson?: boolean
+  /** With `key`: each JSON object is stored as a hash with the JSON of one member in each field. */
+  asRecord?: boolean
   /** DynamoDB: the attribute that has the time when an item expires. */
   ttlAttribute?: string
   /** YAML: which document, from 1. Empty ones do not count. */

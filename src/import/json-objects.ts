@@ -1,10 +1,12 @@
-/** JSON objects with `--key` and `--as-json`. Each becomes a string with the bytes that it has in the file. */
+/** JSON objects with `--key`, and `--as-json` or `--as-record`. A string or a field gets the bytes that it has in the file. */
 import type { ImportedKey } from '../control/format/import-json.ts'
 import { parseExactJson, parseJsonPath, toScalar, valuesAt } from '../control/format/json-path.ts'
+import { findStringEnd, findValueEnd } from '../control/format/json-ends.ts'
+import { parseUtf8Bytes } from '../control/format/json.ts'
 import { parseJson } from '../control/format/json-fault.ts'
 import type { TextPlace } from '../control/format/json-fault.ts'
 import { badFileError, keyFromTextPair } from './file-key.ts'
-import { formatColumnNames } from './rows.ts'
+import { formatColumnNames, rowToHashKey } from './rows.ts'
 
 /** The keys that are remembered to find a repeated one. It bounds the memory of a file that is streamed. */
 export const REMEMBERED_KEYS_MAX = 2_000_000
@@ -12,6 +14,7 @@ export const REMEMBERED_KEYS_MAX = 2_000_000
 /** Returns a reader for the objects of one file, in their order. It throws BAD_REQUEST or BAD_IMPORT_LINE. */
 export function createObjectReader(
   keyOption: string,
+  asRecord: boolean,
 ): (text: string, start: TextPlace) => ImportedKey {
   const lines = new Map<string, number>()
   return (text, start) => {
@@ -33,8 +36,27 @@ export function createObjectReader(
       )
     }
     if (lines.size < REMEMBERED_KEYS_MAX) lines.set(key, start.line)
-    return keyFromTextPair(key, text)
+    return keyFromObject(key, text, asRecord)
   }
+}
+
+/** `text` is a valid JSON object. Of two members with one name the later counts, as in `JSON.parse`. */
+export function keyFromObject(key: string, text: string, asRecord: boolean): ImportedKey {
+  if (!asRecord) return keyFromTextPair(key, text)
+  const members = new Map<string, string>()
+  const separator = /\s*:\s*/y
+  for (let at = text.indexOf('"'); at !== -1; at = text.indexOf('"', at)) {
+    separator.lastIndex = findStringEnd(text, at)!
+    const name = JSON.parse(text.slice(at, separator.lastIndex)) as string
+    separator.test(text)
+    at = findValueEnd(text, separator.lastIndex)!
+    members.set(name, text.slice(separator.lastIndex, at))
+  }
+  const fields = Array.from(members, ([name, json]) => ({
+    field: parseUtf8Bytes(name, 'field'),
+    value: Buffer.from(json),
+  }))
+  return { ...rowToHashKey([key], () => fields), key: parseUtf8Bytes(key, 'key') }
 }
 
 /** mongoexport writes a UUID as {"$binary":{"base64":…,"subType":"04"}}. */

@@ -96,8 +96,12 @@ export async function readKeys(
     options.onWarning?.(
       'this looks like mongoexport: --key _id --as-json makes a key of each document',
     )
-  if (options.asJson === true && options.key !== undefined)
-    return readObjects(jsonText(), options.key, isLines())
+  if ((options.asJson || options.asRecord) && options.key !== undefined)
+    return readObjects(
+      jsonText(),
+      createObjectReader(options.key, options.asRecord === true),
+      isLines(),
+    )
   const asJson = async (named?: JsonForm): Promise<FileKeys> => {
     const ofLines = whole ? detectLineFormat(line) : detectFormatByFields(line)
     const read = await readJson(jsonText(), skipReport, { ofLines, named })
@@ -168,8 +172,11 @@ async function readJson(
 }
 
 /** `isLines`: the file has one object on each line. Otherwise it is a list, or its objects span lines. */
-async function readObjects(text: Chunks, option: string, isLines: boolean): Promise<FileKeys> {
-  const read = createObjectReader(option)
+async function readObjects(
+  text: Chunks,
+  read: ReturnType<typeof createObjectReader>,
+  isLines: boolean,
+): Promise<FileKeys> {
   if (isLines) {
     const keys = readKeysByLine(text, (one, line) => read(one, { line, column: 1 }), rejectLongLine)
     return { form: 'JSON lines', keys }

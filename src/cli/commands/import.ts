@@ -57,6 +57,11 @@ export function importCommand(): Command {
       'CSV, JSON: each row becomes a hash under this column, or under several: A,B',
     )
     .option('--as-json', 'with --key: store each JSON object as it is, not as a hash')
+    .addOption(
+      new Option('--as-record', 'with --key: a hash with the JSON of each member').conflicts(
+        'asJson',
+      ),
+    )
     .option('--ttl-attribute <name>', 'DynamoDB: the attribute that is the TTL of the table')
     .option('--document <n>', 'YAML: which of several documents, from 1')
     .option('--unescape', 'CSV: expand the escapes of cqlsh, such as \\\\ and \\n')
@@ -109,6 +114,7 @@ merge with the one that arrives later; after --timeout the exit code is 5.`,
     'hearsay import settings.yaml --prefix shop/',
     'hearsay import products.csv --key sku --prefix products/',
     `hearsay import mongoexport.json --key '_id.$oid' --as-json --ttl 7d`,
+    'hearsay import users.ndjson --key id --as-record --prefix users/',
     'hearsay import scan.json --format dynamodb --key customer,order --as-json',
     'consul kv export | hearsay import - --dry-run --values',
     `echo '{"key": "greeting", "value": "hello"}' | hearsay import -`,
@@ -171,12 +177,13 @@ function checkFlags(options: Options): void {
   if (options.ttlAttribute !== undefined && format !== 'dynamodb') {
     throw refuse('--ttl-attribute needs --format dynamodb')
   }
-  if (options.unescape === true && ((format ?? 'csv') !== 'csv' || options.asJson === true)) {
+  const ofObjects = options.asJson ? '--as-json' : options.asRecord ? '--as-record' : undefined
+  if (options.unescape === true && ((format ?? 'csv') !== 'csv' || ofObjects !== undefined)) {
     throw refuse('--unescape is only for CSV')
   }
-  if (options.asJson === true) {
+  if (ofObjects !== undefined) {
     if (key === undefined || format === 'csv') {
-      throw refuse('--as-json is for JSON objects, and needs --key with the path of their keys')
+      throw refuse(`${ofObjects} is for JSON objects, and needs --key with the path of their keys`)
     }
     if (key.endsWith('.')) {
       throw refuse(`--key: ${key} ends with a dot; put a path with $ in single quotes: '_id.$oid'`)

@@ -264,8 +264,10 @@ export class ControlClient extends DaemonClient {
   }
 
   /** @internal Those of the keys that exist, with their values at one moment. */
-  async getMany(keys: readonly Uint8Array[]): Promise<ListedKey[]> {
-    const answer = await this.#requests.open(readCall('/v1/read', keys))
+  async getMany(keys: readonly Uint8Array[], fields = false): Promise<ListedKey[]> {
+    const answer = await this.#requests.open(
+      readCall(`/v1/read${formatQueryString({ fields })}`, keys),
+    )
     const found: ListedKey[] = []
     for await (const line of readBodyLines(answer)) found.push(parseListingLine(line) as ListedKey)
     return found

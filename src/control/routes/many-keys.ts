@@ -2,10 +2,11 @@
 import { setImmediate } from 'node:timers/promises'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
-import type { EntryView, MapReader } from '../../api/daemon.ts'
+import type { EntryView, MapReader, PartView } from '../../api/daemon.ts'
 import { flag } from '../../api/fields.ts'
 import { isDeferred } from '../../util/deferred-value.ts'
-import { formatListedKeyJsonChunks } from '../format/entry-json.ts'
+import { appendHashFields } from '../format/collection-json.ts'
+import { formatListedKeyJson, formatListedKeyJsonChunks } from '../format/entry-json.ts'
 import { formatExportLines } from '../format/export-lines.ts'
 import { NDJSON } from '../format/headers.ts'
 import { formatStreamError } from '../format/http-errors.ts'
@@ -30,6 +31,9 @@ import { parseRequestLines, parseRequestObject } from '../format/request-lines.t
 
 /** Heap for one key, from its line to its answer. */
 const KEY_HEAP_BYTES = 2_000
+const FIELD_HEAP_BYTES = 800
+/** Other requests wait while the fields are read. */
+const HASH_FIELDS_MAX = 250_000
 const JSON_TOKENS_MAX = 1_000
 const FIELDS = new Set(['key', 'keyBase64'])
 
@@ -48,6 +52,7 @@ export function manyKeysRoute(app: App, context: ControlContext): void {
         sent,
         querystring: z.strictObject({
           view: ViewId,
+          fields: flag.describe('whether to send the fields of hashes').exactOptional(),
           export: flag
             .describe(
               'answer with the lines of an export, which have whole collections; at one moment only with `view`',
@@ -71,11 +76,13 @@ export function manyKeysRoute(app: App, context: ControlContext): void {
         return sendNdjson(reply, inChunks(exportKeys(map, keys, holder, signal)))
       }
       context.admitLongResponse(reply)
-      sendNdjson(reply, inChunks(formatEntries(readEntries(map, keys, holder, reserve))))
+      const found = readEntries(map, keys, holder, reserve, request.query.fields === true)
+      sendNdjson(reply, inChunks(formatEntries(found)))
     },
   )
 }
 
+type Found = EntryView & { fields?: PartView[] }
 type Reserve = (heap: number, external: number) => void
 
 function admitKeys(context: ControlContext, reply: FastifyReply, body: Buffer) {
@@ -97,14 +104,27 @@ function readEntries(
   keys: Uint8Array[],
   holder: ValueHolder,
   reserve: Reserve,
-): EntryView[] {
+  withFields: boolean,
+): Found[] {
+  let fieldCount = 0
   return keys.flatMap((key) => {
     const entry = map.get(key)
     if (entry === undefined) return []
     holder.holdEntry(() => map, entry)
     for (const one of entry.siblings)
       if (!isDeferred(one) && !isLarge(one)) reserve(0, one.value.length)
-    return entry
+    const { kind, size = 0 } = entry.siblings[0]!
+    if (!withFields || kind !== 'hash') return entry
+    if ((fieldCount += size) > HASH_FIELDS_MAX)
+      throw badRequest(`a read takes at most ${HASH_FIELDS_MAX} fields; for more, use a read view`)
+    reserve(FIELD_HEAP_BYTES * size, 0)
+    const fields = holder.holdingElements(map.kinds).parts(key, kind, { limit: size })
+    const inMemory = fields.flatMap(({ siblings }) => siblings).filter((one) => !isDeferred(one))
+    reserve(
+      0,
+      inMemory.reduce((bytes, { value }) => bytes + value.length, 0),
+    )
+    return { ...entry, fields }
   })
 }
 
@@ -114,9 +134,11 @@ function parseWantedKey(line: string): Uint8Array {
   return requireBytesField(object, 'key')
 }
 
-function* formatEntries(entries: readonly EntryView[]): Generator<string> {
+function* formatEntries(entries: readonly Found[]): Generator<string> {
   for (const entry of entries) {
-    yield* formatListedKeyJsonChunks(entry, { values: true })
+    yield* entry.fields
+      ? appendHashFields(formatListedKeyJson(entry, { values: true }), [entry.fields])
+      : formatListedKeyJsonChunks(entry, { values: true })
     yield '\n'
   }
 }

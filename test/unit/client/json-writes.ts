@@ -1,6 +1,6 @@
 /** The writes of a typed client without a daemon. Each returns the text that it would store. */
 import { JsonClient } from '../../../src/client/json-client.ts'
-import type { Schema } from '../../../src/client/json-client.ts'
+import type { Schema } from '../../../src/client/schema.ts'
 
 /** `texts` are the siblings of the key. */
 export async function update<T>(
