@@ -62,6 +62,8 @@ export class MapIndexes {
   /** The least recently used comes first. */
   readonly #byName = new Map<string, TermIndex>()
   readonly #progress = new WeakMap<IndexQuery, Progress>()
+  /** The internal key that was marked last, if no listing has run since. */
+  #lastMarked: string | undefined
 
   constructor(host: IndexHost) {
     this.#host = host
@@ -79,6 +81,7 @@ export class MapIndexes {
   select(options: SelectOptions, query: IndexQuery): Candidates {
     const { reverse = false } = options
     const replica = this.#host.replica()
+    this.#lastMarked = undefined
     const progress = this.#progress.get(query) ?? { rest: ALL, backlog: Infinity }
     this.#progress.set(query, progress)
     const { prefix, ...asked } = this.#host.rangeOf(options)
@@ -220,6 +223,9 @@ export class MapIndexes {
   }
 
   readonly #mark = (internalKey: string): void => {
+    // An overwrite removes one item of a key, and adds the next.
+    if (internalKey === this.#lastMarked) return
+    this.#lastMarked = internalKey
     const subkey = parseSubkey(internalKey)
     const key = subkey?.key ?? internalKey
     const space = spaceOf(key)
