@@ -2,6 +2,7 @@
  * A large catalogue that is read everywhere while it is updated in one place.
  *
  * Each daemon has the whole catalogue, so a read needs no network. Updates go in batches of 1,000, which share one fsync.
+ * The daemon indexes the fields that filters use, so a product needs only one key.
  */
 import { connect } from 'hearsay/client'
 import type { Client, Write } from 'hearsay/client'
@@ -10,6 +11,8 @@ const BATCH = 1000
 
 export interface Product {
   name: string
+  barcode: string
+  category: string
   price: number
 }
 
@@ -29,10 +32,18 @@ export async function product(map: Client, id: number): Promise<Product | undefi
   return text === undefined ? undefined : (JSON.parse(text) as Product)
 }
 
-/** The daemon filters, so only the matching products are sent. */
-export async function cheaperThan(map: Client, price: number): Promise<Product[]> {
+/** In double quotes a value is a text, whatever characters the scanner has sent. */
+export async function byBarcode(map: Client, barcode: string): Promise<Product | undefined> {
+  return (await find(map, [`barcode=${JSON.stringify(barcode)}`]))[0]
+}
+
+export function cheaperThan(map: Client, category: string, price: number): Promise<Product[]> {
+  return find(map, [`category=${JSON.stringify(category)}`, `price<${price}`])
+}
+
+async function find(map: Client, whereJson: string[]): Promise<Product[]> {
   const found: Product[] = []
-  for await (const { value } of map.list('products/', { whereJson: `price<${price}` })) {
+  for await (const { value } of map.list('products/', { whereJson })) {
     found.push(JSON.parse(value) as Product)
   }
   return found
@@ -41,6 +52,7 @@ export async function cheaperThan(map: Client, price: number): Promise<Product[]
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
   const map = await connect()
-  await update(map, new Map([[17, { name: 'Tea', price: 3.5 }]]))
-  console.log(await product(map, 17))
+  const tea = { name: 'Tea', price: 3.5, barcode: '4017', category: 'drinks' }
+  await update(map, new Map([[17, tea]]))
+  console.log(await byBarcode(map, '4017'))
 }

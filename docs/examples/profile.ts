@@ -3,12 +3,21 @@
  *
  * Each request continues the user's session with `sessionOf`, and its response has the headers of `cookiesOf`.
  *
- * Each field has its own key, so edits of different fields never conflict. Concurrent edits of one field are both kept, as
- * siblings, until a write that has seen them replaces them.
+ * A profile is a record, so edits of different fields never conflict, and points add up. Concurrent edits of one field are both
+ * kept, as siblings, until the field is written again.
  */
 import { createHash } from 'node:crypto'
 import { connect, HearsayError } from 'hearsay/client'
-import type { Client, Session, Siblings } from 'hearsay/client'
+import type { Client, Session } from 'hearsay/client'
+import * as z from 'zod'
+
+/** Each field may be absent, so a profile is still valid if an edit has met a delete. */
+const Profile = z.object({
+  bio: z.string().trim().optional(),
+  city: z.string().trim().optional(),
+  points: z.number().default(0),
+})
+type Profile = z.infer<typeof Profile>
 
 const COOKIE = /(?:^|;\s*)(hearsay-[0-9a-f]{12})=([^;]*)/g
 
@@ -37,49 +46,49 @@ export function cookiesOf({ token }: Session, cookies = ''): string[] {
   ]
 }
 
-const keyOf = (user: string, field: string): string => `profiles/${user}/${field}`
+const keyOf = (user: string): string => `profiles/${user}`
 
-/** With `shown`, the token of `versionsOf`, it replaces only the values that the user has seen. */
-export async function setField(
+export async function edit(
   session: Session,
   user: string,
-  field: string,
-  value: string,
-  shown?: string,
+  changes: Omit<Profile, 'points'>,
 ): Promise<void> {
-  await session.put(keyOf(user, field), value, { token: shown })
+  await session.record(Profile).update(keyOf(user), changes)
+}
+
+export function addPoints(session: Session, user: string, points: number): Promise<number> {
+  return session.record(Profile).incr(keyOf(user), 'points', points)
 }
 
 /** Never older than what the session has written or read, on whichever machine. Throws NOT_HERE_YET if that does not arrive. */
-export function getField(
-  session: Session,
-  user: string,
-  field: string,
-): Promise<string | undefined> {
-  return session.get(keyOf(user, field))
+export function getProfile(session: Session, user: string): Promise<Profile | undefined> {
+  return session.record(Profile).get(keyOf(user))
 }
 
-/** For a page that only shows the field. In a partition it may be older, and then `session.behind` is true. */
-export function showField(
-  session: Session,
-  user: string,
-  field: string,
-): Promise<string | undefined> {
-  return session.get(keyOf(user, field), { allowBehind: true })
+/** For a page that only shows the profile. In a partition it may be older, and then `session.behind` is true. */
+export function showProfile(session: Session, user: string): Promise<Profile | undefined> {
+  return session.record(Profile).get(keyOf(user), { allowBehind: true })
 }
 
-/** If there are several, let the user choose, and give the choice and their `token` to `setField`. */
-export function versionsOf(session: Session, user: string, field: string): Promise<Siblings> {
-  return session.getAll(keyOf(user, field))
+/** The values of each field that has several. Let the user choose, and give the choice to `edit`. */
+export function conflictsOf(session: Session, user: string) {
+  return session.record(Profile).conflicts(keyOf(user))
+}
+
+/** The keys of all profiles that need such a choice. */
+export async function withConflicts(map: Client): Promise<string[]> {
+  const keys: string[] = []
+  for await (const { key } of map.list(keyOf(''), { siblings: true })) keys.push(key)
+  return keys
 }
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
   const map = await connect()
   const first = sessionOf(map)
-  await setField(first, 'anna', 'bio', 'Sailor')
+  await edit(first, 'anna', { bio: 'Sailor' })
   const [cookie] = cookiesOf(first)
 
   const next = sessionOf(map, cookie)
-  console.log(await showField(next, 'anna', 'bio'), await versionsOf(next, 'anna', 'bio'))
+  console.log((await showProfile(next, 'anna'))?.bio, await conflictsOf(next, 'anna'))
 }

@@ -15,6 +15,7 @@ const SHOWN: Record<string, string[]> = {
     'berlin has written 50000 products in …',
     'berlin has changed every price in …',
     'rome reads the new price now: 12',
+    'rome finds the barcode 4017: Product 17',
   ],
   feed: [
     '  anna: We sail tomorrow (40 likes)',
@@ -47,8 +48,10 @@ const SHOWN: Record<string, string[]> = {
     'berlin reads: Captain',
     'rome does not show that session its past: NOT_HERE_YET',
     'in a new session, rome still reads: Sailor',
+    'berlin reads: Sailor, now in Rome (Rome, 8 points)',
+    'profiles with conflicts: profiles/anna',
     'both are kept: Captain | Sailor, now in Rome',
-    'values that are left: 1',
+    'conflicts that are left: 0',
   ],
   registry: [
     'rome can call: 10.0.0.1:8080, 10.0.0.2:8080',
@@ -63,11 +66,11 @@ const SHOWN: Record<string, string[]> = {
 
 /** What each file prints when it runs alone, beside one daemon. */
 const ALONE: Record<string, RegExp> = {
-  catalogue: /name: 'Tea', price: 3\.5/,
+  catalogue: /name: 'Tea',\s+price: 3\.5/,
   feed: /^anna: We sail tomorrow \(1 likes\)$/m,
   flags: /^true web-1 on$/m,
   logs: /^[\d:]{8} web-1: order 17 is paid$/m,
-  profile: /^Sailor \[ 'Sailor' \]$/m,
+  profile: /^Sailor \{\}$/m,
   registry: /^api: 10\.0\.0\.1:8080\napi: nobody$/m,
   seat: /anna: here is your ticket.*\n.*ben: sorry/,
   sensors: /Z 19\.5$/m,

@@ -140,7 +140,8 @@ describe('documented example deployments with leaf nodes:', () => {
     type Prices = Record<number, number>
     const setPrices = async (hub: TestDaemon, prices: Prices): Promise<void> => {
       const products = Object.entries(prices).map(
-        ([id, price]) => [Number(id), { name: `Product ${id}`, price }] as const,
+        ([id, price]) =>
+          [Number(id), { name: `Product ${id}`, barcode: id, category: 'tea', price }] as const,
       )
       await update(await clientOf(hub, 'default'), new Map(products))
     }

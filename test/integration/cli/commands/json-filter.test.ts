@@ -1,7 +1,7 @@
 /** `where-json` has one meaning on the command line, in HTTP, in templates and in the Node client. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { cheaperThan, update } from '../../../../docs/examples/catalogue.ts'
+import { byBarcode, cheaperThan, update } from '../../../../docs/examples/catalogue.ts'
 import { loadTemplate } from '../../../../src/cli/act/template.ts'
 import { TrackedMapView } from '../../../../src/cli/act/tracked-map-view.ts'
 import { connect } from '../../../../src/client/index.ts'
@@ -120,11 +120,12 @@ describeEachMap('the --where-json filter', (served) => {
 
   it('finds the expected products in the documented catalogue example', async () => {
     const [tea, pot] = [
-      { name: 'Tea', price: 3.5 },
-      { name: 'Pot', price: 40 },
+      { name: 'Tea', barcode: '017', category: 'tea', price: 3.5 },
+      { name: 'Pot', barcode: '17', category: 'tea', price: 40 },
     ]
     await update(map, new Map([tea, pot].entries()))
-    assert.deepEqual(await cheaperThan(map, 5), [tea])
+    assert.deepEqual(await cheaperThan(map, 'tea', 5), [tea])
+    assert.deepEqual(await byBarcode(map, '17'), pot)
   })
 
   it('skips no key when large values split the scan into several steps', async () => {

@@ -1,5 +1,5 @@
 /** Plays the recipe docs/examples/catalogue.ts on three daemons. */
-import { product, update } from '../../../../docs/examples/catalogue.ts'
+import { byBarcode, product, update } from '../../../../docs/examples/catalogue.ts'
 import type { Product } from '../../../../docs/examples/catalogue.ts'
 import type { Scene } from './scene.ts'
 
@@ -7,7 +7,12 @@ const PRODUCTS = 50_000
 
 export async function play({ berlin, rome, heal }: Scene): Promise<void> {
   const catalogue = (price: number): Map<number, Product> =>
-    new Map(Array.from({ length: PRODUCTS }, (_, id) => [id, { name: `Product ${id}`, price }]))
+    new Map(
+      Array.from({ length: PRODUCTS }, (_, id) => [
+        id,
+        { name: `Product ${id}`, barcode: `40${id}`, category: 'tea', price },
+      ]),
+    )
   const seconds = (from: number): string => `${((performance.now() - from) / 1000).toFixed(1)} s`
 
   let start = performance.now()
@@ -29,4 +34,5 @@ export async function play({ berlin, rome, heal }: Scene): Promise<void> {
   console.log(`  ${reads.old} old prices, ${reads.new} new ones, ${reads.missing} missing`)
   await heal()
   console.log(`rome reads the new price now: ${(await product(rome, 17))?.price}`)
+  console.log(`rome finds the barcode 4017: ${(await byBarcode(rome, '4017'))?.name}`)
 }
