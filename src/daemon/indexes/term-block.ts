@@ -45,21 +45,34 @@ export class TermBlock {
     if (terms.length === 0) return
     const keyOffset = this.#append(key, 0)
     for (const [at, term] of terms.entries()) {
-      const entry = this.#append(term, 4)
-      this.#texts.writeUInt32LE(keyOffset, entry - 4)
+      const entry = this.#appendEntry(term, keyOffset)
       this.#byTerm = insert(this.#byTerm, this.size, this.#rankOfEntry(term, entry), entry)
       this.#byKey = insert(this.#byKey, this.size++, rank + at, entry)
     }
   }
 
-  /** The keys in their order, with their terms. */
-  *keys(): Generator<[key: string, terms: string[]]> {
-    for (let rank = 0; rank < this.size;) {
-      const key = this.#text(this.#keyOf(this.#byKey[rank]!))
-      const terms = this.#termsAt(rank, key)
-      rank += terms.length
-      yield [key, terms]
+  get middleKey(): string {
+    return this.#text(this.#keyOf(this.#byKey[this.size >>> 1]!))
+  }
+
+  /** A copy of the keys in an interval, without garbage. Entries keep their order in the buffer, so nothing is sorted by text. */
+  slice({ from, before }: Interval): TermBlock {
+    const entries = this.#byKey.subarray(this.#rankOfKey(from), this.#rankOfKey(before))
+    const block = new TermBlock()
+    const moved = new Uint32Array(this.#used)
+    for (const entry of entries.toSorted()) {
+      const key = this.#keyOf(entry)
+      // An offset is stored plus 1, because the first key is at 0.
+      moved[key] ||= block.#append(this.#text(key), 0) + 1
+      moved[entry] = block.#appendEntry(this.#text(entry), moved[key]! - 1)
     }
+    block.#byKey = entries.map((entry) => moved[entry]!)
+    block.#byTerm = this.#byTerm
+      .subarray(0, this.size)
+      .map((entry) => moved[entry]!)
+      .filter((entry) => entry > 0)
+    block.size = entries.length
+    return block
   }
 
   /** The first key beyond a bound that has a term in one of the intervals. */
@@ -139,6 +152,12 @@ export class TermBlock {
       if (difference !== 0) return difference
     }
     return length - text.length
+  }
+
+  #appendEntry(term: string, keyOffset: number): number {
+    const entry = this.#append(term, 4)
+    this.#texts.writeUInt32LE(keyOffset, entry - 4)
+    return entry
   }
 
   /** Returns the offset of the text, before which it leaves a gap. */

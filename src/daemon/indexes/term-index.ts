@@ -8,7 +8,7 @@ import type { Interval } from '../../api/indexes.ts'
 import type { ParsedSubkey } from '../../core/data-types/index.ts'
 import type { MemoryFootprint } from '../../core/memory/request-memory.ts'
 import { sum } from '../../util/sum.ts'
-import { bisect, bytesOf, IntervalSet, startOf, STRING_BYTES } from './intervals.ts'
+import { bisect, bytesOf, END, IntervalSet, startOf, STRING_BYTES } from './intervals.ts'
 import { TermBlock } from './term-block.ts'
 
 /** The term of a key that is a candidate for every lookup. */
@@ -93,7 +93,7 @@ export class TermIndex {
     let at = this.#blockOf(key)
     const isFull = this.#blocks[at]!.size + terms.length > BLOCK_ENTRIES_MAX
     // A scan adds keys in their order, and would otherwise leave each block half full.
-    if (isFull && this.#blocks[at]!.endsBefore(key)) this.#addBlock(++at, key)
+    if (isFull && this.#blocks[at]!.endsBefore(key)) this.#addBlock(++at, key, new TermBlock())
     const block = this.#blocks[at]!
     this.#entries -= block.size
     block.set(key, terms)
@@ -102,7 +102,7 @@ export class TermIndex {
       this.#blocks.splice(at, 1)
       this.#starts.splice(at, 1)
     } else if (block.size > BLOCK_ENTRIES_MAX || block.hasMuchGarbage) {
-      effort.left -= block.size / 4
+      effort.left -= block.size / 16
       this.#rewrite(at)
     }
   }
@@ -119,19 +119,15 @@ export class TermIndex {
   }
 
   /** Copies a block without its garbage, into two if it is too large. */
-  #rewrite(first: number): void {
-    const old = this.#blocks[first]!
-    const sizeMax = old.size > BLOCK_ENTRIES_MAX ? old.size / 2 : Infinity
-    let at = first
-    this.#blocks[at] = new TermBlock()
-    for (const [key, terms] of old.keys()) {
-      if (this.#blocks[at]!.size > sizeMax) this.#addBlock(++at, key)
-      this.#blocks[at]!.set(key, terms)
-    }
+  #rewrite(at: number): void {
+    const old = this.#blocks[at]!
+    const split = old.size > BLOCK_ENTRIES_MAX ? old.middleKey : END
+    this.#blocks[at] = old.slice({ from: '', before: split })
+    if (split !== END) this.#addBlock(at + 1, split, old.slice({ from: split, before: END }))
   }
 
-  #addBlock(at: number, start: string): void {
-    this.#blocks.splice(at, 0, new TermBlock())
+  #addBlock(at: number, start: string, block: TermBlock): void {
+    this.#blocks.splice(at, 0, block)
     this.#starts.splice(at, 0, start)
   }
 
