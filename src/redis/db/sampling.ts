@@ -34,7 +34,9 @@ export function isSamplingFasterThanFullScan(
   tag: PartTag,
   count: number,
 ): boolean {
-  return view.committed.ranksWith(subkeyPrefix(key, tag)).count >= MISSES_MAX + MISSES_EACH * count
+  const committed = view.committed.ranksWith(subkeyPrefix(key, tag)).count
+  const names = view.changed(key, tag).reduce((sum, { size }) => sum + size, committed)
+  return names >= MISSES_MAX + MISSES_EACH * count
 }
 
 /** `count` visible entries of a collection, each as likely as any other. Undefined if too many draws have failed. */
@@ -77,15 +79,26 @@ function sampleElementSubkey(
   }
   at -= count
   for (const [index, names] of uncommittedSubkeys.entries()) {
-    for (const name of names) {
-      if (at-- > 0) continue
+    if (at < names.size) {
+      const name = nameAt(names, at)
       const isRepeat =
         committed.countItems(name) > 0 ||
         uncommittedSubkeys.slice(0, index).some((earlier) => earlier.has(name))
       return isRepeat ? undefined : name
     }
+    at -= names.size
   }
   return undefined
+}
+
+/** A set of changed subkeys only grows, and its iterator sees what is added. So each is listed once, however often it is drawn from. */
+const LISTED = new WeakMap<ReadonlySet<string>, { names: string[]; rest: Iterator<string> }>()
+
+function nameAt(set: ReadonlySet<string>, at: number): string {
+  const listed = LISTED.get(set) ?? { names: [], rest: set.values() }
+  LISTED.set(set, listed)
+  while (listed.names.length <= at) listed.names.push(listed.rest.next().value as string)
+  return listed.names[at]!
 }
 
 /** A visible, committed key of a database. Among collections, a larger one is more likely. Undefined if none was drawn. */

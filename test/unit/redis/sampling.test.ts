@@ -2,6 +2,8 @@
  * Commands that need a few members of a large key read only a few, also after an uncommitted write.
  */
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
+import { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 const MEMBERS = Array.from({ length: 2_000 }, (_, i) => `m${i}`)
@@ -36,6 +38,19 @@ describe('large Redis sets and hashes', () => {
       assert.ok(reads < 200, `${reads} subkeys were read`)
     })
   }
+
+  it('are not read in full by each SRANDMEMBER of the transaction that fills them', async () => {
+    const siblings = mock.method(WriteTransaction.prototype, 'siblings')
+    const pairs = MEMBERS.slice(0, 1_000).map((member) => `SADD new ${member}; SRANDMEMBER new`)
+    const drawn = await say(`MULTI; ${pairs.join('; ')}; EXEC`).finally(() =>
+      siblings.mock.restore(),
+    )
+    const numbers = membersIn(drawn).map((member) => Number(member.slice(1)))
+    assert.equal(numbers.filter((number, at) => number <= at).length, 1_000)
+    assert.ok(new Set(numbers).size > 300, 'the draws are not random')
+    const reads = siblings.mock.callCount()
+    assert.ok(reads > 1_000 && reads < 50_000, `${reads} subkeys were read`)
+  })
 
   it('return each member once from SPOP, including those added in the same transaction', async () => {
     const pops = Array(201).fill('SPOP s 10').join('; ')
