@@ -13,6 +13,10 @@ export function isOutdated(release: string | undefined): release is string {
   return (Number(major) - oldestMajor! || Number(minor) - oldestMinor!) < 0
 }
 
+export function isPreviousRelease(release: string | undefined): boolean {
+  return release?.startsWith(OLDEST_PEER_RELEASE.replace(/\d+$/, '')) === true
+}
+
 export function describeOutdated(release?: string): string {
   const older = `older than ${OLDEST_PEER_RELEASE}`
   return release === undefined

@@ -73,7 +73,9 @@ export class ServerState implements Shared {
   readonly disconnects: ThrottledLog
   readonly scriptLog: ThrottledLog
   readonly refusals: RefusalLog
-  readonly subscriptions = new Subscriptions(() => this.messages.onSubscriptionsChanged())
+  readonly subscriptions = new Subscriptions((kind, name, count) =>
+    this.messages.audience.onChanged({ kind, name, count }),
+  )
   readonly messages: PubsubGossip
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
   tcpPort = 0
@@ -105,9 +107,7 @@ export class ServerState implements Shared {
         follow: async (author, dot) =>
           (await this.driver.submitQuery({ type: 'follow', author, dot })).missing === 0,
       },
-      channels: () => this.subscriptions.channels,
-      patterns: () => this.subscriptions.patterns,
-      shards: () => this.subscriptions.shards,
+      hasOlderMember: () => this.fleet.hasOlderMember === true,
       deliver: (channel, text, kind) => this.subscriptions.deliver(channel, text, kind),
     })
     this.limits = {

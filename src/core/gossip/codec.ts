@@ -20,8 +20,8 @@ import { Gossip, GossipOrigin, Post } from '../wire/messages.ts'
 import type { Delta as WireDelta } from '../wire/messages.ts'
 import { isValidCounter } from '../dots/dot.ts'
 
-/** In protobuf: field 2, with a length. */
-const AUDIENCE_TAG = 0x12
+/** In protobuf: the fields 2 and 6, with a length. */
+const AUDIENCE_TAGS = [0x12, 0x32]
 /** The limit of deltas per payload. */
 const DELTAS_MAX = 4096
 
@@ -74,8 +74,8 @@ export function decodeOrigin(payload: Uint8Array): string | undefined {
 
 /** Whether a Pub/Sub payload has only the subscriptions of its daemon, and no message. */
 export function isSubscriptionList(payload: Uint8Array): boolean {
-  // Messages are not decoded twice: only this kind begins with the field `audience`.
-  if (payload[0] !== AUDIENCE_TAG) return false
+  // Messages are not decoded twice: only this kind begins with the field `audience` or `update`.
+  if (!AUDIENCE_TAGS.includes(payload[0] ?? 0)) return false
   try {
     const { said, sharded, fragment } = Post.decode(payload)
     return said.length + sharded.length === 0 && fragment === undefined

@@ -22,6 +22,7 @@ export type Write = (txn: WriteTransaction) => Reply
 /** The daemon, as far as commands ask about other daemons. */
 export type Fleet = Pick<Daemon, 'status'> & {
   waits: Pick<Daemon['waits'], 'converged' | 'session' | 'sessionToken'>
+  readonly hasOlderMember?: boolean
 }
 
 /** What all clients share, as far as commands need it. */

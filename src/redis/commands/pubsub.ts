@@ -3,7 +3,8 @@ import type { Arguments } from './arguments.ts'
 import { IN_SCRIPT, defineConnectionCommand } from './command.ts'
 import type { Caller, ConnectionCommand, Commands } from './command.ts'
 import { compileGlob } from '../resp/glob.ts'
-import { CHANNEL_BYTES_MAX, MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
+import { CHANNEL_BYTES_MAX } from '../pubsub/audience.ts'
+import { MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { ChannelKind, SubscriptionKind } from '../pubsub/subscriptions.ts'
@@ -55,7 +56,7 @@ function definePublishCommand(kind: ChannelKind): ConnectionCommand {
     const channel = args.text(1)
     return (
       shared.subscriptions.receiverCount(channel, kind) +
-      shared.messages.receiverCount(channel, kind)
+      shared.messages.audience.receiverCount(channel, kind)
     )
   }
   const publish = (client: Caller, args: Arguments): Reply => {
@@ -71,7 +72,7 @@ function definePublishCommand(kind: ChannelKind): ConnectionCommand {
 
 function clusterSubscriberCounts({ shared }: Caller, kind: SubscriptionKind): Map<string, number> {
   const all = new Map(shared.subscriptions[kind])
-  for (const [name, count] of shared.messages.remoteSubscriberCounts(kind))
+  for (const [name, count] of shared.messages.audience.subscriberCounts(kind))
     all.set(name, (all.get(name) ?? 0) + count)
   return all
 }
@@ -85,10 +86,14 @@ function defineChannelListCommand(kind: ChannelKind): ConnectionCommand {
 }
 
 function defineNumsubCommand(kind: ChannelKind): ConnectionCommand {
-  const count = (client: Caller, args: Arguments): Reply => {
-    const counts = clusterSubscriberCounts(client, kind)
-    return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
-  }
+  const count = ({ shared: { subscriptions, messages } }: Caller, args: Arguments): Reply =>
+    args
+      .texts(2)
+      .flatMap((channel) => [
+        channel,
+        subscriptions.subscriberCount(channel, kind) +
+          messages.audience.subscriberCount(channel, kind),
+      ])
   return defineConnectionCommand(-2, count, IN_SCRIPT)
 }
 

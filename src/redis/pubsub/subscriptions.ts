@@ -26,9 +26,10 @@ export class Subscriptions {
     shards: new Map<string, Set<Listener>>(),
   }
   readonly #patterns = new Map<string, Pattern>()
-  readonly #changed: () => void
+  readonly #changed: (kind: SubscriptionKind, name: string, count: number) => void
 
-  constructor(changed: () => void) {
+  /** @param changed gets the new number of subscribers */
+  constructor(changed: (kind: SubscriptionKind, name: string, count: number) => void) {
     this.#changed = changed
   }
 
@@ -36,27 +37,27 @@ export class Subscriptions {
     const clients = this.#named[kind].get(channel)
     if (clients === undefined) this.#named[kind].set(channel, new Set([client]))
     else clients.add(client)
-    this.#changed()
+    this.#changed(kind, channel, clients?.size ?? 1)
   }
 
   addPattern(pattern: string, client: Listener): void {
     const known = this.#patterns.get(pattern)
     if (known !== undefined) known.clients.add(client)
     else this.#patterns.set(pattern, { matches: compileGlob(pattern), clients: new Set([client]) })
-    this.#changed()
+    this.#changed('patterns', pattern, known?.clients.size ?? 1)
   }
 
   removeChannel(channel: string, client: Listener, kind: ChannelKind = 'channels'): void {
     const clients = this.#named[kind].get(channel)
     if (clients?.delete(client) === true && clients.size === 0) this.#named[kind].delete(channel)
-    this.#changed()
+    this.#changed(kind, channel, clients?.size ?? 0)
   }
 
   removePattern(pattern: string, client: Listener): void {
     const known = this.#patterns.get(pattern)
     const isLast = known?.clients.delete(client) === true && known.clients.size === 0
     if (isLast) this.#patterns.delete(pattern)
-    this.#changed()
+    this.#changed('patterns', pattern, known?.clients.size ?? 0)
   }
 
   get channelCount(): number {
@@ -80,9 +81,13 @@ export class Subscriptions {
     return new Map(Array.from(this.#patterns, ([name, { clients }]) => [name, clients.size]))
   }
 
+  subscriberCount(channel: string, kind: ChannelKind): number {
+    return this.#named[kind].get(channel)?.size ?? 0
+  }
+
   /** How many get a message: a client counts once for each way in which it does. */
   receiverCount(channel: string, kind: ChannelKind = 'channels'): number {
-    let count = this.#named[kind].get(channel)?.size ?? 0
+    let count = this.subscriberCount(channel, kind)
     if (kind === 'shards') return count
     for (const { matches, clients } of this.#patterns.values()) {
       if (matches(channel)) count += clients.size

@@ -12,10 +12,11 @@ import { until } from '../../harness/waits.ts'
 
 const nobody = {
   order: { lastDot: () => undefined, isApplied: () => true, follow: () => Promise.resolve(true) },
-  channels: () => new Map(),
-  patterns: () => new Map(),
-  shards: () => new Map(),
   deliver: () => undefined,
+}
+
+function subscribe({ audience }: PubsubGossip, name: string, count = 1): void {
+  audience.onChanged({ kind: 'channels', name, count })
 }
 
 describe('Pub/Sub messages between daemons', () => {
@@ -109,7 +110,7 @@ describe('Pub/Sub messages between daemons', () => {
     const now = performance.now.bind(performance)
     try {
       performance.now = () => now() + 60_000
-      assert.equal(messages.receiverCount('news'), 0)
+      assert.equal(messages.audience.receiverCount('news'), 0)
     } finally {
       performance.now = now
     }
@@ -121,13 +122,13 @@ describe('Pub/Sub messages between daemons', () => {
     const other = new PubsubGossip({ ...nobody, send: () => undefined })
     const before = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [], shards: [] }
     other.receive('a', Post.encode({ said: [], audience: before }))
-    assert.equal(other.receiverCount('news'), 2)
-    messages.onSubscriptionsChanged(0)
+    assert.equal(other.audience.receiverCount('news'), 2)
+    subscribe(messages, 'a', 0)
     await until('it is told', () => sent.length === 1)
     other.receive('a', sent[0]!)
-    assert.equal(other.receiverCount('news'), 0)
-    messages.onSubscriptionsChanged(0)
-    await new Promise((resolve) => setTimeout(resolve, 10))
+    assert.equal(other.audience.receiverCount('news'), 0)
+    subscribe(messages, 'a', 0)
+    await new Promise((resolve) => setTimeout(resolve, 40))
     assert.equal(sent.length, 1)
     messages.stop()
     other.stop()
@@ -144,7 +145,7 @@ describe('the Pub/Sub relay of a daemon', () => {
   const turn = () => new Promise((resolve) => setImmediate(resolve))
 
   /** `sent` has a line for each payload: its time, and the channels of its messages or listeners. */
-  function daemon(channels = new Map<string, number>(), patterns = new Map<string, number>()) {
+  function daemon() {
     const sent: string[] = []
     const send = (bytes: Uint8Array): void => {
       assert.ok(bytes.length <= GOSSIP_BYTES_MAX, `a post has ${bytes.length} bytes`)
@@ -158,8 +159,6 @@ describe('the Pub/Sub relay of a daemon', () => {
     return {
       messages: new PubsubGossip({
         ...nobody,
-        channels: () => channels,
-        patterns: () => patterns,
         send,
       }),
       sent,
@@ -187,10 +186,10 @@ describe('the Pub/Sub relay of a daemon', () => {
 
   it('stays within the gossip size limit with 8,000 short channel names', () => {
     const names = Array.from({ length: 8000 }, (_, at) => `channel${at}`)
-    const { messages, sent } = daemon(new Map(names.map((name) => [name, 1])))
-    messages.onSubscriptionsChanged()
-    clock.tick(20)
-    assert.match(sent.splice(0).join(), /^20 ms: listeners \[channel0 channel1 /)
+    const { messages, sent } = daemon()
+    for (const name of names) subscribe(messages, name)
+    clock.tick(200)
+    assert.ok(sent.splice(0).length > 1)
     for (const name of names) messages.publish(name, '')
     messages.stop()
     assert.deepEqual(sent.join().match(/channel\d+/g), names)
@@ -210,15 +209,13 @@ describe('the Pub/Sub relay of a daemon', () => {
   })
 
   it('announces its subscribers soon after a change, and every 5 seconds while there are any', () => {
-    const channels = new Map([['a', 1]])
-    const { messages, sent } = daemon(channels)
-    messages.onSubscriptionsChanged(1000)
-    messages.onSubscriptionsChanged()
+    const { messages, sent } = daemon()
+    messages.reannounceSubscriptionsSoon()
+    subscribe(messages, 'a')
     clock.tick(10)
-    messages.onSubscriptionsChanged()
+    subscribe(messages, 'a', 2)
     clock.tick(5990)
-    channels.clear()
-    messages.onSubscriptionsChanged()
+    subscribe(messages, 'a', 0)
     clock.tick(20)
     assert.equal(clock.countTimers(), 0, 'timers without a listener')
     messages.stop()
@@ -230,12 +227,10 @@ describe('the Pub/Sub relay of a daemon', () => {
   })
 
   it('resumes its periodic subscriber announcements when the first client subscribes', () => {
-    const names = new Map<string, number>()
-    const { messages, sent } = daemon(names, names)
-    messages.onSubscriptionsChanged()
+    const { messages, sent } = daemon()
+    subscribe(messages, 'a', 0)
     clock.tick(100)
-    names.set('a', 1)
-    messages.onSubscriptionsChanged()
+    subscribe(messages, 'a')
     clock.tick(5020)
     assert.deepEqual(sent, [
       '20 ms: listeners []',
@@ -245,11 +240,11 @@ describe('the Pub/Sub relay of a daemon', () => {
   })
 
   it('flushes pending messages on stop, and announces an empty subscriber list', () => {
-    const { messages, sent } = daemon(new Map([['a', 1]]))
-    messages.onSubscriptionsChanged(1000)
+    const { messages, sent } = daemon()
+    subscribe(messages, 'a')
     messages.publish('b', 'bye')
     messages.stop()
-    messages.onSubscriptionsChanged()
+    subscribe(messages, 'b')
     clock.tick(10_000)
     assert.deepEqual(sent, ['0 ms: messages [b]', '0 ms: listeners []'])
   })
@@ -259,14 +254,14 @@ describe('the Pub/Sub relay of a daemon', () => {
     messages.receive('b', listeners({ news: 1 }, { 'n*': 2 }))
     clock.tick(17_500)
     messages.receive('c', listeners({ news: 4 }, { 'x*': 8 }))
-    assert.deepEqual([...messages.remoteSubscriberCounts('channels')], [['news', 5]])
-    assert.deepEqual(Object.fromEntries(messages.remoteSubscriberCounts('patterns')), {
+    assert.deepEqual([...messages.audience.subscriberCounts('channels')], [['news', 5]])
+    assert.deepEqual(Object.fromEntries(messages.audience.subscriberCounts('patterns')), {
       'n*': 2,
       'x*': 8,
     })
-    assert.equal(messages.receiverCount('news'), 7, 'listeners')
+    assert.equal(messages.audience.receiverCount('news'), 7, 'listeners')
     clock.tick(1)
-    assert.equal(messages.receiverCount('news'), 4, 'listeners')
+    assert.equal(messages.audience.receiverCount('news'), 4, 'listeners')
   })
 
   it('keeps the subscriber counts of at most 10,000 daemons, evicting the oldest', () => {
@@ -275,6 +270,6 @@ describe('the Pub/Sub relay of a daemon', () => {
     messages.receive('oldest', listeners({ old: 1 }))
     for (let count = 0; count < 10_000; count++) messages.receive(`daemon ${count}`, news)
     messages.receive('without listeners', listeners({}))
-    assert.deepEqual([...messages.remoteSubscriberCounts('channels')], [['news', 10_000]])
+    assert.deepEqual([...messages.audience.subscriberCounts('channels')], [['news', 10_000]])
   })
 })

@@ -13,9 +13,6 @@ function daemon() {
   const [sent, delivered]: [Uint8Array[], string[]] = [[], []]
   const messages = new PubsubGossip({
     order: { lastDot: () => undefined, isApplied: () => true, follow: () => Promise.resolve(true) },
-    channels: () => new Map(),
-    patterns: () => new Map(),
-    shards: () => new Map(),
     deliver: (_channel, text) => delivered.push(text),
     send: (bytes) => sent.push(bytes),
   })

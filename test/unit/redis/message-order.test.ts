@@ -11,9 +11,6 @@ import { turns } from '../../harness/turns.ts'
 function daemon(more: Partial<PubsubGossipHost>): PubsubGossip {
   return new PubsubGossip({
     order: { lastDot: () => undefined, isApplied: () => true, follow: () => Promise.resolve(true) },
-    channels: () => new Map(),
-    patterns: () => new Map(),
-    shards: () => new Map(),
     deliver: () => undefined,
     send: undefined,
     ...more,
