@@ -184,9 +184,14 @@ export class FrameAssembler {
     const header = bytes[0] ?? 0
     const lane: Lane = (header & BULK_BIT) === 0 ? 'control' : 'bulk'
     const body = bytes.subarray(HEADER_BYTES)
-    if (this.#resumption?.isSupported === true) {
-      if (header === OFFER_HEADER) return void this.#resumption.onOffer(body)
-      if ((header & ~BULK_BIT) === RESUMED_BIT) return void this.#resume(lane, body)
+    const isOffer = header === OFFER_HEADER
+    if (
+      this.#resumption?.isSupported === true &&
+      (isOffer || (header & ~BULK_BIT) === RESUMED_BIT)
+    ) {
+      if (isOffer) this.#resumption.onOffer(body)
+      else this.#resume(lane, body)
+      return undefined
     }
     const codecBits = header & ~(BULK_BIT | LAST_BIT)
     const codec = this.#codecs.find((one) => HEADER_BITS[one] === codecBits)

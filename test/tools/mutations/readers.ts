@@ -28,7 +28,7 @@ const MUTATIONS: readonly Mutation[] = [
     features: ['reader', 'fleet restored'],
     what: 'a reader does not notice dots that its member lacks',
     file: 'anti-entropy/pull/pull-phase.js',
-    find: `this.#channel.host.divergenceListener?.recordDotsAhead(this.#peerView.dotsPeerLacks());`,
+    find: `this.#channel.host.divergenceListener?.recordDotsAhead(lacked);`,
     replace: `;`,
   },
   {

@@ -1,5 +1,9 @@
 /** Leaves and their members over real connections (L2, L4, N2, N4). */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
+import type { AddressInfo } from 'node:net'
 import { mock } from 'node:test'
 import { CHANNELS_PROTOCOL } from '../../../src/net/channels/member-streams.ts'
 import { encodeChannelMessage } from '../../../src/net/channels/messages.ts'
@@ -258,6 +262,36 @@ describe('leaf node networking:', () => {
       const [failed, before] = [leaf.network.counters().dialsFailed, searches()]
       await until('more searches', () => searches() >= before + 3)
       assert.equal(leaf.network.counters().dialsFailed, failed)
+    })
+
+    it('delivers a message that is larger than any of its connections can carry', async () => {
+      const member = await fleet().member()
+      const inbox = await Noted.start(member.network, 'photos')
+      const line = createServer((near) => {
+        const far = connect(Number(member.address.split('/')[4]), '127.0.0.1')
+        for (const socket of [near, far]) socket.on('error', () => undefined)
+        far.pipe(near).on('close', () => far.destroy())
+        near.on('data', (data: Buffer) => {
+          if (near.bytesRead < 500_000) far.write(data)
+          else far.end()
+        })
+      })
+      await once(line.listen(0, '127.0.0.1'), 'listening')
+      const machine = await fleet().listLeaf({ photos: 'write' })
+      machine.roster.removalReceiptOf = () => undefined
+      const address = `/ip4/127.0.0.1/tcp/${(line.address() as AddressInfo).port}`
+      const outbox = await Noted.start((await fleet().leaf(machine, [address])).network, 'photos')
+      const photo = randomBytes(1_200_000)
+      try {
+        for (let ups = 0; inbox.messages.length === 0; ups = outbox.ups) {
+          await until('a new link', () => outbox.ups > ups || inbox.messages.length > 0)
+          assert.ok(outbox.ups < 20, 'each link begins anew')
+          outbox.transport.send(member.peer, 'bulk', photo)
+        }
+      } finally {
+        line.close()
+      }
+      assert.ok(inbox.messages[0]!.equals(photo))
     })
 
     it('periodically switches to another upstream cluster member (L4)', async () => {
