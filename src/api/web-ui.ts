@@ -10,7 +10,18 @@ export interface Session {
 }
 
 export interface Access {
-  readOnly: boolean
+  /** Why nothing can be written. */
+  readOnly?: string
+}
+
+/** With any of these, the rows are the keys under a prefix that meet them all, at any depth. */
+export interface RowFilter {
+  /** Text in the name, in upper or lower case. */
+  search?: string
+  /** A condition of `where-json`. */
+  where?: string
+  /** `true`: only keys with siblings. */
+  conflicts?: string
 }
 
 /** A line of the list of keys: a key, or a folder of all keys with a common prefix. */

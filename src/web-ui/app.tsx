@@ -4,11 +4,13 @@ import type { Access } from '../api/web-ui.ts'
 import type { Member, Status } from '../api/daemon.ts'
 import { DEFAULT_MAP } from '../api/maps.ts'
 import { formatTimeSpan } from '../text/quantities.ts'
+import { AnsweredAt } from './action.tsx'
 import { FleetView } from './fleet/fleet.tsx'
 import { LeavesView } from './fleet/leaves.tsx'
 import { MapsView } from './fleet/maps.tsx'
 import { formatRoute, useNow, useRoute, usePolling } from './hooks.ts'
 import type { Route, Polled } from './hooks.ts'
+import { useDrafts } from './map/draft.ts'
 import { MapView } from './map/map.tsx'
 import { MapChoice } from './map-choice.tsx'
 import { fetchJson, CHOSEN_MAP, LOST, NO_ACCESS } from './server.ts'
@@ -32,14 +34,16 @@ export function App() {
   const map = status.value?.map
   const { value: names = [], again: refreshNames } = usePolling(askMapNames, NAMES_EVERY_MS)
   useEffect(refreshNames, [map?.name, status.value?.maps?.held])
-  const readOnly = access.value?.readOnly === true || map?.role === 'reader'
+  const readOnly =
+    map?.role === 'reader' ? 'this leaf is a reader of the map' : access.value?.readOnly
+  const drafts = useDrafts()
   const [place, go] = useRoute()
   const name = status.value?.name
   useEffect(() => {
     document.title = name === undefined ? 'hearsay' : `${name} · hearsay`
   }, [name])
   return (
-    <>
+    <AnsweredAt.Provider value={status.at ?? 0}>
       <header class="top">
         <h1>
           hearsay <span class="daemon">{name}</span>
@@ -65,12 +69,12 @@ export function App() {
         {(map !== undefined || CHOSEN_MAP !== null) && (
           <MapChoice current={map} names={names} refreshNames={refreshNames} />
         )}
-        {readOnly && <span class="tag">read-only</span>}
+        {readOnly && <span class="tag">read-only: {readOnly}</span>}
       </header>
       <Outage status={status} />
       <main class={`${status.failure === undefined ? '' : 'stale'} ${readOnly ? 'read-only' : ''}`}>
         {place.view === 'map' ? (
-          <MapView place={place} go={go} status={status.value} members={members.value ?? []} />
+          <MapView {...{ place, go, drafts }} status={status.value} members={members.value ?? []} />
         ) : place.view === 'leaves' ? (
           <LeavesView />
         ) : place.view === 'maps' ? (
@@ -86,7 +90,7 @@ export function App() {
           )
         )}
       </main>
-    </>
+    </AnsweredAt.Provider>
   )
 }
 

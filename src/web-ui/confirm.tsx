@@ -6,20 +6,14 @@ interface Props {
   question: string
   detail: string
   verb: string
-  action: () => Promise<void>
+  action: () => Promise<unknown>
   close: () => void
 }
 
 export function Confirm({ question, detail, verb, action, close }: Props) {
   const dialog = useRef<HTMLDialogElement>(null)
-  const { run, failure, isRunning } = useAction()
+  const { run, failure, isRunning } = useAction(close)
   useEffect(() => dialog.current!.showModal(), [])
-  const confirm = (): void => {
-    void run(async () => {
-      await action()
-      close()
-    })
-  }
   return (
     <dialog ref={dialog} onClose={close}>
       <h3>{question}</h3>
@@ -29,7 +23,7 @@ export function Confirm({ question, detail, verb, action, close }: Props) {
         <button type="button" onClick={() => dialog.current!.close()}>
           Cancel
         </button>
-        <button type="button" class="danger" disabled={isRunning} onClick={confirm}>
+        <button type="button" class="danger" disabled={isRunning} onClick={() => run(action)}>
           {verb}
         </button>
       </div>

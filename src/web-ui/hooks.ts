@@ -1,7 +1,8 @@
 /** State that comes from outside: polled answers, the address of the page, the time. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { RefObject } from 'preact'
-import { Refused } from './server.ts'
+import type { RowFilter } from '../api/web-ui.ts'
+import { isOutage, Refused } from './server.ts'
 
 export interface Polled<T> {
   /** The latest answer; it stays when a later question fails. */
@@ -11,6 +12,8 @@ export interface Polled<T> {
   /** Why the latest question failed. */
   failure?: Refused
 }
+
+const OUTAGE_RETRY_MS = 2_000
 
 /** Asks now and `everyMs` after each answer, but not while the page is hidden. */
 export function usePolling<T>(
@@ -27,15 +30,17 @@ export function usePolling<T>(
       if (isAsking || ended || document.hidden) return
       clearTimeout(timer)
       isAsking = true
+      let pauseMs = everyMs
       try {
         const value = await ask()
         if (!ended) setPolled({ value, at: Date.now() })
       } catch (error) {
         const failure = error instanceof Refused ? error : new Refused('BAD_REQUEST', String(error))
         if (!ended) setPolled((before) => ({ ...before, failure }))
+        if (isOutage(failure)) pauseMs = Math.min(everyMs, OUTAGE_RETRY_MS)
       }
       isAsking = false
-      if (!ended) timer = window.setTimeout(() => void next(), everyMs)
+      if (!ended) timer = window.setTimeout(() => void next(), pauseMs)
     }
     const onVisibility = (): void => void next()
     again.current = onVisibility
@@ -50,23 +55,31 @@ export function usePolling<T>(
   return { ...polled, again: () => again.current() }
 }
 
-/** What the address says: `#map/PREFIX/KEY`, where the parts are percent-encoded bytes. */
+/** What the address says: `#map/PREFIX/KEY?FILTER`, where the parts are percent-encoded bytes. */
 export interface Route {
   view: 'fleet' | 'leaves' | 'maps' | 'map'
   prefix: string
-  key?: string
+  key?: string | undefined
+  filter?: RowFilter
 }
 
 export function parseRoute(hash: string): Route {
-  const [view, prefix = '', key] = hash.replace(/^#/, '').split('/')
+  const [path = '', query] = hash.replace(/^#/, '').split('?')
+  const [view, prefix = '', key] = path.split('/')
   if (view !== 'map')
     return { view: view === 'leaves' || view === 'maps' ? view : 'fleet', prefix: '' }
-  return { view, prefix, ...(key === undefined ? {} : { key }) }
+  return { view, prefix, key, filter: Object.fromEntries(new URLSearchParams(query)) }
 }
 
-export function formatRoute({ view, prefix, key }: Route): string {
+export function formatRoute({ view, prefix, key, filter }: Route): string {
   if (view !== 'map') return `#${view}`
-  return `#map/${prefix}${key === undefined ? '' : `/${key}`}`
+  const query = formatFilter(filter)
+  return `#map/${prefix}${key === undefined ? '' : `/${key}`}${query && `?${query}`}`
+}
+
+/** A query string; empty if nothing is filtered. */
+export function formatFilter(filter: RowFilter = {}): string {
+  return String(new URLSearchParams(Object.entries(filter).filter(([, text]) => text !== '')))
 }
 
 /** The address of a view of a map, by default of its keys. The page is loaded again, so that nothing of the earlier map stays. */
@@ -74,14 +87,21 @@ export function addressInMap(map: string, view: Route['view'] = 'map'): string {
   return `/?map=${encodeURIComponent(map)}${formatRoute({ view, prefix: '' })}`
 }
 
-export function useRoute(): [Route, (place: Route) => void] {
+/** With `replace`, the browser's history gets no new entry. */
+export type Go = (place: Route, how?: 'assign' | 'replace') => void
+
+export function useRoute(): [Route, Go] {
   const [hash, setHash] = useState(location.hash)
   useEffect(() => {
     const changed = (): void => setHash(location.hash)
     window.addEventListener('hashchange', changed)
     return () => window.removeEventListener('hashchange', changed)
   }, [])
-  return [parseRoute(hash), (place) => (location.hash = formatRoute(place))]
+  const go: Go = (place, how = 'assign') => {
+    location[how](formatRoute(place))
+    setHash(location.hash)
+  }
+  return [parseRoute(hash), go]
 }
 
 /** Focuses the control at which the user begins. */

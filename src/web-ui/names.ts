@@ -5,7 +5,7 @@ const ID_CHARACTERS = 8
 
 export type NameOf = (member: Partial<Pick<Member, 'peer' | 'name' | 'addresses'>>) => string
 
-export function createNameResolver(members: readonly Member[]): NameOf {
+export function createNameResolver(members: readonly Pick<Member, 'peer' | 'name'>[]): NameOf {
   const byPeer = new Map(members.map((member) => [member.peer, member]))
   const owners = new Map<string, number>()
   for (const { name = '' } of members) owners.set(name, (owners.get(name) ?? 0) + 1)

@@ -4,10 +4,12 @@ import { MAP_HEADER } from '../api/web-ui.ts'
 import type { Operation } from '../api/daemon.ts'
 import { authorizationHeader } from './access.ts'
 import { withoutDatabase } from './map/databases.ts'
+import type { Values } from './map/sibling.ts'
 
 export class Refused extends Error {
   override readonly name = 'Refused'
   readonly code: string
+  readonly at = Date.now()
 
   constructor(code: string, message: string) {
     super(message)
@@ -19,6 +21,11 @@ export class Refused extends Error {
 export const LOST = 'LOST'
 /** The page was opened without the link. */
 export const NO_ACCESS = 'NO_ACCESS'
+
+/** Whether a request did not reach the daemon. */
+export function isOutage(error: Error): error is Refused {
+  return error instanceof Refused && [LOST, NO_ACCESS, 'NO_DAEMON', 'STOPPING'].includes(error.code)
+}
 
 /** The map that the address of the page names. */
 export const CHOSEN_MAP = new URLSearchParams(globalThis.location?.search).get('map')
@@ -52,15 +59,15 @@ export async function fetchJson<T>(path: string, signal?: AbortSignal): Promise<
   return (await response.json()) as T
 }
 
-/** `search`: plain text that the keys contain. If it is empty, the rows are those of the folder. */
+/** `filter`: a query string. If it is empty, the rows are those of the folder. */
 export function fetchRows(
   prefix: string,
-  search: string,
+  filter: string,
   after: string | undefined,
   signal: AbortSignal,
 ): Promise<Rows> {
   const from = after === undefined ? '' : `&after=${after}`
-  return fetchJson(`/rows?prefix=${prefix}&search=${percentEncodeText(search)}${from}`, signal)
+  return fetchJson(`/rows?prefix=${prefix}&${filter}${from}`, signal)
 }
 
 export function fetchFindings(): Promise<Finding[]> {
@@ -91,12 +98,12 @@ export function streamChanges(prefix: string, signal: AbortSignal): AsyncGenerat
   return streamJsonLines(`/changes?prefix=${prefix}`, signal)
 }
 
-export async function exists(key: string): Promise<boolean> {
+/** Undefined if the key is absent. */
+export async function fetchKey(key: string, signal?: AbortSignal): Promise<Values | undefined> {
   try {
-    await fetchJson(`/key?key=${key}`)
-    return true
+    return await fetchJson(`/key?key=${key}`, signal)
   } catch (error) {
-    if (error instanceof Refused && error.code === 'NOT_FOUND') return false
+    if (error instanceof Refused && error.code === 'NOT_FOUND') return undefined
     throw error
   }
 }
@@ -114,17 +121,21 @@ export interface Change {
   by?: string
   score?: string
   beside?: true
+  count?: number
   ttlMs?: number
+  expiresAt?: number
   fixed?: true
   token?: string
 }
 
-/** Sends the writes as one atomic batch. */
-export async function write(...changes: Change[]): Promise<void> {
+/** Sends the writes as one atomic batch. Returns the token of the key after the first. */
+export async function write(...changes: Change[]): Promise<string> {
   const body = changes.map(({ key, ...rest }) =>
     JSON.stringify({ ...rest, keyBase64: encodeBase64(percentDecode(key)) }),
   )
-  await sendRequest('/v1/batch', { method: 'POST', body: body.join('\n') })
+  const response = await sendRequest('/v1/batch', { method: 'POST', body: body.join('\n') })
+  const [first] = (await response.text()).split('\n')
+  return (JSON.parse(first!) as { written: { token: string } }).written.token
 }
 
 const UNRESERVED = /[\w.~-]/

@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { decodeUtf8 } from '../../client/text.ts'
-import type { ControlClient } from '../../control/client/client.ts'
+import type { ControlClient, ListOptions } from '../../control/client/client.ts'
 import type { ListedKey } from '../../control/format/entry-json.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
 import { percentDecode, percentEncode } from '../../control/format/percent.ts'
@@ -70,21 +70,18 @@ export async function addFolderCounts(
 }
 
 /**
- * The keys under a prefix, at any depth, whose names contain `text` in upper or lower case. This reads every name until the
+ * The keys under a prefix, at any depth, that pass `filter`, and whose names contain `text` in upper or lower case. This reads every name until the
  * page is full or `signal` aborts, but only the values of those that match.
  */
 export async function searchRows(
   client: Pick<ControlClient, 'list'>,
   prefix: Uint8Array,
   after: Uint8Array | undefined,
-  { text, signal }: { text: string; signal: AbortSignal },
+  { text, signal, ...filter }: { text: string; signal: AbortSignal } & ListOptions,
 ): Promise<Rows> {
   const wanted = text.toLowerCase()
   const found: ListedKey[] = []
-  for await (const listed of await client.list({
-    prefix,
-    ...(after === undefined ? {} : { after }),
-  })) {
+  for await (const listed of await client.list({ ...filter, prefix, after })) {
     signal.throwIfAborted()
     if (decodeUtf8(stripDatabase(listed.key)).toLowerCase().includes(wanted)) found.push(listed)
     if (found.length === ROWS_MAX) break

@@ -17,13 +17,14 @@ import { endpointOf } from '../../control/client/endpoint.ts'
 import { sendAndAwaitHeaders } from '../../control/client/http.ts'
 import type { Call, Endpoint } from '../../control/client/http.ts'
 import { ControlClient } from '../../control/client/client.ts'
+import { hasCode } from '../../control/client/retries.ts'
 import { toHttpError } from '../../control/format/http-errors.ts'
 import { CLIENT_TIMEOUT_MS, LINE_BYTES_MAX } from '../../control/format/limits.ts'
 import { percentEncode, queryParamBytes, formatQueryString } from '../../control/format/percent.ts'
 import { HearsayError } from '../../errors.ts'
 import { PACKAGE_ROOT } from '../../package-root.ts'
 import { collectFindings } from '../commands/doctor.ts'
-import type { Access, Rows, Session } from '../../api/web-ui.ts'
+import type { Access, RowFilter, Rows, Session } from '../../api/web-ui.ts'
 import { MAP_HEADER } from '../../api/web-ui.ts'
 import { streamChanges } from './changes.ts'
 import { Guard } from './guard.ts'
@@ -172,6 +173,7 @@ async function handleRequest(
   if (name === 'GET /maps') return sendJson(response, await mapNames(context))
   if (name === 'GET /key') return proxy(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await fetchRows(context, url, response))
+  if (name === 'GET /count') return sendJson(response, (await context.client.count()).count)
   if (name === 'GET /doctor') return sendJson(response, await collectFindings(context.client, true))
   if (name === 'GET /changes') return sendChanges(context, url, response)
   response.writeHead(404).end()
@@ -179,9 +181,9 @@ async function handleRequest(
 
 /** Finds out whether the socket is read-only, with an empty batch: that changes nothing. */
 async function detectReadOnlyMode({ client, readOnly }: Context): Promise<Access> {
-  if (readOnly) return { readOnly }
+  if (readOnly) return { readOnly: 'started with --read-only' }
   const refusal: unknown = await client.batch([]).catch((error: unknown) => error)
-  return { readOnly: refusal instanceof HearsayError && refusal.code === 'READ_ONLY' }
+  return hasCode(refusal, 'READ_ONLY') ? { readOnly: 'the socket or token allows no writes' } : {}
 }
 
 async function mapNames({ client }: Context): Promise<string[]> {
@@ -208,11 +210,17 @@ async function fetchRows(
 ): Promise<Rows> {
   const prefix = queryParamBytes(url, 'prefix') ?? new Uint8Array()
   const after = queryParamBytes(url, 'after')
-  const text = new URL(url, ORIGIN).searchParams.get('search') ?? ''
-  if (text === '') return addFolderCounts(client, await listRows(client, prefix, after))
+  const { search: text = '', where }: RowFilter = Object.fromEntries(
+    new URL(url, ORIGIN).searchParams,
+  )
+  if (!text && !where) return addFolderCounts(client, await listRows(client, prefix, after))
   const ended = new AbortController()
   response.once('close', () => ended.abort())
-  return searchRows(client, prefix, after, { text, signal: ended.signal })
+  return searchRows(client, prefix, after, {
+    text,
+    signal: ended.signal,
+    whereJson: where ? [where] : undefined,
+  })
 }
 
 /** The daemon's path for a key. The page sends the key in the query, because browsers change a path with dots in it. */

@@ -11,7 +11,7 @@ import { Table } from './table.tsx'
 
 const EVERY_MS = 3_000
 
-const askLeaves = (): Promise<LeafList> => fetchJson('/v1/leaves')
+export const askLeaves = (): Promise<LeafList> => fetchJson('/v1/leaves')
 
 const COLUMNS = [
   ['member', 'Member'],
@@ -77,17 +77,18 @@ function Row({ leaf }: { leaf: Leaf }) {
   return (
     <tr class={level}>
       <th scope="row">
-        <Sign level={level} /> {leaf.name}
+        <Sign level={level} />{' '}
+        {leaf.ownMap === undefined ? (
+          leaf.name
+        ) : (
+          <a href={addressInMap(leaf.name)} title={`The keys of the map ${leaf.name}`}>
+            {leaf.name}
+          </a>
+        )}
       </th>
       {COLUMNS.map(([key, title]) => (
         <td key={key} data-title={title}>
-          {key === 'map' && leaf.ownMap !== undefined ? (
-            <a href={addressInMap(leaf.name)} title={`The keys of the map ${leaf.name}`}>
-              {cells[key]}
-            </a>
-          ) : (
-            cells[key]
-          )}
+          {cells[key]}
         </td>
       ))}
       <td class="problems">

@@ -2,17 +2,21 @@
 import { useEffect, useState } from 'preact/hooks'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import { formatCounter } from '../../text/data-types.ts'
-import { Failure, useAction } from '../action.tsx'
+import { Failure } from '../action.tsx'
 import { Confirm } from '../confirm.tsx'
+import { hasText, useEditing } from './draft.ts'
+import type { Drafts } from './draft.ts'
 import { Expiry } from './expiry.tsx'
 import { useNow } from '../hooks.ts'
 import type { NameOf } from '../names.ts'
-import { Parts } from './parts.tsx'
-import type { Sibling, Values } from './sibling.ts'
+import { NewPart, Parts } from './parts.tsx'
+import type { OpenKey, Values } from './sibling.ts'
 import { Siblings } from './siblings.tsx'
-import { fetchJson, Refused, formatKey, write } from '../server.ts'
+import { fetchKey, formatKey, write } from '../server.ts'
 import { TextValue } from './text-value.tsx'
 import { Time } from '../time.tsx'
+import { Exact } from './value.tsx'
+import { ValueEditor } from './value-editor.tsx'
 
 interface Props {
   /** Percent-encoded. */
@@ -20,35 +24,47 @@ interface Props {
   /** Grows whenever the key may have changed. */
   version: number
   nameOf: NameOf
+  drafts: Drafts
   close: () => void
 }
 
-export function Entry({ name, version, nameOf, close }: Props) {
-  const [entry, setEntry] = useState<Values | 'absent'>()
+export function Entry({ name, version, nameOf, drafts, close }: Props) {
+  const [read, setRead] = useState<{ entry: Values | undefined }>()
   const [failure, setFailure] = useState<Error>()
   const [isDeleting, setDeleting] = useState(false)
   const [reads, setReads] = useState(0)
   useEffect(() => {
     const ended = new AbortController()
-    fetchJson<Values>(`/key?key=${name}`, ended.signal)
-      .then((found) => {
-        setEntry(found)
+    fetchKey(name, ended.signal)
+      .then((entry) => {
+        setRead({ entry })
         setFailure(undefined)
       })
-      .catch((error: unknown) => {
-        if (ended.signal.aborted) return
-        if (error instanceof Refused && error.code === 'NOT_FOUND') setEntry('absent')
-        else setFailure(error as Error)
-      })
+      .catch((error: Error) => ended.signal.aborted || setFailure(error))
     return () => ended.abort()
   }, [name, version, reads])
   const reload = (): void => setReads((n) => n + 1)
-  const isThere = entry !== undefined && entry !== 'absent'
+  const editing = useEditing(drafts, name, reload)
+  const { draft } = editing
+  const entry = read?.entry
+  const key = entry && { name, entry, nameOf, editing }
+  // The forms are outside of the content, so that they stay when the key goes, or changes its type.
+  const added =
+    draft.field || draft.member || draft.score || draft.value
+      ? draft.kind
+      : entry?.siblings[0]!.kind
   return (
     <section class="panel entry" aria-label="Selected key">
       <header>
-        <h3 class="mono">{formatKey(name)}</h3>
-        {isThere && (
+        <h3 class="mono">
+          <Exact text={formatKey(name)} />
+        </h3>
+        {hasText(draft) && (
+          <button type="button" onClick={() => editing.change(undefined)}>
+            Discard draft
+          </button>
+        )}
+        {key && (
           <button type="button" class="danger writes" onClick={() => setDeleting(true)}>
             Delete
           </button>
@@ -57,98 +73,84 @@ export function Entry({ name, version, nameOf, close }: Props) {
           Close
         </button>
       </header>
+      {read === undefined && failure === undefined && <p class="empty">Loading…</p>}
+      {draft.edit && (read ?? failure) && (
+        <ValueEditor
+          key={draft.edit.field}
+          {...{ name, entry, editing }}
+          edit={draft.edit}
+          isKnown={read !== undefined}
+        />
+      )}
+      {key ? <Content {...key} /> : read && <p class="empty">This key is not in the map.</p>}
+      {isCollection(added) && <NewPart {...{ name, editing }} type={COLLECTIONS[added]} />}
+      {key && <Facts {...key} />}
+      <Failure error={editing.failure} />
       <Failure error={failure} />
-      {entry === undefined && failure === undefined && <p class="empty">Loading…</p>}
-      {entry === 'absent' && <p class="empty">This key is not in the map.</p>}
-      {isThere && <Content name={name} entry={entry} nameOf={nameOf} reload={reload} />}
       {isDeleting && (
         <Confirm
           question={`Delete ${formatKey(name)}?`}
           detail="It is deleted on every daemon."
           verb="Delete"
           close={() => setDeleting(false)}
-          action={async () => {
-            await write({ op: 'delete', key: name })
-            reload()
-          }}
+          action={() => write({ op: 'delete', key: name }).then(reload)}
         />
       )}
     </section>
   )
 }
 
-interface ContentProps {
-  name: string
-  entry: Values
-  nameOf: NameOf
-  reload: () => void
-}
-
-function Content({ name, entry, nameOf, reload }: ContentProps) {
-  const now = useNow()
-  const [shown] = entry.siblings
-  if (shown === undefined) return null
-  const { kind, time, writer } = shown
-  const isOne = entry.siblings.length === 1
+function Content(key: OpenKey) {
+  const { siblings, token } = key.entry
+  const { kind } = siblings[0]!
+  const isOne = siblings.length === 1
+  const { edit } = key.editing.draft
+  // Below the editor of a string, the key is shown only once it has changed.
+  const isEdited = edit?.token === token && edit.field === undefined
   return (
     <>
-      <Siblings name={name} entry={entry} nameOf={nameOf} reload={reload} />
-      {isOne && kind === 'register' && (
-        <TextValue name={name} sibling={shown} token={entry.token} reload={reload} />
-      )}
-      {isOne && kind === 'counter' && <Counter name={name} sibling={shown} reload={reload} />}
+      <Siblings {...key} />
+      {isOne && kind === 'register' && !isEdited && <TextValue {...key} />}
+      {isOne && kind === 'counter' && <Counter {...key} />}
       {isOne && kind === 'unknown' && (
         <p class="empty">
           A newer version of hearsay wrote this value. This one keeps it unchanged.
         </p>
       )}
-      {isCollection(kind) && (
-        <Parts name={name} type={COLLECTIONS[kind]} entry={entry} nameOf={nameOf} reload={reload} />
-      )}
-      <dl class="facts">
-        {isOne && (
-          <div>
-            <dt>{isCollection(kind) ? 'Created' : 'Written'}</dt>
-            <dd>
-              by {nameOf({ peer: writer })}, <Time at={time.ms} now={now} />
-            </dd>
-          </div>
-        )}
-        <div>
-          <dt>Expiry</dt>
-          <dd>
-            <Expiry
-              name={name}
-              at={shown.expiresAt}
-              isFixed={shown.fixed === true}
-              now={now}
-              reload={reload}
-            />
-          </dd>
-        </div>
-      </dl>
+      {isCollection(kind) && <Parts {...key} type={COLLECTIONS[kind]} />}
     </>
   )
 }
 
-function Counter({
-  name,
-  sibling,
-  reload,
-}: {
-  name: string
-  sibling: Sibling
-  reload: () => void
-}) {
+function Facts(key: OpenKey) {
+  const now = useNow()
+  const { siblings } = key.entry
+  const { kind, time, writer } = siblings[0]!
+  return (
+    <dl class="facts">
+      {siblings.length === 1 && (
+        <div>
+          <dt>{isCollection(kind) ? 'Created' : 'Written'}</dt>
+          <dd>
+            by {key.nameOf({ peer: writer })}, <Time at={time.ms} now={now} />
+          </dd>
+        </div>
+      )}
+      <div>
+        <dt>Expiry</dt>
+        <dd>
+          <Expiry {...key} now={now} />
+        </dd>
+      </div>
+    </dl>
+  )
+}
+
+function Counter({ name, entry, editing: { run, isRunning } }: OpenKey) {
   const [by, setBy] = useState('1')
-  const { run, failure, isRunning } = useAction()
-  const isFloat = `${sibling.value}${by}`.includes('.')
-  const add = (sign: '' | '-'): void => {
-    void run(async () => {
-      await write({ op: isFloat ? 'incrfloat' : 'incr', key: name, by: `${sign}${by}` })
-      reload()
-    })
-  }
+  const sibling = entry.siblings[0]!
+  const op = `${sibling.value}${by}`.includes('.') ? 'incrfloat' : 'incr'
+  const add = (sign: '' | '-'): void => run(() => write({ op, key: name, by: `${sign}${by}` }))
   const isNumber = /^\d{1,18}(?:\.\d+)?$/.test(by)
   return (
     <div class="counter">
@@ -168,7 +170,6 @@ function Counter({
           + Add
         </button>
       </div>
-      <Failure error={failure} />
     </div>
   )
 }

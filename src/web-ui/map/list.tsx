@@ -1,11 +1,15 @@
 /** Folders and keys. Only the rows on the screen are in the document, however many there are. */
+import type { RefObject } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { collectionSummary, formatCounter } from '../../text/data-types.ts'
 import { isCollection } from '../../api/data-types.ts'
-import type { KeyRow, Row } from '../../api/web-ui.ts'
+import type { KeyRow, Row, RowFilter } from '../../api/web-ui.ts'
 import { formatByteSize, formatCount, formatNumber } from '../../text/quantities.ts'
+import { formatFilter } from '../hooks.ts'
+import { databaseOf, prefixOfDatabase } from './databases.ts'
 import { RowPages } from './row-pages.ts'
 import { streamChanges, fetchRows, formatKey } from '../server.ts'
+import { Exact } from './value.tsx'
 
 const ROW_PX = 34
 const ROWS_BESIDE = 10
@@ -17,28 +21,30 @@ const MARKED_MS = 2_000
 
 interface Props {
   prefix: string
-  /** Text in the names of keys; empty for the folder itself. */
-  search: string
+  filter: RowFilter
+  box: RefObject<HTMLDivElement | null>
   selected: string | undefined
-  open: (row: Row) => void
+  /** Asks for a call of `open` with the first row, as soon as that is known. */
+  opensFirst: boolean
+  open: (row: Row | undefined) => void
   up: () => void
   /** Keys that have changed; undefined: perhaps any. */
   changed: (keys: string[] | undefined) => void
 }
 
-export function List({ prefix, search, selected, open, up, changed }: Props) {
-  const box = useRef<HTMLDivElement>(null)
+export function List({ prefix, filter, box, selected, opensFirst, open, up, changed }: Props) {
+  const query = formatFilter(filter)
   const [top, setTop] = useState(0)
   const [height, setHeight] = useState(600)
   const [, draw] = useState(0)
   const [active, setActive] = useState(0)
   // A search may read the whole map, so it must end when nobody waits for it.
-  const left = useMemo(() => new AbortController(), [prefix, search])
+  const left = useMemo(() => new AbortController(), [prefix, query])
   useEffect(() => () => left.abort(), [left])
   const pages = useMemo(
     () =>
       new RowPages(
-        (after) => fetchRows(prefix, search, after, left.signal),
+        (after) => fetchRows(prefix, query, after, left.signal),
         () => draw((n) => n + 1),
       ),
     [left],
@@ -59,16 +65,21 @@ export function List({ prefix, search, selected, open, up, changed }: Props) {
     sized.observe(box.current!)
     return () => sized.disconnect()
   }, [])
-  useChanges(prefix, async (keys) => {
+  useEffect(() => {
+    if (opensFirst && (pages.isLoaded || pages.failure !== undefined)) open(pages.at(0))
+  })
+  // The open key may be outside of the folder. A second watch would take another of the browser's few connections.
+  const isOutside = selected !== undefined && !selected.startsWith(prefix)
+  useChanges(isOutside ? prefixOfDatabase(databaseOf(selected)) : prefix, async (keys) => {
     const until = Date.now() + MARKED_MS
     for (const [key, end] of marked.current) if (end < Date.now()) marked.current.delete(key)
     for (const key of keys ?? []) marked.current.set(key, until)
     changed(keys)
-    const wanted = search.toLowerCase()
+    const wanted = filter.search?.toLowerCase() ?? ''
     if (keys?.some((key) => formatKey(key).toLowerCase().includes(wanted)) === false) return
     const began = performance.now()
     await pages.refresh(...shown.current)
-    if (search !== '') await pause(SEARCH_REST * (performance.now() - began))
+    if (query !== '') await pause(SEARCH_REST * (performance.now() - began))
   })
 
   const move = (to: number): void => {
@@ -99,9 +110,8 @@ export function List({ prefix, search, selected, open, up, changed }: Props) {
     step()
   }
   const choose = (index: number): void => {
-    const row = pages.at(index)
     setActive(index)
-    if (row !== undefined) open(row)
+    open(pages.at(index))
   }
   const end = Math.min(last, pages.length)
   const indices = Array.from({ length: Math.max(0, end - first) }, (_, i) => first + i)
@@ -134,7 +144,7 @@ export function List({ prefix, search, selected, open, up, changed }: Props) {
           )
         })}
       </div>
-      {pages.length === 0 && <Nothing pages={pages} prefix={prefix} search={search} />}
+      {pages.length === 0 && <Nothing pages={pages} prefix={prefix} query={query} />}
     </div>
   )
 }
@@ -146,13 +156,13 @@ function isMarked(row: Row | undefined, marked: ReadonlyMap<string, number>): bo
   return [...marked].some(([key, until]) => until > now && key.startsWith(row.folder))
 }
 
-function Nothing({ pages, prefix, search }: { pages: RowPages; prefix: string; search: string }) {
+function Nothing({ pages, prefix, query }: { pages: RowPages; prefix: string; query: string }) {
   if (pages.failure !== undefined) return <p class="empty">{pages.failure.message}</p>
-  if (!pages.isLoaded && search !== '') {
-    return <p class="empty">Searching… Press Enter to search by prefix only.</p>
+  if (!pages.isLoaded && query !== '') {
+    return <p class="empty">Searching… Shift+Enter searches by prefix only.</p>
   }
   if (!pages.isLoaded) return <p class="empty">Loading…</p>
-  if (search !== '') return <p class="empty">No key here contains this text.</p>
+  if (query !== '') return <p class="empty">No key here matches.</p>
   if (formatKey(prefix) === '' && prefix !== '') return <p class="empty">This database is empty.</p>
   if (prefix !== '') return <p class="empty">No key has this prefix.</p>
   return (
@@ -181,7 +191,9 @@ function RowText({ row }: { row: Row }) {
   const { name, siblings, expiresAt } = row
   return (
     <>
-      <span class="name">{name}</span>
+      <span class="name">
+        <Exact text={name} />
+      </span>
       <span class="value">{contentOf(row)}</span>
       {expiresAt !== undefined && <span class="tag">expires</span>}
       {siblings > 1 && <span class="tag siblings">{siblings} values</span>}

@@ -1,57 +1,92 @@
 /** The map: folders and keys on one side, the chosen key on the other. */
-import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Row } from '../../api/web-ui.ts'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import type { Row, RowFilter } from '../../api/web-ui.ts'
 import { folderEndOffsets } from '../../text/folders.ts'
 import { formatNumber } from '../../text/quantities.ts'
 import type { Member, Status } from '../../api/daemon.ts'
 import { DATABASE_NUMBERS, databaseOf, prefixOfDatabase, withoutDatabase } from './databases.ts'
+import { NEW_KEY } from './draft.ts'
+import type { Drafts } from './draft.ts'
 import { Entry } from './entry.tsx'
-import type { Route } from '../hooks.ts'
+import { askLeaves } from '../fleet/leaves.tsx'
+import { usePolling } from '../hooks.ts'
+import type { Go, Route } from '../hooks.ts'
 import { List } from './list.tsx'
 import { createNameResolver } from '../names.ts'
 import { NewKey } from './new-key.tsx'
-import { percentDecode, percentEncode, percentEncodeText, formatKey } from '../server.ts'
+import { fetchJson, percentDecode, percentEncode, percentEncodeText, formatKey } from '../server.ts'
 
 const TYPING_PAUSE_MS = 200
+const REFRESH_MS = 30_000
+
+const askCount = (): Promise<number> => fetchJson('/count')
 
 interface Props {
   place: Route
-  go: (place: Route) => void
+  go: Go
+  drafts: Drafts
   status: Status | undefined
   members: readonly Member[]
 }
 
-export function MapView({ place, go, status, members }: Props) {
-  const { prefix, key } = place
+export function MapView({ place, go, drafts, status, members }: Props) {
+  const { prefix, key, filter = {} } = place
   const [version, setVersion] = useState(0)
   const [isNew, setNew] = useState(false)
+  const [opensFirst, setOpensFirst] = useState(false)
   const search = useRef<HTMLInputElement>(null)
-  const [typed, setTyped] = useState('')
-  const [wanted, setWanted] = useState('')
+  const list = useRef<HTMLDivElement>(null)
+  // The keys of the status include those of the other databases.
+  const count = usePolling(askCount, REFRESH_MS)
+  useEffect(count.again, [status?.keys])
+  const leaves = usePolling(askLeaves, REFRESH_MS)
+  useEffect(leaves.again, [status?.leaves?.listed])
+  const nameOf = useMemo(
+    () => createNameResolver([...members, ...(leaves.value?.leaves ?? [])]),
+    [members, leaves.value],
+  )
+  const [typed, setTyped] = useState(filter.search ?? '')
+  const [where, setWhere] = useState(filter.where ?? '')
+  useEffect(() => setTyped(filter.search ?? ''), [filter.search])
+  useEffect(() => setWhere(filter.where ?? ''), [filter.where])
+  const setFilter = (change: RowFilter): void =>
+    go({ ...place, filter: { ...filter, search: typed, ...change } }, 'replace')
+  const latestSetFilter = useRef(setFilter)
+  latestSetFilter.current = setFilter
   useEffect(() => {
-    const timer = setTimeout(() => setWanted(typed), TYPING_PAUSE_MS)
+    const timer = setTimeout(() => latestSetFilter.current({}), TYPING_PAUSE_MS)
     return () => clearTimeout(timer)
   }, [typed])
-  // A search reads every name. A prefix is found at once, however large the map is.
-  const jump = (): void => {
-    go({ view: 'map', prefix: prefix + percentEncodeText(typed) })
-    setTyped('')
-    setWanted('')
+  const onSearchKey = (event: KeyboardEvent): void => {
+    if (event.isComposing || !['Enter', 'ArrowDown'].includes(event.key)) return
+    event.preventDefault()
+    // A search reads every name. A prefix is found at once, however large the map is.
+    if (event.shiftKey && event.key === 'Enter') {
+      setTyped('')
+      return go({ view: 'map', prefix: prefix + percentEncodeText(typed) })
+    }
+    setFilter({})
+    setOpensFirst(event.key === 'Enter')
+    list.current!.focus()
   }
   const label =
     formatKey(prefix) === '' ? 'Search key names' : `Search key names in ${formatKey(prefix)}`
-  const open = (row: Row): void => {
+  const show = (shown: string | undefined): void => {
+    setNew(shown === NEW_KEY)
+    if (shown !== NEW_KEY) go({ ...place, key: shown })
+  }
+  const open = (row: Row | undefined): void => {
+    setOpensFirst(false)
+    if (row === undefined) return
+    if ('key' in row) return show(row.key)
     setNew(false)
-    if ('folder' in row) go({ view: 'map', prefix: row.folder })
-    else go({ view: 'map', prefix, key: row.key })
+    go({ view: 'map', prefix: row.folder })
   }
   useEffect(() => setNew(false), [key])
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent): void => {
-      if (event.target instanceof HTMLInputElement || event.target instanceof HTMLTextAreaElement) {
-        return
-      }
-      if (event.key === 'Escape') go({ view: 'map', prefix })
+      if ((event.target as Element).closest('input, textarea, dialog') !== null) return
+      if (event.key === 'Escape') show(undefined)
       if (event.key !== '/') return
       event.preventDefault()
       search.current?.select()
@@ -73,14 +108,22 @@ export function MapView({ place, go, status, members }: Props) {
             autocomplete="off"
             spellcheck={false}
             onInput={({ currentTarget }) => setTyped(currentTarget.value)}
-            onKeyDown={(event) => event.key === 'Enter' && !event.isComposing && jump()}
+            onKeyDown={onSearchKey}
           />
-          <button type="button" class="writes" onClick={() => setNew(true)}>
+          <button type="button" class="writes" onClick={() => show(NEW_KEY)}>
             New key
           </button>
+          <input
+            aria-label="Filter by field"
+            placeholder="Filter by field: price<50"
+            value={where}
+            spellcheck={false}
+            onInput={({ currentTarget }) => setWhere(currentTarget.value)}
+            onChange={({ currentTarget }) => setFilter({ where: currentTarget.value })}
+          />
         </div>
         <div class="place">
-          <Crumbs prefix={prefix} keys={status?.keys} />
+          <Crumbs prefix={prefix} keys={count.value} />
           <select
             aria-label="Database"
             title="Redis clients choose a database with SELECT"
@@ -98,10 +141,9 @@ export function MapView({ place, go, status, members }: Props) {
           </select>
         </div>
         <List
-          prefix={prefix}
-          search={wanted}
+          {...{ prefix, filter, opensFirst, open }}
+          box={list}
           selected={key}
-          open={open}
           up={() => go({ view: 'map', prefix: parentOf(prefix) })}
           changed={(keys) => {
             if (keys === undefined || key === undefined || keys.includes(key)) {
@@ -109,16 +151,19 @@ export function MapView({ place, go, status, members }: Props) {
             }
           }}
         />
+        {drafts.unwritten.length > 0 && (
+          <p class="notice drafts writes">
+            Not written yet:{' '}
+            {drafts.unwritten.map((name) => (
+              <button key={name} type="button" onClick={() => show(name)}>
+                {name === NEW_KEY ? '(new key)' : formatKey(name)}
+              </button>
+            ))}
+          </p>
+        )}
       </section>
       {isNew ? (
-        <NewKey
-          prefix={prefix}
-          close={() => setNew(false)}
-          made={(made) => {
-            setNew(false)
-            go({ view: 'map', prefix, key: made })
-          }}
-        />
+        <NewKey prefix={prefix} drafts={drafts} close={() => setNew(false)} made={show} />
       ) : key === undefined ? (
         <section class="panel entry none">
           <p class="empty">Select a key to see its value, who wrote it, and when.</p>
@@ -127,9 +172,8 @@ export function MapView({ place, go, status, members }: Props) {
         <Entry
           key={key}
           name={key}
-          version={version}
-          nameOf={createNameResolver(members)}
-          close={() => go({ view: 'map', prefix })}
+          {...{ version, nameOf, drafts }}
+          close={() => show(undefined)}
         />
       )}
     </div>

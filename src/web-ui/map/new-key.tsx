@@ -1,5 +1,4 @@
 /** The form for a new key of any type. */
-import { useState } from 'preact/hooks'
 import {
   COLLECTION_KINDS,
   COLLECTIONS,
@@ -7,13 +6,15 @@ import {
   isCollection,
   labelOf,
 } from '../../api/data-types.ts'
-import type { Column } from '../../api/data-types.ts'
 import { capitalise } from '../../text/data-types.ts'
-import { Failure, useAction } from '../action.tsx'
+import { Failure } from '../action.tsx'
 import { useFocus } from '../hooks.ts'
 import { databaseOf, prefixOfDatabase } from './databases.ts'
+import { hasText, NEW_KEY, ttlOf, useEditing } from './draft.ts'
+import type { Draft, Drafts } from './draft.ts'
+import { TtlInput, withTtl } from './expiry.tsx'
 import { addition } from './parts.tsx'
-import { percentEncodeText, exists, formatKey, write } from '../server.ts'
+import { percentEncodeText, fetchKey, formatKey, write } from '../server.ts'
 import type { Change } from '../server.ts'
 
 const KINDS = ['string', 'counter', ...COLLECTION_KINDS] as const
@@ -21,29 +22,33 @@ type Kind = (typeof KINDS)[number]
 
 interface Props {
   prefix: string
+  drafts: Drafts
   close: () => void
   made: (key: string) => void
 }
 
-export function NewKey({ prefix, close, made }: Props) {
-  const [name, setName] = useState(formatKey(prefix))
-  const [kind, setKind] = useState<Kind>('string')
-  const [typed, setTyped] = useState<Partial<Record<Column, string>>>({})
+export function NewKey({ prefix, drafts, close, made }: Props) {
+  const editing = useEditing(drafts, NEW_KEY)
+  const { draft, change, input, run, failure, isRunning } = editing
+  const { key: name = formatKey(prefix), kind = 'string' } = draft
   const begin = useFocus<HTMLInputElement>()
-  const { run, failure, isRunning } = useAction()
   const key = prefixOfDatabase(databaseOf(prefix)) + percentEncodeText(name)
-  const submit = (event: Event): void => {
-    event.preventDefault()
-    void run(async () => {
-      if (await exists(key)) throw new Error('this key exists already; open it to change it')
-      await write(operationOf(kind, key, typed))
+  const submit = (event: Event): void =>
+    run(async () => {
+      if (await fetchKey(key)) throw new Error('this key exists already; open it to change it')
+      await write(...withTtl(operationOf(kind, key, draft), ttlOf(draft)))
+      change(undefined)
       made(key)
-    })
-  }
+    }, event)
   return (
     <section class="panel entry">
       <header>
         <h3>New key</h3>
+        {hasText(draft) && (
+          <button type="button" onClick={() => change(undefined)}>
+            Discard draft
+          </button>
+        )}
         <button type="button" class="plain" onClick={close}>
           Close
         </button>
@@ -53,11 +58,11 @@ export function NewKey({ prefix, close, made }: Props) {
           Key
           <input
             class="mono"
+            {...input('key')}
             value={name}
             required
             ref={begin}
             spellcheck={false}
-            onInput={({ currentTarget }) => setName(currentTarget.value)}
           />
         </label>
         <fieldset class="kinds">
@@ -68,52 +73,46 @@ export function NewKey({ prefix, close, made }: Props) {
                 type="radio"
                 name="kind"
                 checked={kind === one}
-                onChange={() => setKind(one)}
+                onChange={() => change({ kind: one })}
               />
               {capitalise(labelOf(one))}
             </label>
           ))}
         </fieldset>
         {(isCollection(kind) ? columnsOf(COLLECTIONS[kind]) : (['value'] as const)).map(
-          (column) => {
-            const input = {
-              class: 'mono',
-              value: typed[column] ?? '',
-              onInput: ({ currentTarget }: { currentTarget: { value: string } }) =>
-                setTyped({ ...typed, [column]: currentTarget.value }),
-            }
-            return (
-              <label key={column}>
-                {kind === 'string'
-                  ? 'Value'
-                  : kind === 'counter'
-                    ? 'Initial value'
-                    : `First ${column}`}
-                {kind === 'string' ? (
-                  <textarea {...input} rows={6} />
-                ) : (
-                  <input
-                    {...input}
-                    required={column !== 'value'}
-                    {...(kind === 'counter' ? { pattern: '-?[0-9]{1,18}', placeholder: '0' } : {})}
-                  />
-                )}
-              </label>
-            )
-          },
+          (column) => (
+            <label key={column}>
+              {kind === 'string'
+                ? 'Value'
+                : kind === 'counter'
+                  ? 'Initial value'
+                  : `First ${column}`}
+              {kind === 'string' ? (
+                <textarea class="mono" {...input(column)} rows={6} />
+              ) : (
+                <input
+                  class="mono"
+                  {...input(column)}
+                  required={column !== 'value' || kind === 'list'}
+                  {...(kind === 'counter' ? { pattern: '-?[0-9]{1,18}', placeholder: '0' } : {})}
+                />
+              )}
+            </label>
+          ),
         )}
         <Failure error={failure} />
         <div class="actions">
           <button class="main" disabled={isRunning}>
             Write
           </button>
+          <TtlInput editing={editing} />
         </div>
       </form>
     </section>
   )
 }
 
-function operationOf(kind: Kind, key: string, typed: Partial<Record<Column, string>>): Change {
+function operationOf(kind: Kind, key: string, typed: Draft): Change {
   if (isCollection(kind)) return addition(COLLECTIONS[kind], key, typed)
   const { value = '' } = typed
   return kind === 'counter' ? { op: 'incr', key, by: value || '0' } : { op: 'put', key, value }

@@ -1,42 +1,31 @@
 /** The parts of a collection, with a search, and a form to add one. */
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import { columnsOf } from '../../api/data-types.ts'
 import type { CollectionType, Column } from '../../api/data-types.ts'
 import { capitalise } from '../../text/data-types.ts'
 import { formatNumber } from '../../text/quantities.ts'
-import { Failure, useAction } from '../action.tsx'
-import { formatSiblingValue } from './sibling.ts'
-import type { Sibling, Values } from './sibling.ts'
-import { useFocus } from '../hooks.ts'
-import type { NameOf } from '../names.ts'
-import { streamJsonLines, write } from '../server.ts'
+import { isJson } from '../../util/is-json.ts'
+import type { Draft, Editing } from './draft.ts'
+import { prettyPrintJson } from './json.ts'
+import { streamParts } from './sibling.ts'
+import type { OpenKey, Part } from './sibling.ts'
+import { write } from '../server.ts'
 import type { Change } from '../server.ts'
+import { SHOWN, Value } from './value.tsx'
 
 const STEP = 500
-const EDITOR_ROWS_MAX = 12
 
-/** A line of the daemon. */
-type Part = Partial<Record<Exclude<Column, 'score'> | `${Column}Base64`, string>> & {
-  score?: number | string
-  siblings?: Sibling[]
-}
-
-interface Props {
-  name: string
-  type: CollectionType
-  entry: Values
-  nameOf: NameOf
-  reload: () => void
-}
-
-export function Parts({ name, type, entry, nameOf, reload }: Props) {
+export function Parts({ type, ...key }: OpenKey & { type: CollectionType }) {
+  const { name, entry, editing } = key
   const [limit, setLimit] = useState(STEP)
   const [search, setSearch] = useState('')
   const [isReverse, setReverse] = useState(false)
-  const [{ parts, hasMore }, setFound] = useState({ parts: [] as Part[], hasMore: false })
-  const [typed, setTyped] = useState<Partial<Record<Column, string>>>({})
+  const [{ parts, hasMore, removals }, setFound] = useState({
+    parts: [] as Part[],
+    hasMore: false,
+    removals: [] as (Change | undefined)[],
+  })
   const columns = columnsOf(type)
-  const { run, failure, isRunning } = useAction()
   const size = entry.siblings[0]?.size ?? 0
   useEffect(() => {
     const ended = new AbortController()
@@ -45,33 +34,29 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
       const range = type.order === undefined ? '' : `&reverse=${isReverse}${stop}`
       const wanted = search.toLowerCase()
       const found: Part[] = []
-      for await (const one of streamJsonLines<Part>(
-        `/key?key=${name}&parts=${type.parts}${range}`,
-        ended.signal,
-      )) {
+      for await (const one of streamParts(name, type, range, ended.signal)) {
         if (textsOf(one).some((text) => text.toLowerCase().includes(wanted))) found.push(one)
         if (found.length > limit) break
       }
-      setFound({ parts: found.slice(0, limit), hasMore: found.length > limit })
+      const seen = { parts: found.slice(0, limit), hasMore: found.length > limit }
+      setFound({ ...seen, removals: removalsOf(type, name, { ...seen, isReverse }) })
     }
     // A key that has just expired has no parts.
     read().catch(() => undefined)
     return () => ended.abort()
   }, [name, type, limit, search, isReverse, entry])
-  const act = (change: Change, done?: () => void): void => {
-    void run(async () => {
-      await write(change)
-      done?.()
-      reload()
-    })
-  }
-  const add = (event: Event): void => {
-    event.preventDefault()
-    act(addition(type, name, typed))
-    setTyped({})
-  }
+  const json = useMemo(
+    () => (parts.length === size ? formatRecord(parts) : undefined),
+    [parts, size],
+  )
   return (
     <div class="parts">
+      {json !== undefined && (
+        <details open>
+          <summary>As JSON</summary>
+          <pre tabIndex={0}>{json}</pre>
+        </details>
+      )}
       <div class="filter">
         <input
           type="search"
@@ -112,30 +97,31 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
         <tbody>
           {parts.map((one, at) => {
             const [first, second] = columns
-            const label = textIn(one, first!)
+            const label = String(one[first!] ?? one[`${first!}Base64`])
+            const removal = removals[at]
             return (
               <tr key={type.name === undefined ? at : label}>
                 <th scope="row" class="mono">
-                  {label}
+                  <Cell part={one} column={first!} />
                 </th>
                 {second !== undefined && (
                   <td class="mono">
                     {type.hasSiblings ? (
-                      <FieldValue name={name} part={one} nameOf={nameOf} act={act} />
+                      <FieldValue {...key} part={one} />
                     ) : (
-                      textIn(one, second)
+                      <Cell part={one} column={second} />
                     )}
                   </td>
                 )}
                 <td>
-                  {type.remove !== undefined && (
+                  {removal !== undefined && (
                     <button
                       type="button"
                       class="plain writes"
                       aria-label={`Remove ${label}`}
                       title="Remove"
-                      disabled={isRunning}
-                      onClick={() => act(removal(type, name, one))}
+                      disabled={editing.isRunning}
+                      onClick={() => editing.run(() => write(removal))}
                     >
                       ×
                     </button>
@@ -157,22 +143,40 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
           </button>
         </p>
       )}
-      <Failure error={failure} />
-      <form class="actions writes" onSubmit={add}>
-        {columns.map((column) => (
-          <input
-            key={column}
-            class="mono"
-            aria-label={`New ${column}`}
-            placeholder={column}
-            value={typed[column] ?? ''}
-            required={column !== 'value'}
-            onInput={({ currentTarget }) => setTyped({ ...typed, [column]: currentTarget.value })}
-          />
-        ))}
-        <button disabled={isRunning}>{type.hasSiblings ? 'Write' : 'Add'}</button>
-      </form>
     </div>
+  )
+}
+
+export function NewPart({
+  name,
+  type,
+  editing,
+}: {
+  name: string
+  type: CollectionType
+  editing: Editing
+}) {
+  const { draft, change, input, run, isRunning } = editing
+  const columns = columnsOf(type)
+  const add = (event: Event): void =>
+    run(async () => {
+      await write(addition(type, name, draft))
+      change(Object.fromEntries(columns.map((column) => [column, undefined])))
+    }, event)
+  return (
+    <form class="actions writes" onSubmit={add}>
+      {columns.map((column, at) => (
+        <input
+          key={column}
+          class="mono"
+          aria-label={`New ${column}`}
+          placeholder={column}
+          required={at === 0 || column !== 'value'}
+          {...input(column, { kind: type.kind })}
+        />
+      ))}
+      <button disabled={isRunning}>{type.hasSiblings ? 'Write' : 'Add'}</button>
+    </form>
   )
 }
 
@@ -181,58 +185,69 @@ function textsOf({ field, member, value, siblings = [] }: Part): string[] {
   return [field, member, value, ...siblings.map((one) => one.value)].map((text) => text ?? '')
 }
 
-function textIn(part: Part, column: Column): string {
-  return String(part[column] ?? `base64 ${part[`${column}Base64`]}`)
+function Cell({ part, column }: { part: Part; column: Column }) {
+  const valueBase64 = part[`${column}Base64`]
+  return (
+    <Value {...(valueBase64 === undefined ? { value: String(part[column]) } : { valueBase64 })} />
+  )
+}
+
+/** Undefined unless the parts are those of a record: fields that all hold JSON. */
+function formatRecord(parts: Part[]): string | undefined {
+  const pairs: string[] = []
+  for (const { field, siblings } of parts) {
+    const value = siblings?.[0]?.value ?? ''
+    if (field === undefined || !isJson(value)) return undefined
+    pairs.push(`${JSON.stringify(field)}:${value}`)
+  }
+  const json = `{${pairs.join()}}`
+  return json.length > SHOWN.characters ? undefined : prettyPrintJson(json)
 }
 
 /** The write that adds what was typed. */
-export function addition(
-  type: CollectionType,
-  key: string,
-  typed: Partial<Record<Column, string>>,
-): Change {
+export function addition(type: CollectionType, key: string, typed: Draft): Change {
   const all = columnsOf(type).map((column) => [column, typed[column] ?? ''])
   return { op: type.add, key, ...Object.fromEntries(all) } as Change
 }
 
-/** The write that removes a part. It has the exact bytes, in the form in which they came. */
-function removal({ remove, name }: CollectionType, key: string, part: Part): Change {
-  const form = part[name!] === undefined ? (`${name!}Base64` as const) : name!
-  return { op: remove!, key, [form]: part[form] }
+/**
+ * For each part, the write that removes it, with the exact bytes in the form in which they came. A list removes by value,
+ * from one of its ends, so an element between two equal ones has none.
+ */
+function removalsOf(
+  { remove, name: named }: CollectionType,
+  key: string,
+  { parts, hasMore, isReverse }: { parts: Part[]; hasMore: boolean; isReverse: boolean },
+): (Change | undefined)[] {
+  const name = named ?? 'value'
+  const contents = parts.map((part) => part[name] ?? `\0${part[`${name}Base64`]}`)
+  return parts.map((part, at) => {
+    const form = part[name] === undefined ? (`${name}Base64` as const) : name
+    if (remove !== undefined) return { op: remove, key, [form]: part[form] }
+    const isFirst = contents.indexOf(contents[at]!) === at
+    if (!isFirst && (hasMore || contents.lastIndexOf(contents[at]!) !== at)) return undefined
+    return { op: 'lrem', key, [form]: part[form], count: isFirst === isReverse ? -1 : 1 }
+  })
 }
 
-interface FieldProps {
-  name: string
-  part: Part
-  nameOf: NameOf
-  act: (change: Change, done?: () => void) => void
-}
-
-function FieldValue({ name, part: { field, siblings = [] }, nameOf, act }: FieldProps) {
-  /** The value with which the edit began. */
-  const [seen, setSeen] = useState<string>()
+function FieldValue({ name, entry, nameOf, editing, part }: OpenKey & { part: Part }) {
+  const { field, siblings = [] } = part
   const [shown] = siblings
-  if (field !== undefined && seen !== undefined) {
-    const close = (): void => setSeen(undefined)
-    // What somebody else has written meanwhile stays, as a sibling.
-    const isChanged = siblings.length > 1 || shown?.value !== seen
-    const save = (value: string): void =>
-      act({ op: 'hset', key: name, field, value, ...(isChanged && { beside: true }) }, close)
-    return <FieldEditor field={field} first={seen} save={save} close={close} />
-  }
   if (shown === undefined) return null
   if (siblings.length === 1) {
-    // A text area would turn a carriage return into a line feed.
-    const isText = shown.kind === 'register' && shown.value?.includes('\r') === false
+    const first = shown.kind === 'register' ? shown.value : undefined
     return (
       <div class="field">
-        <span>{formatSiblingValue(shown)}</span>
-        {field !== undefined && isText && (
+        <span>
+          <Value {...shown} />
+        </span>
+        {field !== undefined && first !== undefined && (
           <button
             type="button"
             class="plain writes"
             aria-label={`Edit ${field}`}
-            onClick={() => setSeen(shown.value)}
+            disabled={editing.draft.text !== undefined}
+            onClick={() => editing.change({ edit: { first, field, token: entry.token } })}
           >
             Edit
           </button>
@@ -244,12 +259,14 @@ function FieldValue({ name, part: { field, siblings = [] }, nameOf, act }: Field
     <ul class="choices">
       {siblings.map((sibling, i) => (
         <li key={i}>
-          {formatSiblingValue(sibling)} <small>by {nameOf({ peer: sibling.writer })}</small>{' '}
+          <Value {...sibling} /> <small>by {nameOf({ peer: sibling.writer })}</small>{' '}
           {field !== undefined && sibling.value !== undefined && (
             <button
               type="button"
               class="writes"
-              onClick={() => act({ op: 'hset', key: name, field, value: sibling.value! })}
+              onClick={() =>
+                editing.run(() => write({ op: 'hset', key: name, field, value: sibling.value! }))
+              }
             >
               Keep this one
             </button>
@@ -257,43 +274,5 @@ function FieldValue({ name, part: { field, siblings = [] }, nameOf, act }: Field
         </li>
       ))}
     </ul>
-  )
-}
-
-interface EditorProps {
-  field: string
-  first: string
-  save: (value: string) => void
-  close: () => void
-}
-
-function FieldEditor({ field, first, save, close }: EditorProps) {
-  const [text, setText] = useState(first)
-  const begin = useFocus<HTMLTextAreaElement>()
-  const onKeyDown = (event: KeyboardEvent): void => {
-    if (event.key === 'Escape') close()
-    if (event.key !== 'Enter' || event.shiftKey || event.isComposing) return
-    event.preventDefault()
-    save(text)
-  }
-  return (
-    <div class="text">
-      <textarea
-        aria-label={`Value of ${field}`}
-        rows={Math.min(EDITOR_ROWS_MAX, text.split('\n').length)}
-        value={text}
-        ref={begin}
-        onInput={({ currentTarget }) => setText(currentTarget.value)}
-        onKeyDown={onKeyDown}
-      />
-      <div class="actions">
-        <button type="button" class="main" onClick={() => save(text)}>
-          Save
-        </button>
-        <button type="button" onClick={close}>
-          Cancel
-        </button>
-      </div>
-    </div>
   )
 }

@@ -1,9 +1,8 @@
 /** The values of a key, as the daemon sends them. */
-import { collectionSummary } from '../../text/data-types.ts'
-import { isCollection } from '../../api/data-types.ts'
-import type { ValueKind } from '../../api/data-types.ts'
-import { formatCount } from '../../text/quantities.ts'
-import { decodeBase64 } from '../server.ts'
+import type { CollectionType, Column, ValueKind } from '../../api/data-types.ts'
+import type { NameOf } from '../names.ts'
+import { streamJsonLines } from '../server.ts'
+import type { Editing } from './draft.ts'
 
 export interface Sibling {
   kind: ValueKind
@@ -21,15 +20,25 @@ export interface Values {
   siblings: Sibling[]
 }
 
-const HEX_BYTES = 256
+/** A line of a collection. */
+export type Part = Partial<Record<Exclude<Column, 'score'> | `${Column}Base64`, string>> & {
+  score?: number | string
+  siblings?: Sibling[]
+}
 
-/** For display: text as it is, other bytes as hexadecimal digits. */
-export function formatSiblingValue(sibling: Sibling): string {
-  const { kind, size = 0, valueBase64, value } = sibling
-  if (isCollection(kind)) return collectionSummary(kind, size)
-  if (valueBase64 === undefined) return value ?? ''
-  const bytes = decodeBase64(valueBase64)
-  const hex = Array.from(bytes.subarray(0, HEX_BYTES), (byte) => byte.toString(16).padStart(2, '0'))
-  const more = bytes.length > HEX_BYTES ? ' …' : ''
-  return `${formatCount(bytes.length, 'byte')} of binary data:\n${hex.join(' ')}${more}`
+/** What the parts of the panel of a key get. */
+export interface OpenKey {
+  /** Percent-encoded. */
+  name: string
+  entry: Values
+  nameOf: NameOf
+  editing: Editing
+}
+
+export function streamParts(name: string, type: CollectionType, range = '', signal?: AbortSignal) {
+  return streamJsonLines<Part>(`/key?key=${name}&parts=${type.parts}${range}`, signal)
+}
+
+export function expiryOf({ expiresAt, fixed }: Partial<Sibling> = {}) {
+  return expiresAt === undefined ? {} : { expiresAt, ...(fixed && { fixed }) }
 }

@@ -1,69 +1,42 @@
 /** Concurrent values side by side. One click keeps one of them, and can be undone. */
 import { useState } from 'preact/hooks'
-import { Failure, useAction } from '../action.tsx'
-import { ValueEditor } from './value-editor.tsx'
-import { formatSiblingValue } from './sibling.ts'
-import type { Sibling, Values } from './sibling.ts'
+import { expiryOf } from './sibling.ts'
+import type { OpenKey, Sibling } from './sibling.ts'
 import { useNow } from '../hooks.ts'
-import type { NameOf } from '../names.ts'
-import { write } from '../server.ts'
+import { fetchKey, write } from '../server.ts'
 import type { Change } from '../server.ts'
 import { Time } from '../time.tsx'
+import { Value } from './value.tsx'
 
-interface Props {
-  name: string
-  entry: Values
-  nameOf: NameOf
-  reload: () => void
-}
-
-export function Siblings({ name, entry, nameOf, reload }: Props) {
+export function Siblings({ name, entry: { siblings, token }, nameOf, editing }: OpenKey) {
   const now = useNow()
-  const [isMerging, setMerging] = useState(false)
-  const [undo, setUndo] = useState<Change[]>()
-  const { run, failure, isRunning } = useAction()
-  const { siblings, token } = entry
-  const act = (changes: Change[], back: Change[] | undefined): void => {
-    void run(async () => {
-      await write(...changes)
-      setUndo(back)
-      reload()
-    })
-  }
-  const keep = (kept: Sibling): void => {
-    // A write with the old token replaces nothing that came after it, so the others then stand beside the kept one again.
-    const others = siblings.filter((one) => one !== kept)
-    act(
-      [putOf(name, kept, token)],
-      others.map((one) => putOf(name, one, token)),
-    )
+  /** It can be undone while the key has the token of that write. */
+  const [resolved, setResolved] = useState<{ token: string; siblings: Sibling[] }>()
+  const { draft, change, run, isRunning } = editing
+  const keep = (kept: Sibling): void =>
+    run(async () => setResolved({ token: await write(putOf(name, kept, token)), siblings }))
+  const undo = async (before: Sibling[]): Promise<void> => {
+    if ((await fetchKey(name))?.token !== token) throw new Error('the key has changed meanwhile')
+    // Writes with one token stand beside each other, and reads show the last.
+    await write(...before.toReversed().map((one) => putOf(name, one, token)))
   }
   if (siblings.length === 1) {
+    if (resolved?.token !== token) return null
     return (
-      <>
-        <Failure error={failure} />
-        {undo !== undefined && (
-          <p class="done" role="status">
-            Resolved.{' '}
-            <button type="button" disabled={isRunning} onClick={() => act(undo, undefined)}>
-              Undo
-            </button>
-          </p>
-        )}
-      </>
+      <p class="done" role="status">
+        Resolved.{' '}
+        <button
+          type="button"
+          disabled={isRunning}
+          onClick={() => run(() => undo(resolved.siblings))}
+        >
+          Undo
+        </button>
+      </p>
     )
   }
   const isText = siblings.every(({ kind }) => kind === 'register')
-  if (isMerging) {
-    const close = (isWritten: boolean): void => {
-      setMerging(false)
-      if (isWritten) reload()
-    }
-    const text = siblings.map(({ value = '' }) => value).join('\n')
-    const replaced = isText ? token : undefined
-    const { expiresAt, fixed } = siblings[0]!
-    return <ValueEditor {...{ name, text, expiresAt, fixed, close }} token={replaced} />
-  }
+  const first = siblings.map(({ value = '' }) => value).join('\n')
   return (
     <div class="siblings">
       <p>
@@ -82,7 +55,9 @@ export function Siblings({ name, entry, nameOf, reload }: Props) {
               <Time at={sibling.time.ms} now={now} />
               {i === 0 && <span class="tag">shown by reads</span>}
             </p>
-            <pre tabIndex={0}>{formatSiblingValue(sibling) || ' '}</pre>
+            <pre tabIndex={0}>
+              <Value {...sibling} />
+            </pre>
             {isText && (
               <button
                 type="button"
@@ -96,17 +71,20 @@ export function Siblings({ name, entry, nameOf, reload }: Props) {
           </li>
         ))}
       </ul>
-      <button type="button" class="writes" onClick={() => setMerging(true)}>
+      <button
+        type="button"
+        class="writes"
+        disabled={draft.edit !== undefined}
+        onClick={() => change({ edit: { first, token, replacesAll: !isText } })}
+      >
         Write another
       </button>
-      <Failure error={failure} />
     </div>
   )
 }
 
 function putOf(key: string, sibling: Sibling, token: string): Change {
-  const { value, valueBase64, expiresAt, fixed } = sibling
+  const { value, valueBase64 } = sibling
   const content = valueBase64 === undefined ? { value: value ?? '' } : { valueBase64 }
-  const expiry = expiresAt === undefined ? {} : { expiresAt, ...(fixed && { fixed }) }
-  return { op: 'put', key, token, ...content, ...expiry }
+  return { op: 'put', key, token, ...content, ...expiryOf(sibling) }
 }

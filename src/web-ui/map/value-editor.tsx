@@ -1,71 +1,102 @@
-/** The form for a new value of a string. */
-import { useState } from 'preact/hooks'
-import { Failure, useAction } from '../action.tsx'
+/** The editor of a string, or of a field of a hash. It stays, whatever happens to the key. */
+import { COLLECTIONS } from '../../api/data-types.ts'
 import { useFocus } from '../hooks.ts'
 import { write } from '../server.ts'
+import type { Change } from '../server.ts'
+import { ttlOf } from './draft.ts'
+import type { Edit, Editing } from './draft.ts'
+import { TtlInput, withTtl } from './expiry.tsx'
+import { expiryOf, streamParts } from './sibling.ts'
+import type { Values } from './sibling.ts'
 
 const ROWS_MAX = 24
-
-interface Props {
-  name: string
-  /** What the user begins with. */
-  text: string
-  /** The current token of the key. Absent if the key has values of several types: then all of them are replaced. */
-  token: string | undefined
-  expiresAt: number | undefined
-  fixed: true | undefined
-  /** `isWritten`: false after a cancel. */
-  close: (isWritten: boolean) => void
-}
-
 /** A text area turns every line end into a line feed. So those of a text that has only these are put back. */
 const ONLY_CRLF = /^(?:[^\r\n]|\r\n)*$/
 
-export function ValueEditor({ name, text: first, token, expiresAt, fixed, close }: Props) {
-  const [text, setText] = useState<string>()
-  /** The token of the values that the user saw: what others write meanwhile is not replaced. */
-  const [seen] = useState(token)
+interface Props {
+  name: string
+  /** Absent if the key is. */
+  entry: Values | undefined
+  /** False if the key could not be read. */
+  isKnown: boolean
+  edit: Edit
+  editing: Editing
+}
+
+export function ValueEditor({ name, entry, isKnown, edit, editing }: Props) {
+  const { first, token, field, replacesAll } = edit
+  const { draft, change, input, run, isRunning } = editing
   const begin = useFocus<HTMLTextAreaElement>()
-  const { run, failure, isRunning } = useAction()
   const hasCrlf = first.includes('\r') && ONLY_CRLF.test(first)
-  const save = (event: Event): void => {
-    event.preventDefault()
-    void run(async () => {
-      const expiry = expiresAt === undefined ? {} : { expiresAt, ...(fixed && { fixed }) }
-      const replaced = seen === undefined ? {} : { token: seen }
+  const close = (): void => change({ edit: undefined, text: undefined, ttl: undefined })
+  const save = (event: Event): void =>
+    run(async () => {
+      const { text } = draft
       const value = text === undefined ? first : hasCrlf ? text.replaceAll('\n', '\r\n') : text
-      await write({ op: 'put', key: name, value, ...replaced, ...expiry })
-      close(true)
-    })
+      const beside = entry !== undefined && (await hasFieldChanged(name, edit))
+      const changed: Change =
+        field === undefined
+          ? {
+              op: 'put',
+              key: name,
+              value,
+              ...(!replacesAll && { token }),
+              ...expiryOf(entry?.siblings[0]),
+            }
+          : { op: 'hset', key: name, field, value, ...(beside && { beside }) }
+      await write(...withTtl(changed, ttlOf(draft)))
+      close()
+    }, event)
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (
+      isKnown &&
+      field !== undefined &&
+      event.key === 'Enter' &&
+      !event.shiftKey &&
+      !event.isComposing
+    )
+      save(event)
   }
   return (
-    <form class="text" onSubmit={save}>
-      <textarea
-        class="mono"
-        aria-label="Value"
-        rows={Math.min(ROWS_MAX, Math.max(4, first.split('\n').length + 1))}
-        value={text ?? first}
-        ref={begin}
-        onInput={({ currentTarget }) => setText(currentTarget.value)}
-      />
+    <form class="stack" onSubmit={save}>
+      <label>
+        {field === undefined ? 'Value' : `Value of ${field}`}
+        <textarea
+          class="mono"
+          rows={Math.min(ROWS_MAX, Math.max(4, first.split('\n').length + 1))}
+          {...input('text')}
+          value={draft.text ?? first}
+          ref={begin}
+          onKeyDown={onKeyDown}
+        />
+      </label>
       {!hasCrlf && first.includes('\r') && (
         <p class="hint">The line endings are mixed. If you change the text, all become LF.</p>
       )}
-      {seen !== token && (
-        <p class="hint">
-          Somebody else has changed this key meanwhile. If you write now, both values stay, and you
-          can choose.
+      {isKnown && entry?.token !== token && (
+        <p class="notice" role="status">
+          {entry === undefined
+            ? 'This key was deleted, or has expired. Saving creates it again, without its old TTL.'
+            : `This key has changed meanwhile. Saving replaces ${replacesAll ? 'all its values' : 'only what you began with; other values stay beside yours'}.`}
         </p>
       )}
-      <Failure error={failure} />
       <div class="actions">
-        <button class="main" disabled={isRunning}>
-          Write
+        <button class="main" disabled={isRunning || !isKnown}>
+          Save
         </button>
-        <button type="button" onClick={() => close(false)}>
+        <button type="button" onClick={close}>
           Cancel
         </button>
+        <TtlInput editing={editing} />
       </div>
     </form>
   )
+}
+
+/** A field has no token, so its values are read again. */
+async function hasFieldChanged(name: string, { field, first }: Edit): Promise<boolean> {
+  if (field === undefined) return false
+  for await (const { field: found, siblings = [] } of streamParts(name, COLLECTIONS.hash))
+    if (found === field) return siblings.length > 1 || siblings[0]?.value !== first
+  return false
 }
