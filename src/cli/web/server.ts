@@ -210,15 +210,19 @@ async function fetchRows(
 ): Promise<Rows> {
   const prefix = queryParamBytes(url, 'prefix') ?? new Uint8Array()
   const after = queryParamBytes(url, 'after')
-  const { search: text = '', where }: RowFilter = Object.fromEntries(
-    new URL(url, ORIGIN).searchParams,
-  )
-  if (!text && !where) return addFolderCounts(client, await listRows(client, prefix, after))
+  const {
+    search: text = '',
+    where,
+    conflicts,
+  }: RowFilter = Object.fromEntries(new URL(url, ORIGIN).searchParams)
+  if (!text && !where && !conflicts)
+    return addFolderCounts(client, await listRows(client, prefix, after))
   const ended = new AbortController()
   response.once('close', () => ended.abort())
   return searchRows(client, prefix, after, {
     text,
     signal: ended.signal,
+    siblings: conflicts === 'true',
     whereJson: where ? [where] : undefined,
   })
 }

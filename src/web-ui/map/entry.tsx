@@ -54,7 +54,7 @@ export function Entry({ name, version, nameOf, drafts, close }: Props) {
       ? draft.kind
       : entry?.siblings[0]!.kind
   return (
-    <section class="panel entry" aria-label="Selected key">
+    <section class="panel entry" aria-label="Selected key" onClickCapture={ignoreSecondClick}>
       <header>
         <h3 class="mono">
           <Exact text={formatKey(name)} />
@@ -98,6 +98,13 @@ export function Entry({ name, version, nameOf, drafts, close }: Props) {
       )}
     </section>
   )
+}
+
+/** After the first click of a double click, another button may have moved under the pointer, such as one that removes. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2 || !(event.target as Element).matches('button:not(.counter *)')) return
+  event.preventDefault()
+  event.stopPropagation()
 }
 
 function Content(key: OpenKey) {

@@ -54,6 +54,7 @@ export function MapView({ place, go, drafts, status, members }: Props) {
   const latestSetFilter = useRef(setFilter)
   latestSetFilter.current = setFilter
   useEffect(() => {
+    if (typed === (filter.search ?? '')) return undefined
     const timer = setTimeout(() => latestSetFilter.current({}), TYPING_PAUSE_MS)
     return () => clearTimeout(timer)
   }, [typed])
@@ -121,6 +122,16 @@ export function MapView({ place, go, drafts, status, members }: Props) {
             onInput={({ currentTarget }) => setWhere(currentTarget.value)}
             onChange={({ currentTarget }) => setFilter({ where: currentTarget.value })}
           />
+          <label>
+            <input
+              type="checkbox"
+              checked={filter.conflicts === 'true'}
+              onChange={({ currentTarget }) =>
+                setFilter({ conflicts: currentTarget.checked ? 'true' : '' })
+              }
+            />{' '}
+            Conflicts
+          </label>
         </div>
         <div class="place">
           <Crumbs prefix={prefix} keys={count.value} />

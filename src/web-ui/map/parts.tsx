@@ -61,7 +61,7 @@ export function Parts({ type, ...key }: OpenKey & { type: CollectionType }) {
         <input
           type="search"
           aria-label={`Search ${type.part}s`}
-          placeholder={`Search ${type.part}s…`}
+          placeholder="Search…"
           value={search}
           spellcheck={false}
           onInput={({ currentTarget }) => setSearch(currentTarget.value)}

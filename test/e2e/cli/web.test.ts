@@ -97,7 +97,7 @@ describe('hearsay web', function () {
       const tab = await browser!.newPage()
       try {
         await tab.goto(`${reader.link}#map/`)
-        await tab.getByText('read-only').waitFor()
+        await tab.getByText('read-only: started with --read-only').waitFor()
         for (const { key } of operations) {
           const name = String(key)
           await tab.getByText(name).first().click()
@@ -191,7 +191,7 @@ describe('hearsay web', function () {
       await client.put(bytes('services/db/10.0.0.1:80'), bytes('new'))
       await page.getByRole('option', { name: 'services/db/10.0.0.1:80' }).waitFor()
       await page.getByRole('searchbox').fill('services/web/')
-      await page.keyboard.press('Enter')
+      await page.keyboard.press('Shift+Enter')
       await page.getByRole('option', { name: /^10\.0\.0\.1:8080/ }).waitFor()
       await open('#map/')
     })

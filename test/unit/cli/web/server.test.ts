@@ -65,7 +65,7 @@ describe('the server of the web UI', () => {
     new Promise<ServerResponse>((resolve) => (daemon.answers[path] = resolve))
 
   it('with --read-only forwards only GET requests', async () => {
-    assert.equal(await ask('GET /access'), '200 {"readOnly":false}')
+    assert.equal(await ask('GET /access'), '200 {}')
     await web.close()
     web = await startWeb({ socketPath: daemon.socket }, 0, true)
     link = new URL(web.link)
@@ -80,7 +80,7 @@ describe('the server of the web UI', () => {
     }
     assert.equal(isPassed, false)
     assert.equal(await ask('GET /v1/members'), '200 {}')
-    assert.equal(await ask('GET /access'), '200 {"readOnly":true}')
+    assert.equal(await ask('GET /access'), '200 {"readOnly":"started with --read-only"}')
   })
 
   it('serves the HTML page at the URL that "hearsay web" prints, and sets no cookie', async () => {
