@@ -4,7 +4,6 @@ import { MAP_HEADER } from '../api/web-ui.ts'
 import type { Operation } from '../api/daemon.ts'
 import { authorizationHeader } from './access.ts'
 import { withoutDatabase } from './map/databases.ts'
-import type { Values } from './map/sibling.ts'
 
 export class Refused extends Error {
   override readonly name = 'Refused'
@@ -96,16 +95,6 @@ export async function* streamJsonLines<T>(path: string, signal?: AbortSignal): A
 
 export function streamChanges(prefix: string, signal: AbortSignal): AsyncGenerator<Changes> {
   return streamJsonLines(`/changes?prefix=${prefix}`, signal)
-}
-
-/** Undefined if the key is absent. */
-export async function fetchKey(key: string, signal?: AbortSignal): Promise<Values | undefined> {
-  try {
-    return await fetchJson(`/key?key=${key}`, signal)
-  } catch (error) {
-    if (error instanceof Refused && error.code === 'NOT_FOUND') return undefined
-    throw error
-  }
 }
 
 /** A write as the daemon reads it (`control/format/mutation-json.ts`), but with the key percent-encoded. */

@@ -14,7 +14,8 @@ import { hasText, NEW_KEY, ttlOf, useEditing } from './draft.ts'
 import type { Draft, Drafts } from './draft.ts'
 import { TtlInput, withTtl } from './expiry.tsx'
 import { addition } from './parts.tsx'
-import { percentEncodeText, fetchKey, formatKey, write } from '../server.ts'
+import { fetchKey } from './sibling.ts'
+import { percentEncodeText, formatKey, write } from '../server.ts'
 import type { Change } from '../server.ts'
 
 const KINDS = ['string', 'counter', ...COLLECTION_KINDS] as const

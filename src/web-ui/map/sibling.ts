@@ -1,7 +1,7 @@
 /** The values of a key, as the daemon sends them. */
 import type { CollectionType, Column, ValueKind } from '../../api/data-types.ts'
 import type { NameOf } from '../names.ts'
-import { streamJsonLines } from '../server.ts'
+import { fetchJson, Refused, streamJsonLines } from '../server.ts'
 import type { Editing } from './draft.ts'
 
 export interface Sibling {
@@ -33,6 +33,16 @@ export interface OpenKey {
   entry: Values
   nameOf: NameOf
   editing: Editing
+}
+
+/** Undefined if the key is absent. */
+export async function fetchKey(key: string, signal?: AbortSignal): Promise<Values | undefined> {
+  try {
+    return await fetchJson(`/key?key=${key}`, signal)
+  } catch (error) {
+    if (error instanceof Refused && error.code === 'NOT_FOUND') return undefined
+    throw error
+  }
 }
 
 export function streamParts(name: string, type: CollectionType, range = '', signal?: AbortSignal) {

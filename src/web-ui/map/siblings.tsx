@@ -1,9 +1,9 @@
 /** Concurrent values side by side. One click keeps one of them, and can be undone. */
 import { useState } from 'preact/hooks'
-import { expiryOf } from './sibling.ts'
+import { expiryOf, fetchKey } from './sibling.ts'
 import type { OpenKey, Sibling } from './sibling.ts'
 import { useNow } from '../hooks.ts'
-import { fetchKey, write } from '../server.ts'
+import { write } from '../server.ts'
 import type { Change } from '../server.ts'
 import { Time } from '../time.tsx'
 import { Value } from './value.tsx'

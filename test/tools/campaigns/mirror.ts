@@ -160,9 +160,9 @@ async function run(fleet: ProcessCluster, { seed, rounds }: Options): Promise<bo
   ]
 
   const counts = { batches: 0, readings: 0 }
-  let isDisturbed = false
+  const phase = { isDisturbed: false }
   const writeAt = async ({ client, name }: TestDaemon, round: number): Promise<void> => {
-    for (const own = new Seeded(seed, `${name} ${round}`); isDisturbed; await sleep(10)) {
+    for (const own = new Seeded(seed, `${name} ${round}`); phase.isDisturbed; await sleep(10)) {
       try {
         await client.map(own.pick(MAPS)).batch(drawBatch(own, name))
         counts.batches++
@@ -172,7 +172,7 @@ async function run(fleet: ProcessCluster, { seed, rounds }: Options): Promise<bo
     }
   }
   const read = async (): Promise<void> => {
-    for (; isDisturbed; await sleep(50)) {
+    for (; phase.isDisturbed; await sleep(50)) {
       const halves = await postgres.query(HALF_BATCHES).catch(() => undefined)
       assert.deepEqual(halves ?? [], [], 'a reader saw half of a batch')
       if (halves !== undefined) counts.readings++
@@ -186,11 +186,11 @@ async function run(fleet: ProcessCluster, { seed, rounds }: Options): Promise<bo
     }
     network.heal()
     await pause()
-    isDisturbed = false
+    phase.isDisturbed = false
   }
 
   for (let round = 1; round <= rounds; round++) {
-    isDisturbed = true
+    phase.isDisturbed = true
     await Promise.all([disturb(), read(), ...hubs.map((hub) => writeAt(hub, round))])
     await sleep(TTL_MS_MAX)
     let [table, keys]: object[][] = [[], []]
