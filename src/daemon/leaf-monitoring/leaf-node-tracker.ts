@@ -253,11 +253,8 @@ function buildLeafStatusFields(
   const clock = (measured?.at ?? 0) > (reported?.at ?? 0) ? measured : reported
   const isStill =
     Math.abs((clock?.offsetMs ?? 0) - (previous?.clockOffsetMs ?? Infinity)) < JITTER_MS
-  const diverged = replication?.diverged.length
-    ? [{ kind: 'diverged', detail: truncateText(`map ${replication.diverged.join(', ')}`) }]
-    : []
   const release = report?.release ?? replication?.release ?? previous?.release
-  const ofLeaf = report?.problems ?? (replication ? diverged : (previous?.problems ?? []))
+  const ofLeaf = report?.problems ?? previous?.problems ?? []
   const undelivered =
     undeliveredMaps.length > 0
       ? [{ kind: 'undelivered', detail: truncateText(`map ${undeliveredMaps.join(', ')}`) }]

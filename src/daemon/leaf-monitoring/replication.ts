@@ -15,8 +15,6 @@ export interface Replication {
   /** Whether each of its maps has been compared on this link. Until then `backlog` is too low. */
   isCompared: boolean
   arrivedExpired: number
-  /** The maps in which it has diverged. */
-  diverged: string[]
 }
 
 export function replicationStatusByLeaf(maps: readonly HostedMap[]): Map<PeerId, Replication> {
@@ -26,7 +24,6 @@ export function replicationStatusByLeaf(maps: readonly HostedMap[]): Map<PeerId,
       backlog: { up: 0, down: 0 },
       isCompared: true,
       arrivedExpired: 0,
-      diverged: [],
     }
     all.set(leaf, one)
     return one
@@ -47,12 +44,11 @@ export function replicationStatusByLeaf(maps: readonly HostedMap[]): Map<PeerId,
       if ((lag.behindMs ?? 0) >= BACKLOG_AFTER_MS) leaf.backlog.up += lag.dotsBehind ?? 0
       if ((lag.aheadMs ?? 0) >= BACKLOG_AFTER_MS) leaf.backlog.down += lag.dotsAhead ?? 0
     }
-    for (const { peer, release, dotsBehind, isDiverged } of map.driver.view.readers()) {
+    for (const { peer, release, dotsBehind } of map.driver.view.readers()) {
       const leaf = of(peer)
       leaf.release = release
       leaf.isCompared &&= dotsBehind !== undefined
       leaf.backlog.down += dotsBehind ?? 0
-      if (isDiverged) leaf.diverged.push(map.name)
     }
     for (const { writer, count } of leavesWithExpiredArrivals(
       map.expiredWritesStatus(),

@@ -81,13 +81,9 @@ function frameOf(header: number, body: Uint8Array): Uint8ArrayList {
   return encode.single(frame, { maxDataLength: FRAME_BYTES_MAX })
 }
 
-export function encodeResumedFrame(lane: Lane, body: Uint8Array): Uint8ArrayList {
-  return frameOf(RESUMED_BIT | (lane === 'bulk' ? BULK_BIT : 0), body)
-}
-
-export function encodeOffer(body: Uint8Array): Uint8ArrayList {
-  return frameOf(OFFER_HEADER, body)
-}
+export const encodeResumedFrame = (lane: Lane, body: Uint8Array): Uint8ArrayList =>
+  frameOf(RESUMED_BIT | (lane === 'bulk' ? BULK_BIT : 0), body)
+export const encodeOffer = (body: Uint8Array): Uint8ArrayList => frameOf(OFFER_HEADER, body)
 
 export interface Ack {
   position: number

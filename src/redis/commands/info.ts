@@ -61,7 +61,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     keyspace_hits: stats.lookups.hits,
     keyspace_misses: stats.lookups.misses,
     pubsub_channels: subscriptions.channelCount,
-    pubsubshard_channels: subscriptions.shards.size,
+    pubsubshard_channels: subscriptions.subscriberCounts('shards').size,
     pubsub_patterns: subscriptions.patternCount,
     total_error_replies: stats.errorReplies,
     hearsay_messages_sent: messages.counters.sent,

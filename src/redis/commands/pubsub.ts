@@ -71,7 +71,7 @@ function definePublishCommand(kind: ChannelKind): ConnectionCommand {
 }
 
 function clusterSubscriberCounts({ shared }: Caller, kind: SubscriptionKind): Map<string, number> {
-  const all = new Map(shared.subscriptions[kind])
+  const all = shared.subscriptions.subscriberCounts(kind)
   for (const [name, count] of shared.messages.audience.subscriberCounts(kind))
     all.set(name, (all.get(name) ?? 0) + count)
   return all

@@ -9,10 +9,11 @@ import { randomInt } from 'node:crypto'
 import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { Post } from '../../core/wire/messages.ts'
 import type { Audience, AudienceUpdate } from '../../core/wire/messages.ts'
+import { sum } from '../../util/sum.ts'
 import { bucketOf, BUCKETS, keyOf, SubscriberTable } from './subscriber-table.ts'
 import type { Subscribed } from './subscriber-table.ts'
 import { SUBSCRIPTION_KINDS } from './subscriptions.ts'
-import type { ChannelKind, SubscriberCountsByChannel, SubscriptionKind } from './subscriptions.ts'
+import type { ChannelKind, SubscriptionKind } from './subscriptions.ts'
 
 export const CHANNEL_BYTES_MAX = 60 * 1024
 /** What fits in one payload of gossip, with room for its envelope. */
@@ -91,7 +92,8 @@ export class AudienceGossip {
   #announceChanges(now: number): void {
     this.#isRemembered = true
     const cleared: number[] = []
-    let room = PAYLOAD_BYTES_MAX - bytesOf(this.#unsent.values())
+    const due = takeUpTo(PAYLOAD_BYTES_MAX, this.#unsent.values())
+    let room = due.length < this.#unsent.size ? -1 : PAYLOAD_BYTES_MAX - bytesOf(due)
     // A bucket travels whole if it can, so that its subscribers are never counted as gone in between.
     for (const bucket of this.#requestedBuckets) {
       const entries = this.#own.inBucket(bucket)
@@ -108,19 +110,12 @@ export class AudienceGossip {
     if (hasDigest) this.#digestAt = Infinity
     this.#digestAt = Math.min(this.#digestAt, now + ANNOUNCE_INTERVAL_MS)
     const digest = hasDigest && { digest: this.#own.digest, stream: this.#stream }
-    this.#send({
-      update: {
-        ...NO_UPDATE,
-        cleared: Uint8Array.from(cleared),
-        changes: toAudience(changes),
-        ...digest,
-      },
-    })
+    const update = { ...NO_UPDATE, cleared: Uint8Array.from(cleared), changes: toAudience(changes) }
+    this.#send({ update: { ...update, ...digest } })
     if (isDone && this.#host.hasOlderMember?.() === true) {
-      const all = [...this.#own.patterns.values()]
       const rest = takeUpTo(PAYLOAD_BYTES_MAX, this.#own).filter(({ kind }) => kind !== 'patterns')
-      const audience = toAudience(takeUpTo(PAYLOAD_BYTES_MAX, [...all, ...rest]))
-      this.#send({ audience, update: NO_UPDATE })
+      const all = takeUpTo(PAYLOAD_BYTES_MAX, [...this.#own.patterns.values(), ...rest])
+      this.#send({ audience: toAudience(all), update: NO_UPDATE })
     }
     this.#announceIn(isDone ? this.#digestAt - now : ANNOUNCE_DELAY_MS)
   }
@@ -198,7 +193,7 @@ export class AudienceGossip {
   }
 
   /** Clients of other daemons by the channel, or the pattern, that they have subscribed to. */
-  subscriberCounts(wanted: SubscriptionKind): SubscriberCountsByChannel {
+  subscriberCounts(wanted: SubscriptionKind): Map<string, number> {
     const all = new Map<string, number>()
     for (const { table } of this.#activeDaemons().values())
       for (const { kind, name, count } of table)
@@ -217,13 +212,7 @@ export class AudienceGossip {
 const NO_UPDATE: AudienceUpdate = { cleared: new Uint8Array(0), stream: 0 }
 
 const sizeOf = ({ name }: Subscribed): number => name.length + 16
-
-/** It stops counting beyond one payload. */
-function bytesOf(entries: Iterable<Subscribed>): number {
-  let bytes = 0
-  for (const entry of entries) if ((bytes += sizeOf(entry)) > PAYLOAD_BYTES_MAX) break
-  return bytes
-}
+const bytesOf = (entries: Subscribed[]): number => sum(entries.map(sizeOf))
 
 function takeUpTo(bytes: number, entries: Iterable<Subscribed>): Subscribed[] {
   const taken: Subscribed[] = []

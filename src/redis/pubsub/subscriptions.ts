@@ -7,9 +7,6 @@ interface Listener {
   sendPushMessage(elements: readonly (string | Uint8Array)[]): void
 }
 
-/** Number of subscribers, by channel or pattern. */
-export type SubscriberCountsByChannel = ReadonlyMap<string, number>
-
 /** Shard channels are a namespace of their own, which no pattern matches. */
 export const SUBSCRIPTION_KINDS = ['channels', 'patterns', 'shards'] as const
 export type SubscriptionKind = (typeof SUBSCRIPTION_KINDS)[number]
@@ -68,17 +65,10 @@ export class Subscriptions {
     return this.#patterns.size
   }
 
-  get channels(): SubscriberCountsByChannel {
-    return new Map(Array.from(this.#named.channels, ([name, clients]) => [name, clients.size]))
-  }
-
-  /** Subscribers of each shard channel (SSUBSCRIBE). The getters are named after `SubscriptionKind`. */
-  get shards(): SubscriberCountsByChannel {
-    return new Map(Array.from(this.#named.shards, ([name, clients]) => [name, clients.size]))
-  }
-
-  get patterns(): SubscriberCountsByChannel {
-    return new Map(Array.from(this.#patterns, ([name, { clients }]) => [name, clients.size]))
+  subscriberCounts(kind: SubscriptionKind): Map<string, number> {
+    return kind === 'patterns'
+      ? new Map(Array.from(this.#patterns, ([name, { clients }]) => [name, clients.size]))
+      : new Map(Array.from(this.#named[kind], ([name, clients]) => [name, clients.size]))
   }
 
   subscriberCount(channel: string, kind: ChannelKind): number {
