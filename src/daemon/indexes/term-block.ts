@@ -13,6 +13,18 @@ const GROWTH = 1.2
 const GARBAGE_SHARE_MAX = 1 / 8
 const GARBAGE_BYTES_MIN = 4096
 
+/** The size of the Bloom filter: a byte for each entry of a full block. */
+const FILTER_WORDS = 4096
+
+/** An interval of terms, with a hash if it has only one. */
+export interface Probe extends Interval {
+  hash: number | undefined
+}
+
+export function toProbe({ from, before }: Interval): Probe {
+  return { from, before, hash: before === `${from}\0` ? hashOf(from) : undefined }
+}
+
 export class TermBlock {
   /** The number of entries. */
   size = 0
@@ -22,9 +34,11 @@ export class TermBlock {
   #byKey: Uint32Array = new Uint32Array(0)
   /** Equal terms are in the order of their offsets. */
   #byTerm: Uint32Array = new Uint32Array(0)
+  /** A Bloom filter of the terms. It spares an equality the binary search of most blocks, whose steps miss the CPU's cache. */
+  readonly #filter = new Int32Array(FILTER_WORDS)
 
   get bytes(): number {
-    return this.#texts.length + this.#byKey.byteLength + this.#byTerm.byteLength
+    return this.#texts.length + 4 * (this.#byKey.length + this.#byTerm.length + FILTER_WORDS)
   }
 
   get hasMuchGarbage(): boolean {
@@ -64,7 +78,7 @@ export class TermBlock {
       const key = this.#keyOf(entry)
       // An offset is stored plus 1, because the first key is at 0.
       moved[key] ||= block.#append(this.#text(key), 0) + 1
-      moved[entry] = block.#appendEntry(this.#text(entry), moved[key]! - 1)
+      moved[entry] = block.#appendEntry(this.#text(entry), moved[key] - 1)
     }
     block.#byKey = entries.map((entry) => moved[entry]!)
     block.#byTerm = this.#byTerm
@@ -76,9 +90,10 @@ export class TermBlock {
   }
 
   /** The first key beyond a bound that has a term in one of the intervals. */
-  seek(terms: readonly Interval[], bound: string, isReverse: boolean): string | undefined {
+  seek(terms: readonly Probe[], bound: string, isReverse: boolean): string | undefined {
     const matches: number[] = []
-    for (const { from, before } of terms) {
+    for (const { from, before, hash } of terms) {
+      if (hash !== undefined && (~this.#filter[hash % FILTER_WORDS]! & bitsOf(hash)) !== 0) continue
       for (let at = from === '' ? 0 : this.#rankOfEntry(from, 0); at < this.size; at++) {
         if (this.#compare(this.#byTerm[at]!, before) >= 0) break
         if (matches.push(this.#byTerm[at]!) > SPARSE_MAX) return this.#walk(terms, bound, isReverse)
@@ -155,7 +170,8 @@ export class TermBlock {
   }
 
   #appendEntry(term: string, keyOffset: number): number {
-    const entry = this.#append(term, 4)
+    const [entry, hash] = [this.#append(term, 4), hashOf(term)]
+    this.#filter[hash % FILTER_WORDS]! |= bitsOf(hash)
     this.#texts.writeUInt32LE(keyOffset, entry - 4)
     return entry
   }
@@ -172,6 +188,18 @@ export class TermBlock {
     this.#texts.write(text, offset + 2, 'latin1')
     return offset
   }
+}
+
+/** FNV-1a, folded to 30 bits. */
+function hashOf(term: string): number {
+  let hash = 0x811c9dc5
+  for (let at = 0; at < term.length; at++) hash = Math.imul(hash ^ term.charCodeAt(at), 0x01000193)
+  return (hash ^ (hash >>> 15)) & 0x3fffffff
+}
+
+/** Three bits of one word, chosen by the part of the hash that has not chosen the word. */
+function bitsOf(hash: number): number {
+  return (1 << (hash >>> 12)) | (1 << (hash >>> 17)) | (1 << (hash >>> 22))
 }
 
 function insert(array: Uint32Array, length: number, at: number, value: number): Uint32Array {

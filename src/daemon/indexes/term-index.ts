@@ -9,7 +9,7 @@ import type { ParsedSubkey } from '../../core/data-types/index.ts'
 import type { MemoryFootprint } from '../../core/memory/request-memory.ts'
 import { sum } from '../../util/sum.ts'
 import { bisect, bytesOf, END, IntervalSet, startOf, STRING_BYTES } from './intervals.ts'
-import { TermBlock } from './term-block.ts'
+import { TermBlock, toProbe } from './term-block.ts'
 
 /** The term of a key that is a candidate for every lookup. */
 export const ANY = ''
@@ -109,7 +109,7 @@ export class TermIndex {
 
   /** The first key of an interval that has one of these terms. */
   seek(terms: readonly Interval[], keys: Interval, isReverse: boolean): string | undefined {
-    const [wanted, bound] = [[ONLY_ANY, ...terms], startOf(keys, isReverse)]
+    const [wanted, bound] = [[ONLY_ANY, ...terms].map(toProbe), startOf(keys, isReverse)]
     const [first, last] = [this.#blockOf(keys.from), this.#blockOf(keys.before)]
     for (let at = first; at <= last; at++) {
       const key = this.#blocks[isReverse ? first + last - at : at]!.seek(wanted, bound, isReverse)

@@ -139,7 +139,9 @@ class Draw extends Seeded {
     const bound = () => (this.chance(0.2) ? this.key(prefix || 'p/') : undefined)
     return {
       prefix: bytes(prefix),
-      ...{ from: bound(), before: bound(), after: bound() },
+      from: bound(),
+      before: bound(),
+      after: bound(),
       reverse: this.chance(0.4),
       limit: this.pick([undefined, undefined, 1, 5]),
       delimiter: this.chance(0.15) ? bytes('/') : undefined,
@@ -229,7 +231,7 @@ describe('the indexes of filters', () => {
     for (const name of ['getEntry', 'getHashField', 'listElements'] as const) {
       const method = Reflect.get(EntryReader.prototype, name) as (...args: unknown[]) => unknown
       replaceNow(EntryReader.prototype, name, function (this: EntryReader, ...args: unknown[]) {
-        return method.apply(this, args.with(-1, (args.at(-1) as number) + ms))
+        return method.apply(this, [...args.slice(0, -1), (args.at(-1) as number) + ms])
       })
     }
     return read().finally(restore)

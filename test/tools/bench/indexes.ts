@@ -15,7 +15,6 @@ const documents = catalogue(COUNT)
 const cluster = new EmbeddedCluster()
 const daemon = await cluster.start('shop', { listen: ['/ip4/127.0.0.1/tcp/0'] })
 const map = (Reflect.get(daemon, 'resolveMap') as () => HostedMap)()
-const socket = connect((await daemon.status()).socket!).setEncoding('latin1')
 
 let drawn = 1
 const draw = () => documents[(drawn = (drawn * 48_271) % 2_147_483_647) % COUNT]!
@@ -74,6 +73,8 @@ async function measure(
 for (let at = 0; at < COUNT; at += BATCH)
   await daemon.writeBlock(documents.slice(at, at + BATCH).map(put))
 
+// Only now, because the daemon closes an idle connection.
+const socket = connect((await daemon.status()).socket!).setEncoding('latin1')
 const lookUp = () => list([`ean=${eanOf(draw())}`])
 print('the first lookup, which builds the index', await cpuMs(lookUp), 'ms')
 const { bytes } = (await daemon.status()).memory.indexes!

@@ -21,7 +21,8 @@ describe('an index of terms', () => {
     const check = (): void => {
       for (let n = 0; n < 100; n++) {
         const least = random.int(0, 9999)
-        const terms = { from: digits(least), before: digits(least + random.pick([1, 50, 500])) }
+        const end = random.pick([`${digits(least)}\0`, digits(least + 50), digits(least + 500)])
+        const terms = { from: digits(least), before: end }
         const [from, before] = [random.int(0, 20_000), random.int(10_000, 30_000)]
         const isReverse = random.chance(0.5)
         const has = (key: string): boolean =>
