@@ -74,6 +74,14 @@ const PREFIXES = ['p/', 'p/', 'q/', `${databasePrefix(1)}p/`]
 
 const bytes = (key: string): Buffer => Buffer.from(key, 'latin1')
 
+function count(keys: Buffer[], by: bigint, ttlHours: number): Operation[] {
+  return keys.flatMap((key): Operation[] => [
+    { op: 'delete', key },
+    { op: 'hincr', key, field: bytes('a'), by },
+    { op: 'expire', key, expiresAt: Date.now() + ttlHours * HOUR_MS },
+  ])
+}
+
 class Draw extends Seeded {
   json(depth = 0): string {
     const nested = (): string => this.json(depth + 1)
@@ -200,6 +208,12 @@ describe('the indexes of filters', () => {
             ),
           ),
         )
+        // Each creates the same counters, so their sums change when one of the two parts expires.
+        const counters = Array.from({ length: 12 }, () => draw.key())
+        await Promise.all([
+          hub.writeBlock(count(counters, 5n, 2)),
+          peer.writeBlock(count(counters, 7n, 400)),
+        ])
         await converge([hub, peer, shop])
         isMemoryShort = round % 4 === 3
         for (let n = 0; n < 40; n++) {
