@@ -352,9 +352,15 @@ class LevelStore implements Store, StoreSpace {
   }
 
   async settledBytes(): Promise<number> {
-    const bytes = await tableBytes(this.#level)
-    // The memtables have what the logs have.
-    return bytes + Number(this.#level.getProperty('leveldb.approximate-memory-usage'))
+    // The memtables have what the logs have. One that is flushed meanwhile would count nowhere.
+    const memtables = (): number =>
+      Number(this.#level.getProperty('leveldb.approximate-memory-usage'))
+    for (;;) {
+      const before = memtables()
+      const bytes = await tableBytes(this.#level)
+      const after = memtables()
+      if (after >= before) return bytes + after
+    }
   }
 
   metadataBytes(): Promise<number> {

@@ -51,6 +51,18 @@ describe('the space of a store', () => {
     assert.equal(await countRecords(store), 480)
   })
 
+  it('counts a memtable that becomes a table while the store is measured', async () => {
+    const store = await open()
+    for (let round = 0; round < 3; round++) {
+      await put(store, keys(300 * round, 300 * round + 299))
+      // This write finds the memtable full, and so begins its flush.
+      await put(store, keys(300 * round + 299, 300 * round + 300))
+      const measuring = store.space!.settledBytes()
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
+      assert.ok((await measuring) >= (300 * (round + 1) * MiB) / RECORDS_PER_MIB)
+    }
+  })
+
   it('needs a thorough compaction for what was compacted while a reader kept it', async () => {
     const store = await open()
     await put(store, keys(0, 128))
