@@ -197,7 +197,15 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Keys whose TTL was extended are gone from {{ $labels.instance }}'
-          description: Its log names them under EXTENSION_LOST. Write them again, and consider a longer expiry.hold.
+          description: Its log names them under EXTENSION_LOST. A member was removed or forgotten, and has returned. Write them again.
+
+      - alert: HearsayGarbageWaits
+        expr: hearsay_garbage_held_by == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Expired keys on {{ $labels.instance }} wait for {{ $labels.member }}'
+          description: They take a tenth of the room for the map. Bring that member back, or run "hearsay remove {{ $labels.member }}" if it is gone for good.
 
       - alert: HearsayNoGossip
         expr: hearsay_peers_without_gossip > 0
@@ -232,7 +240,7 @@ groups:
           description: '"hearsay doctor" there names them.'
 
       - alert: HearsayMapsNeedAttention
-        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|ahead|readers-diverged|full|stuck|changes-lost|writers-doubted|differs|incomplete|behind|clock-in-doubt"} > 0
+        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|ahead|readers-diverged|full|garbage-waits|stuck|changes-lost|writers-doubted|differs|incomplete|behind|clock-in-doubt"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:

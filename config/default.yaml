@@ -167,11 +167,11 @@ drainTimeout: 20s
 
 # Who is expected to be running (docs/operating/membership.md).
 members:
-  # true: every stop is a "hearsay leave", so the others do not wait for this daemon's return. For ephemeral disks.
+  # true: every stop is a "hearsay leave", and the others forget this daemon after an hour of silence. For ephemeral disks.
   leaveOnStop: false
-  # How long a silent member is listed. Until then it is missing, is dialled, and blocks reads with --max-staleness. After a
-  # longer partition the two sides meet again only through a roster, bootstrap addresses or mDNS. From 10s to 3650d.
-  # Default: 14d, but a member of the roster stays listed; after 14d only garbage collection stops waiting for it.
+  # A silent member is missing, is dialled, blocks reads with --max-staleness, and holds up the expired keys that it knows, until
+  # it is removed. This setting ends that after a time. What the member has extended is then lost, and two sides of a partition
+  # meet again only through a roster, bootstrap addresses or mDNS. From 10s to 3650d. Default: never.
   forgetAfter:
 
 log:
@@ -262,17 +262,11 @@ limits:
 # (docs/concepts/expiry.md).
 expiry:
   # Largest normal clock skew in the fleet. "hearsay peers" shows each peer that differs by 30s or more. A member
-  # whose clock is further behind counts as absent when expired values are deleted.
+  # whose clock is further behind refuses to change keys that have expired for the majority.
   skew: 1m
-  # How long after its deadline a key is kept that an absent member may have extended. After that a quorum deletes it, and the
-  # extension is lost. From 1s to 3650d.
-  hold: 24h
-  # If such keys take a tenth of the memory for the map, they are kept only for skew + grace. Values with a fixed TTL are
-  # always deleted after skew + grace. At least 1m, because daemons compare those that expire after the current minute.
+  # Values with a TTL of data format 1 are deleted after skew + grace. At least 1m, because daemons compare those that expire
+  # after the current minute.
   grace: 10m
-  # A full daemon deletes expired keys without waiting for absent members, rather than refuse a write. own: only keys that it
-  # created. all: any, which suits a hub; an extension that it has not received is then lost, whoever created the key.
-  evict: own
   # A string that is written here with a TTL gets a fixed one if its key begins with one of these, in any database. For Redis
   # clients, which cannot say "--fixed". EXPIRE, PERSIST, APPEND and INCR are refused on such a key.
   fixedPrefixes: []

@@ -2,10 +2,10 @@
  * Assembles a daemon from its settings: data directory, map, network, membership and servers. `daemon/running-daemon.ts` runs it.
  */
 import { randomBytes } from 'node:crypto'
+import { hostname } from 'node:os'
 import path from 'node:path'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import pino from 'pino'
-import { FORGET_AFTER_MS } from './config/config.ts'
 import type { DaemonConfig } from './config/config.ts'
 import { checkEmbeddedConfig } from './config/embedded.ts'
 import { readKeyFile } from './config/key-file.ts'
@@ -178,13 +178,13 @@ async function startMemberDaemon(
   // If there are two copies of a process, the core and the transport must tell the same one to stop.
   const nonce = createStartNonce()
   const self = { peer: peerId, name: config.name, release: VERSION }
-  const forgetAfter = config.members?.forgetAfter
+  const leavesOnStop = config.members?.leaveOnStop === true
+  const hasSetName = config.isNameSet === true || config.name !== hostname()
   const listOptions = {
-    self,
+    self: { ...self, leavesOnStop, hasSetName },
     hash: cluster.hash,
-    forgetAfterMs: forgetAfter ?? FORGET_AFTER_MS,
+    forgetAfterMs: config.members?.forgetAfter,
     roster,
-    keepsRoster: forgetAfter === undefined,
     awaitsFleet: await awaitsRestoredFleet(data, cluster.hash),
     onFleetKnown: () => void removeMarker(data.path, 'awaits-fleet').catch(() => undefined),
   }

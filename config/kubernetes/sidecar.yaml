@@ -32,6 +32,7 @@ spec:
           env:
             # The disk goes with the pod, so the fleet must not wait for its return.
             - { name: HEARSAY_MEMBERS_LEAVE_ON_STOP, value: 'true' }
+            - { name: HEARSAY_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # The sockets get the group fsGroup from their directory.
             - { name: HEARSAY_SOCKET_MODE, value: '0660' }
             - { name: HEARSAY_METRICS_LISTEN, value: '0.0.0.0:9464' }

@@ -78,6 +78,8 @@ spec:
           image: registry.example/hearsay:0.10.0
           args: [--bootstrap, /dns4/hearsay-peers/tcp/4001, --bootstrap-expect, '3']
           env:
+            # Only a name that was set lets a pod with a new volume replace its predecessor.
+            - { name: HEARSAY_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: HEARSAY_METRICS_LISTEN, value: '0.0.0.0:9464' }
             - { name: HEARSAY_REDIS_LISTEN, value: '0.0.0.0:6379' }
             - { name: HEARSAY_REDIS_ALLOW_REMOTE, value: 'true' }

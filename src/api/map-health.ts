@@ -25,7 +25,8 @@ const DIFFERS_QUIET_MS = 2 * MINUTE_MS
 const DIFFERS_BUSY_MS = 60 * MINUTE_MS
 /** For how long a value that arrived expired, or a gap of a journal, is reported. */
 export const RECENT_MS = 24 * 60 * MINUTE_MS
-/** The store needs this much in any case: for its journal, and one batch of the largest values. */
+/** Garbage that waits for absent members needs a person if it takes this share of what the map may take. */
+const GARBAGE_SHARE = 0.1
 
 /** The reason of a map that is `full`, if the disk is its limit. */
 export const DISK_NEARLY_FULL = 'the disk is nearly full'
@@ -61,10 +62,11 @@ export interface MapHealth extends Pick<
   | 'map'
   | 'expiredOnArrival'
   | 'appenders'
+  | 'garbage'
 > {
   order: Pick<Status['order'], 'state' | 'forMs'>
   context: Pick<Status['context'], 'dotsLost'>
-  memory: Pick<Status['memory'], 'nearlyFull' | 'boundBy'>
+  memory: Pick<Status['memory'], 'nearlyFull' | 'boundBy' | 'mapBytesMax'>
   store: Omit<Status['store'], 'sizeBytes' | 'freeBytes'>
 }
 
@@ -105,6 +107,7 @@ const RULES = {
   full: {
     detect: ({ memory }) => memory.nearlyFull && (memory.boundBy !== 'disk' || DISK_NEARLY_FULL),
   },
+  'garbage-waits': { detect: (health) => unlessEmpty(membersHoldingMuchGarbage(health)) },
   'journal-gap': { detect: ({ appenders }) => describeRecentGaps(appenders) },
   'append-stalled': {
     detect: ({ appenders = [] }) =>
@@ -175,6 +178,13 @@ export function detectInStatus<Kind extends MapProblemKind>(
   const rule = MAP_RULES[kind]
   if (status.upMs < (rule.forMs?.(status, 'doctor') ?? 0)) return undefined
   return (rule.detect?.(status, 'doctor', now) || undefined) as Evidence<Kind> | undefined
+}
+
+export function membersHoldingMuchGarbage({
+  garbage,
+  memory,
+}: Pick<MapHealth, 'garbage' | 'memory'>) {
+  return garbage.bytes >= GARBAGE_SHARE * memory.mapBytesMax ? garbage.waitsFor : []
 }
 
 /** Why the store does not work. */

@@ -13,6 +13,7 @@ export const MAP_PROBLEMS = [
   'ahead',
   'readers-diverged',
   'full',
+  'garbage-waits',
   'journal-gap',
   'append-stalled',
   'stuck',

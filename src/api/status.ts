@@ -379,10 +379,14 @@ export const Status = z.strictObject({
     .exactOptional(),
   garbage: z
     .strictObject({ items: count, bytes: count, waitsFor: z.array(NamedPeer) })
-    .describe('Expired data of format 2 that is not freed yet, and the members that it waits for.'),
+    .describe(
+      'Expired data and unconfirmed tombstones that are not freed yet, and the absent members that they wait for.',
+    ),
   tombstones: z
     .strictObject({ items: count, bytes: count })
-    .describe('What deleted or overwritten counters leave for seven days, and its memory.'),
+    .describe(
+      'What deleted or overwritten counters leave for at least seven days, and its memory.',
+    ),
   largeCounters: z
     .array(
       z.strictObject({

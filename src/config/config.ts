@@ -9,7 +9,7 @@
 import { homedir, hostname } from 'node:os'
 import path from 'node:path'
 
-import { EXPIRY_HOLD_MS, ORDER_WAIT_MS } from '../core/contract/settings.ts'
+import { ORDER_WAIT_MS } from '../core/contract/settings.ts'
 import type { CoreSettings } from '../core/contract/settings.ts'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
@@ -120,6 +120,8 @@ export interface DaemonConfig extends CoreSettings {
   /** Peer ids that may connect. If absent, every peer with a secret of the key may. */
   allow?: string[]
   name: string
+  /** @internal The settings give a name that equals the host name, which otherwise is only the default. */
+  isNameSet?: boolean
   /** Whether this daemon is the first of a new fleet: it may then call itself complete although it has bootstrap peers. */
   first: boolean
   /** A new fleet becomes complete when this many new daemons have met, and every bootstrap address has answered. */
@@ -129,7 +131,7 @@ export interface DaemonConfig extends CoreSettings {
   members?: {
     /** Whether every stop is a `leave`. */
     leaveOnStop?: boolean
-    /** How long a silent member is listed. If absent, 14 days, and a member of the roster for good. */
+    /** How long a silent member is listed. If absent, for good. */
     forgetAfter?: number
   }
   log: {
@@ -310,8 +312,6 @@ export function defaultConfig(
     expiry: {
       skew: MINUTE_MS,
       grace: 10 * MINUTE_MS,
-      hold: EXPIRY_HOLD_MS,
-      evict: 'own',
       fixedPrefixes: [],
       purgeInterval: 10 * SECOND_MS,
     },

@@ -47,11 +47,12 @@ export function checkEmbeddedConfig(
     const message = `${at.join('.') || 'settings'}: ${parsed.error.issues[0]!.message}`
     throw new HearsayError('BAD_CONFIG', message)
   }
+  const { isNameSet, ...settings } = given
   const schema = settingsSchema({ dir: process.cwd(), home: processEnvironment().home })
   const usual = mergeSettings(defaultConfig(), WITHOUT_DEFAULT)
-  const checked = check(given, schema as unknown as SchemaNode, usual, []) as DaemonConfig
+  const checked = check(settings, schema as unknown as SchemaNode, usual, []) as DaemonConfig
   const missing = REQUIRED.filter((key) => checked[key] === undefined)
-  if (missing.length === 0) return checked
+  if (missing.length === 0) return { ...checked, ...(isNameSet && { isNameSet }) }
   const message = `the settings lack ${missing.join(', ')}. Begin with the defaults: { ...defaultConfig(data), … }`
   throw new HearsayError('BAD_CONFIG', message)
 }

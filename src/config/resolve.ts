@@ -67,6 +67,7 @@ function mergeConfigSources(sources: ConfigSources): ResolvedConfig {
     combined,
   )
   if (combined.listen === undefined && usesRoster(config)) config.listen = [ROSTER_LISTEN]
+  if (combined.name === at.hostname) config.isNameSet = true
   checkCombinations(config)
   const overridden = readEnvAssignments(at.env).flatMap(({ path: keys, by }) => {
     const [inFile, inEnvironment, inFlags] = layers.map((layer) => valueAt(layer, keys))

@@ -442,7 +442,7 @@ export interface SchemaNode extends Pick<z.ZodType, 'safeParse'> {
 }
 
 /** Copies of an earlier `default.yaml` have these, so they are accepted. They do nothing. */
-const RETIRED = new Set(['upgrade.format'])
+const RETIRED = new Set(['upgrade.format', 'expiry.hold', 'expiry.evict'])
 
 /** Every setting that has an effect, as the path of its keys. */
 export function settingPaths(withRetired = false): string[][] {

@@ -11,6 +11,8 @@ export interface PeerNameAndRelease {
 export interface MemberView {
   /** Whether some path leads to the peer. */
   isReachable(peer: PeerId): boolean
+  /** Whether the fleet waits for the peer. Its addresses are then kept, however long it is silent. */
+  isExpected?(peer: PeerId): boolean
   /** Whether a record names the link to the peer. If it closes, the whole fleet gets new records. */
   isLinkAdvertised?(peer: PeerId): boolean
   /** Whether no advertised path would lead to one of these neighbours without the links to them. */

@@ -56,6 +56,7 @@ export class TransportMaintenance {
     book.expire(
       performance.now(),
       (peer) => links.isUp(peer) || members?.isReachable(peer) === true,
+      (peer) => members?.isExpected?.(peer) === true,
     )
     try {
       await sweepPeerStore(node)

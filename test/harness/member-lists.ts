@@ -7,14 +7,14 @@ import type { SimNetwork } from './sim-network.ts'
 import type { SimNode } from './sim-node.ts'
 import { quickHash } from './quick-hash.ts'
 
-export const FORGET_AFTER_MS = 14 * 24 * 3_600_000
-
-export function listOptions(peer: string, forgetAfterMs = FORGET_AFTER_MS): MemberListOptions {
+export function listOptions(peer: string, forgetAfterMs?: number): MemberListOptions {
   return { self: { peer, name: peer, release: '1.0.0' }, hash: quickHash, forgetAfterMs }
 }
 
 export class MemberLists {
   readonly #lists = new Map<SimNode, MemberList>()
+  /** The nodes that have `members.leaveOnStop`. */
+  readonly disposable = new Set<SimNode>()
   readonly #forgetAfterMs: number | undefined
 
   constructor(forgetAfterMs?: number) {
@@ -35,8 +35,9 @@ export class MemberLists {
       record: record.bytes,
       isSilent: true,
     }))
+    const options = listOptions(node.id, this.#forgetAfterMs)
     const list = new MemberList(
-      listOptions(node.id, this.#forgetAfterMs),
+      { ...options, self: { ...options.self, leavesOnStop: this.disposable.has(node) } },
       [...stored, ...silent],
       now,
     )

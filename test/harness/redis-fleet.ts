@@ -34,8 +34,6 @@ export interface FleetShape {
   readers?: number
   /** Those of a daemon when absent. */
   sizes?: RepairSizes
-  /** `expiry.hold`, milliseconds. */
-  hold: number
   /** Further settings of `expiry`, and further options for each start of a node. */
   expiry?: Partial<CoreSettings['expiry']>
   options?: (node: SimNode) => Partial<EngineOptions>
@@ -56,8 +54,8 @@ const MODELLED_REFUSALS = new Set(['FIXED_TTL'])
 /** A lone member purges ten minutes after its clock has jumped, and its readers may have done so before. */
 const AGREE_MS = 11 * 60_000
 
-export function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
-  const times = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS, hold }
+export function settingsOf({ expiry: more }: FleetShape): CoreSettings {
+  const times = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS }
   const expiry = { ...times, fixedPrefixes: [FIXED_PREFIX], ...more }
   return { ...SETTINGS, repair: { ...SETTINGS.repair, interval: 30_000 }, expiry }
 }

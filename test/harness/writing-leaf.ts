@@ -17,7 +17,7 @@ export class WritingLeafFixture {
   readonly effects: CoreEffect[] = []
 
   constructor(seed = 1) {
-    this.fleet = new RedisFleet({ seed, nodes: 3, writers: 1, hold: 3_600_000 })
+    this.fleet = new RedisFleet({ seed, nodes: 3, writers: 1 })
     ;[this.member, this.other, this.leaf] = this.fleet.nodes as [SimNode, SimNode, SimNode]
     // The checks of the simulator hold only among honest peers.
     this.fleet.observers.length = 0

@@ -29,8 +29,6 @@ export class Causes implements Observer {
   readonly badMemory = new Map<SimNode, number>()
   /** A process was put back, so a dot may have two contents. */
   hasReusedDots = false
-  /** A full node has logged that it has deleted the tombstones of others (K18). */
-  hasLostResets = false
   /** A bound on the error of any wall clock so far. */
   clockErrorMs = 0
   /** The earliest deadline of a register. From then on one may be freed without some member. */

@@ -6,7 +6,6 @@ import { PROJECT_ROOT } from '../harness/daemons.ts'
 import type { SimNode } from '../harness/fleet.ts'
 import { RedisFleet } from '../harness/redis-fleet.ts'
 import { elementsText } from '../harness/redis-model.ts'
-import { DAY_MS } from './scenario.ts'
 
 const KEY = 'k'
 /** Longer than every TTL of the table. */
@@ -20,7 +19,7 @@ const rows = readFileSync(path.join(PROJECT_ROOT, 'docs/reference/concurrent-com
   .map((cells) => cells.map((cell) => cell.trim()))
 
 class Trial {
-  readonly #fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS })
+  readonly #fleet = new RedisFleet({ seed: 1, nodes: 2 })
   /** Wall clock at the start of the partition. */
   readonly #start: number
 

@@ -25,8 +25,6 @@ const SETTLE_MS = 10_000
 const LEASE_HOLDERS = 10
 const RENEW_MS = 10_000
 const CHURN_ROUNDS = 3
-/** The keys that an absent member may know are freed after `expiry.hold`. */
-const HOLD_MS = MINUTE_MS
 const PATIENCE_MS = 5 * MINUTE_MS
 
 /** Of an average member, in both directions, before framing and encryption. An event is net of the idle cost. */
@@ -64,8 +62,8 @@ class LargeFleet {
 
   constructor(nodes: number, seed: number, linksWanted: number | undefined) {
     const links = meshOf(nodes, linksWanted)
-    const fleet = new RedisFleet({ seed, nodes, hold: HOLD_MS }, false, {
-      settings: { ...SETTINGS, expiry: { ...SETTINGS.expiry, hold: HOLD_MS } },
+    const fleet = new RedisFleet({ seed, nodes }, false, {
+      settings: SETTINGS,
       faults: { linkDelay: [5, 50], gossipDelay: [5, 50], commitTime: [1, 5] },
       topology: (a, b) => links[a.index]!.has(b.index),
     })

@@ -35,7 +35,7 @@ export class OldFleetRun {
   readonly #keys = new Set<string>()
 
   constructor(seed: number, trace = false) {
-    this.fleet = new RedisFleet({ seed, nodes: 3, hold: DAY_MS }, trace, { first: false })
+    this.fleet = new RedisFleet({ seed, nodes: 3 }, trace, { first: false })
     // The oracle of order judges only writes that it has seen being made.
     this.fleet.observers.splice(this.fleet.observers.indexOf(this.fleet.order), 1)
     this.#old = this.fleet.random.pick(OLD_FLEETS)

@@ -14,7 +14,6 @@ import { FastClockChecker } from './checkers/fast-clock.ts'
 import { ReaderChecker } from './checkers/readers.ts'
 import { TimeoutChecker } from './checkers/timeouts.ts'
 import { FaultInjector } from './faults.ts'
-import { DAY_MS } from './scenario.ts'
 import type { Scenario } from './scenario.ts'
 import { topologyOf } from './topology.ts'
 import { CommandClients } from './workloads/commands.ts'
@@ -38,7 +37,7 @@ export class Simulation {
   constructor(scenario: Scenario, trace = false) {
     const { seed, world } = scenario
     const { nodes, writers, readers, settings, sizes, isLegacy = false } = world
-    const shape = { seed, nodes, readers, sizes, hold: DAY_MS }
+    const shape = { seed, nodes, readers, sizes }
     const options = {
       settings,
       isLegacy,

@@ -28,9 +28,9 @@ it lacks itself, and since when.
   never reached    no daemon has answered yet at this configured address
   replaced         it is away, and a newer daemon has its name
 
-A daemon that has left is not listed. One that stays away is listed for
-members.forgetAfter: by default 14 days, or for as long as the roster has it.
-"hearsay remove" ends that now. With --json the state "linked" means
+A daemon that has left is not listed. One that stays away is listed until
+"hearsay remove", or for members.forgetAfter if that is set.
+With --json the state "linked" means
 connected, and "unreached" means never reached.
 
 With a roster, the last lines say who is invited or removed, and who has not

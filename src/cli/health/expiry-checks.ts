@@ -9,9 +9,6 @@ import { byRule } from './check.ts'
 import type { Check } from './check.ts'
 import { formatTruncatedNames, peersInStatus } from '../output/names.ts'
 
-/** Expired data needs a person if it takes this share of what the map may take. */
-const GARBAGE_SHARE = 0.1
-
 export function describeGarbage({ garbage }: Status): string | undefined {
   if (garbage.waitsFor.length === 0) return undefined
   return `${formatByteSize(garbage.bytes)} wait for ${formatTruncatedNames(garbage.waitsFor)}`
@@ -25,18 +22,15 @@ export function describeTombstones({ tombstones }: Status): string | undefined {
 export const expired: Check = {
   name: 'expired data',
   problem(status, now) {
-    const { garbage, memory, counters, leaf } = status
-    if (garbage.waitsFor.length === 0) return undefined
-    const isShort =
-      detectInStatus('full', status, now) ?? (counters['writesRefusedForMemory'] ?? 0) > 0
-    if (!isShort || garbage.bytes < GARBAGE_SHARE * memory.mapBytesMax) return undefined
+    const { garbage, leaf } = status
+    if (detectInStatus('garbage-waits', status, now) === undefined) return undefined
     const absent = formatPeerArgument(garbage.waitsFor[0]!, peersInStatus(status))
     const gone = leaf
       ? ''
       : ` Remove each that is gone for good: "hearsay remove ${absent}", for a leaf with --revoke.`
     return (
-      `Memory is short, and ${formatByteSize(garbage.bytes)} of expired data cannot be freed without ${formatTruncatedNames(garbage.waitsFor)}, ` +
-      `which may have extended these TTLs. Bring them back.${gone} To delete such data rather than refuse writes, set expiry.evict to all.`
+      `${formatByteSize(garbage.bytes)} of expired or deleted keys cannot be freed without ${formatTruncatedNames(garbage.waitsFor)}, ` +
+      `which may have changed them. Bring them back.${gone}`
     )
   },
   note: byRule('extensions-lost', (extensionsLost) => {

@@ -171,7 +171,7 @@ function suggestLowMemoryFix(
   const orDelete =
     bytes < TOMBSTONES_DOMINANT_SHARE * mapBytes ? ', or delete keys other than counters' : ''
   return (
-    `${formatCount(items, 'tombstone')} of deleted counters take ${formatByteSize(bytes)} of the map. Each stays for up to seven days, ` +
+    `${formatCount(items, 'tombstone')} of deleted counters take ${formatByteSize(bytes)} of the map. Each stays until seven days after the daemon that counted has seen it, ` +
     `and deleting a counter makes more: give such counters a TTL instead. ${ways[limitingFactor]}${orDelete}.`
   )
 }

@@ -174,6 +174,7 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
   ahead: ['This leaf has changes that its member lacks', adviseOnReaderAhead('NAME')],
   'readers-diverged': ['Readers have diverged', ASK],
   full: ['Full, or nearly so', `${suggestForwarding('NAME')} ${ASK}`],
+  'garbage-waits': ['Expired or deleted keys wait for absent members', ASK],
   'journal-gap': ['Entries of the journal are lost', ASK],
   'append-stalled': ['An "append --journal" has stopped, or stalls', ASK],
   stuck: ['Repair is stuck', ASK],

@@ -172,15 +172,15 @@ const LOGGED: Record<string, string> = {
   REMOVALS_HELD:
     'A peer says that very many keys were deleted, and nothing proves it. The keys are kept until you decide: "hearsay removals".',
   RESETS_FORGOTTEN:
-    'Tombstones of deleted counters took much memory, so the oldest were deleted before their seven days were over. Restoring an earlier backup can undo those resets; with whose=all, so can a member that is away. Give the daemon more memory, or let such counters expire instead of deleting them.',
+    'Tombstones of deleted counters took much memory, so the oldest were deleted before their seven days were over. Restoring an earlier backup can undo those resets. Give the daemon more memory, or let such counters expire instead of deleting them.',
   STORE_MISSING:
     'The data directory was in use before, but its store is missing. The daemon starts with an empty store, and copies the map from its peers.',
   EXPIRED_EVICTED:
-    'Memory was full, so this daemon deleted expired keys without asking absent members (expiry.evict). If one of them has extended a TTL, it logs EXTENSION_LOST. Give the daemon more memory, or remove members that are gone.',
+    'Memory was full, so this daemon freed values whose fixed TTL had ended by its clock, although it doubts that clock. Run NTP, and give the daemon more memory.',
   EXPIRY_REVOKED:
     'This daemon freed values as expired while it could not compare its clock, and by the clock of a peer they have not expired. Peers send back what they have. Values that no peer had received are lost. Run NTP on both machines.',
   EXTENSION_LOST:
-    'Keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired. Keys that clients deleted meanwhile can be among them, so check each before you write it again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
+    'Keys whose TTL was extended are gone: the fleet deleted them as expired after the member that knew better had been removed or forgotten, or after a restore. Keys that clients deleted meanwhile can be among them, so check each before you write it again.',
   STORE_ROLLED_BACK:
     'The store is an old copy: it was restored or copied, or rolled back by its disk. Peers send back what they have.',
 }

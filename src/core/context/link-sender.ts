@@ -27,6 +27,8 @@ export class LinkSender {
   readonly #emit: (effect: CoreEffect) => void
   /** The buffered messages, by peer id. */
   readonly #bufferedByPeer = new Map<string, CoreEffect[]>()
+  /** The peers whose messages wait for particular commits, with the number of those. */
+  readonly #holds = new Map<string, number>()
 
   constructor(unsynced: UnsyncedCommits, emit: (effect: CoreEffect) => void) {
     this.#unsynced = unsynced
@@ -39,7 +41,8 @@ export class LinkSender {
     const lane = type === 'chunk' || type === 'pullEnd' || type === 'pullOpen' ? 'bulk' : 'control'
     const effect: CoreEffect = { type: 'send', peer: peer.id, lane, bytes }
     const unsynced = this.#unsynced
-    if (unsynced.hasUnsyncedCommits && !TYPES_WITHOUT_FSYNC.has(type)) {
+    const mustWait = unsynced.hasUnsyncedCommits || this.#holds.has(peer.id)
+    if (mustWait && !TYPES_WITHOUT_FSYNC.has(type)) {
       const unsent = this.#bufferedByPeer.get(peer.id) ?? []
       this.#bufferedByPeer.set(peer.id, unsent)
       unsent.push(effect)
@@ -51,8 +54,22 @@ export class LinkSender {
   /** Flushes the buffered messages if every commit has been fsynced. */
   flushIfFsynced(): void {
     if (this.#unsynced.hasUnsyncedCommits || this.#bufferedByPeer.size === 0) return
-    for (const effects of this.#bufferedByPeer.values()) effects.forEach((one) => this.#emit(one))
-    this.#bufferedByPeer.clear()
+    for (const [peer, effects] of this.#bufferedByPeer) {
+      if (this.#holds.has(peer)) continue
+      effects.forEach((one) => this.#emit(one))
+      this.#bufferedByPeer.delete(peer)
+    }
+  }
+
+  /** Buffers the messages to a peer that reveal the map, until the returned function is called. */
+  holdMessagesTo(peerId: string): () => void {
+    this.#holds.set(peerId, (this.#holds.get(peerId) ?? 0) + 1)
+    return () => {
+      const left = this.#holds.get(peerId)! - 1
+      if (left > 0) this.#holds.set(peerId, left)
+      else this.#holds.delete(peerId)
+      this.flushIfFsynced()
+    }
   }
 
   isSendBufferFull(peerId: string): boolean {

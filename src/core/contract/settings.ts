@@ -10,12 +10,6 @@ import type { MemberCensus } from '../members/census.ts'
 import type { MemberList } from '../members/member-list.ts'
 import type { RepairSizes } from './repair-sizes.ts'
 
-/**
- * The default for how long an expired key is kept while a member is unreachable. That member may
- * have extended the key's TTL.
- */
-export const EXPIRY_HOLD_MS = 24 * 60 * 60_000
-
 /** By default, how long a gossiped write waits for its predecessors. */
 export const ORDER_WAIT_MS = 10_000
 
@@ -71,24 +65,8 @@ export interface CoreSettings {
   expiry: {
     /** The tolerated clock skew within the fleet. */
     skew: number
-    /**
-     * How long an expired item of data format 1 is kept, in addition to `skew`. If expired keys
-     * take up much of the map's capacity, `skew + grace` also caps `hold`.
-     */
+    /** How long an expired item of data format 1 is kept, in addition to `skew`. */
     grace: number
-    /**
-     * How long an expired key is kept while some members are absent, because they may have extended
-     * its TTL. After this time, a majority of members suffices to delete the key. Default:
-     * `EXPIRY_HOLD_MS`.
-     */
-    hold?: number
-    /**
-     * Which expired keys a full daemon evicts without waiting for absent members. If such a member
-     * has extended an evicted key's TTL, the extension is lost.
-     * - `own` (default): only the expired keys that this daemon created.
-     * - `all`: any expired key.
-     */
-    evict?: 'own' | 'all'
     /** If a put's key has one of these prefixes, the put's TTL cannot be changed later. */
     fixedPrefixes?: readonly string[]
     purgeInterval: number

@@ -129,7 +129,13 @@ export function createEngineComponents(
     meta.history ?? historyOfFormat1(Array.from(replica.context, ([actor]) => actor))
   // A damaged store may have lost the flag.
   const history = { hadFleet: hadFleet || (meta.lossAt > 0 && options.hasPeers), forcedAt }
-  const collector: GarbageCollector = new GarbageCollector(engine, writes, catchUpChecks, history)
+  const collector: GarbageCollector = new GarbageCollector(
+    engine,
+    writes,
+    catchUpChecks,
+    history,
+    meta.clock,
+  )
   const keyDeadlines = new KeyDeadlines(replica, engine.now(), notifyWatchers)
   const purge = new ExpiryPurger(engine, {
     onKeysChanged: notifyWatchers,
@@ -143,6 +149,7 @@ export function createEngineComponents(
     { ...meta },
     {
       identity,
+      addGcLedger: (change, batch) => collector.ledgerKeeper.addToBatch(change, batch),
       history: () => {
         const { founderAsOf } = completeness
         return { ...EMPTY_HISTORY, ...history, ...(founderAsOf !== undefined && { founderAsOf }) }

@@ -24,6 +24,7 @@ const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 interface Dependencies {
   identity: MapIdentity | undefined
   history(): ReplicaHistory
+  addGcLedger(change: Change, batch: RawBatch): void
 }
 
 export class ReplicaMetaWriter {
@@ -56,6 +57,7 @@ export class ReplicaMetaWriter {
     const batch = encodeBatch(change, this.#meta, options.hash, this.#isPulling)
     replica.changes.addEntryToBatch(batch, change, mapStateIdAfterBatch(batch))
     this.#addMapIdentityIfChanged(batch)
+    this.#deps.addGcLedger(change, batch)
     return batch
   }
 

@@ -82,7 +82,7 @@ export class MemberCensus {
     this.#isSurvivor = !this.#hasOthers() && (this.#isSurvivor || this.#hadOthers)
     if (isDue) this.#expire(now)
     this.#isUpkeepDue = isDue && isComparing()
-    if (isDue && !this.#isUpkeepDue) this.list.dropOverdue()
+    if (isDue && !this.#isUpkeepDue) this.list.dropOverdue(now)
     // After the expiry: a member that was forgotten only here makes no survivor when it times out.
     this.#hadOthers = this.#hasOthers()
     this.#isLast = this.#facts === undefined ? !this.expectsMembers() : this.#isWholeFleet()

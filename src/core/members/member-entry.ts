@@ -20,7 +20,7 @@ export interface MemberEntry {
   /** Whether an operator has told this daemon to stop waiting for the member (see `forget`). */
   isForgotten: boolean
   /**
-   * Whether the member has been unreachable for longer than `forgetAfterMs`. It stays in the list
+   * Whether the member has been unreachable for longer than its timeout. It stays in the list
    * only if the `keeps` callback retains it, or until `dropOverdue`.
    */
   isOverdue: boolean
@@ -67,9 +67,10 @@ export interface MemberAges {
 
 /**
  * Whether the member has left, was replaced, or was forgotten by an operator, and has not returned.
+ * Silence counts only for a member that leaves on every stop.
  */
-export function hasDeparted({ record, isReachable, isForgotten }: MemberEntry): boolean {
-  return !isReachable && (record.isGone || isForgotten)
+export function hasDeparted({ record, isReachable, isForgotten, isOverdue }: MemberEntry): boolean {
+  return !isReachable && (record.isGone || isForgotten || (isOverdue && record.leavesOnStop))
 }
 
 /**

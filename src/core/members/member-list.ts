@@ -3,9 +3,9 @@
  * (`reachability.ts`). The list survives an engine restart. The daemon persists it, `member-gossip.ts` replicates it,
  * and `census.ts` does its upkeep.
  *
- * A member that is unreachable for `forgetAfterMs` is dropped from the list, unless the `keeps`
- * callback retains it. A dropped member may still be running, so this daemon notes it in a
- * separate, local list.
+ * A silent member stays, unless it leaves on every stop, or `forgetAfterMs` is set. After its
+ * timeout it is dropped from the list, unless the `keeps` callback retains it. A dropped member may
+ * still be running, so this daemon notes it in a separate, local list.
  *
  * In a map other than `default`, the list has exactly the daemons that the roster (the signed
  * access list) allows to write the map (N3 holder-list). Such a list is not persisted, because it
@@ -40,7 +40,11 @@ import type { TreePosition } from './spanning-tree.ts'
  * long, a failed member may still look reachable.
  */
 const NOTICED_WITHIN_MS = 60_000
-/** As a fraction of `forgetAfterMs`. Members notice an absence at different times. */
+/** The timeout of a member that leaves on every stop: its silence counts as a lost disk. */
+const DISPOSABLE_MS = 60 * 60_000
+/** How long the record of a departure is kept at least, so that it reaches every member. */
+const DEPARTED_MS = 14 * 24 * 60 * 60_000
+/** As a fraction of the timeout. Members notice an absence at different times. */
 const RESENT_AFTER = 0.5
 /**
  * How many members are remembered after being dropped as unreachable; the oldest is evicted first.
@@ -58,16 +62,16 @@ export interface Neighbours {
 }
 
 export interface MemberListOptions {
-  self: { peer: string; name: string; release: string }
+  self: { peer: string; name: string; release: string } & Partial<
+    Pick<MemberFields, 'leavesOnStop' | 'hasSetName'>
+  >
   hash: Hash
-  /** How long a member may be unreachable before this daemon stops waiting for it to return. */
-  forgetAfterMs: number
+  /** How long a member may be unreachable before this daemon stops waiting for it. If absent, for ever. */
+  forgetAfterMs?: number | undefined
   /**
-   * Returns true to keep a member in the list although it has been unreachable for `forgetAfterMs`.
-   * `hasDeparted` is true if the member has left the fleet, or an operator has forgotten the
-   * member.
+   * Returns true to keep a member in the list that has departed, although its timeout has passed.
    */
-  keeps?: (peer: string, hasDeparted: boolean) => boolean
+  keeps?: (peer: string) => boolean
 }
 
 export type DroppedMember = Pick<MemberEntry, 'record' | 'firstSeen' | 'lastSeen'>
@@ -130,7 +134,7 @@ export class MemberList {
         firstSeen,
         lastSeen,
         isForgotten,
-        isOverdue,
+        isOverdue: isOverdue && (isForgotten || this.#timeoutOf(entry.record) < Infinity),
         seenAt: now.mono - (latest - lastSeen),
       })
     }
@@ -163,7 +167,7 @@ export class MemberList {
 
   /**
    * Whether the fleet has a member besides this daemon. Members that have left do not count, nor do
-   * those that have been unreachable for over `forgetAfterMs`.
+   * those that have been unreachable for over their timeout.
    */
   get hasOthers(): boolean {
     return this.#entriesNotTimedOut().some((entry) => entry !== this.#self && !entry.record.isGone)
@@ -171,7 +175,7 @@ export class MemberList {
 
   /**
    * The number of members, including this daemon and those that have left, but not those that have
-   * been unreachable for over `forgetAfterMs`.
+   * been unreachable for over their timeout.
    */
   get size(): number {
     return this.#entriesNotTimedOut().length
@@ -229,7 +233,12 @@ export class MemberList {
   }
 
   #isLongAbsent(entry: Entry, now: Now): boolean {
-    return silentMsOf(entry, now) > RESENT_AFTER * this.#options.forgetAfterMs
+    return silentMsOf(entry, now) > RESENT_AFTER * this.#timeoutOf(entry.record)
+  }
+
+  #timeoutOf({ leavesOnStop, isGone }: MemberRecord): number {
+    const ms = leavesOnStop ? DISPOSABLE_MS : isGone ? DEPARTED_MS : Infinity
+    return Math.min(ms, this.#options.forgetAfterMs ?? Infinity)
   }
 
   // Local changes.
@@ -296,15 +305,17 @@ export class MemberList {
     let entry = this.#entries.get(peer)
     if (
       entry === undefined &&
-      (this.#droppedMembers.has(peer) || this.#shouldKeepUnreachableMember(peer, true))
+      (this.#droppedMembers.has(peer) || this.hasHolders || this.#options.keeps?.(peer) === true)
     ) {
       entry = this.#addOrRestoreMember(peer, now)
       // Backdate the entry, so that peers do not treat the member as recently seen.
-      if (entry !== undefined) this.#setLastSeen(entry, this.#options.forgetAfterMs + 1, now)
+      if (entry !== undefined)
+        this.#setLastSeen(entry, (this.#options.forgetAfterMs ?? DEPARTED_MS) + 1, now)
     }
     if (entry === undefined) return
     entry.isForgotten = true
     entry.forgottenAt = now.mono
+    entry.isOverdue ||= !entry.isReachable && now.mono - entry.seenAt > DEPARTED_MS
     this.revision++
   }
 
@@ -314,9 +325,9 @@ export class MemberList {
   merge(record: MemberRecord, { knownMs, silentMs }: MemberAges, now: Now): void {
     const entry = this.#entries.get(record.peer)
     if (entry === undefined) {
-      const isOverdue = silentMs > this.#options.forgetAfterMs
+      const isOverdue = silentMs > this.#timeoutOf(record)
       if (
-        (isOverdue && !this.#shouldKeepUnreachableMember(record.peer, record.isGone)) ||
+        (isOverdue && !this.#shouldKeep(record, record.isGone || record.leavesOnStop, now.mono)) ||
         !this.#makeRoom()
       )
         return
@@ -348,7 +359,7 @@ export class MemberList {
   #setLastSeen(entry: Entry, silentMs: number, { wall, mono }: Now): void {
     entry.lastSeen = wall - silentMs
     entry.seenAt = mono - silentMs
-    entry.isOverdue = silentMs > this.#options.forgetAfterMs
+    entry.isOverdue = silentMs > this.#timeoutOf(entry.record)
     this.revision++
   }
 
@@ -390,21 +401,22 @@ export class MemberList {
 
   /** Monotonic time when `expire` finds the next member overdue. */
   nextTimeoutAt(): number {
-    let seenAt = Infinity
+    let at = Infinity
     for (const entry of this.#entries.values()) {
-      if (this.#isSilent(entry) && !entry.isOverdue) seenAt = Math.min(seenAt, entry.seenAt)
+      if (this.#isSilent(entry) && !entry.isOverdue)
+        at = Math.min(at, entry.seenAt + this.#timeoutOf(entry.record))
     }
-    return seenAt + this.#options.forgetAfterMs + 1
+    return at + 1
   }
 
   /**
-   * Marks the members that have been unreachable for over `forgetAfterMs` as overdue, and returns
+   * Marks the members that have been unreachable for over their timeout as overdue, and returns
    * their ids.
    */
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) this.#unforgetIfRunning(entry, mono)
     const old = this.#entriesNotTimedOut().filter(
-      (entry) => this.#isSilent(entry) && mono - entry.seenAt > this.#options.forgetAfterMs,
+      (entry) => this.#isSilent(entry) && mono - entry.seenAt > this.#timeoutOf(entry.record),
     )
     for (const entry of old) entry.isOverdue = true
     this.revision += old.length
@@ -415,12 +427,9 @@ export class MemberList {
    * Drops the overdue members, unless the `keeps` callback retains them or this is a fixed list of
    * a map's writers.
    */
-  dropOverdue(): void {
+  dropOverdue({ mono }: Now): void {
     for (const entry of this.#entries.values()) {
-      if (
-        entry.isOverdue &&
-        !this.#shouldKeepUnreachableMember(entry.record.peer, hasDeparted(entry))
-      )
+      if (entry.isOverdue && !this.#shouldKeep(entry.record, hasDeparted(entry), mono))
         this.#remove(entry)
     }
   }
@@ -437,8 +446,17 @@ export class MemberList {
     this.revision++
   }
 
-  #shouldKeepUnreachableMember(peer: string, isDeparted: boolean): boolean {
-    return this.hasHolders || this.#options.keeps?.(peer, isDeparted) === true
+  /** A member that has been away since before a departure still has the old record, and would spread it again. */
+  #shouldKeep(record: MemberRecord, isDeparted: boolean, mono: number): boolean {
+    if (this.hasHolders || (isDeparted && this.#options.keeps?.(record.peer) === true)) return true
+    if (record.leavesOnStop || this.#options.forgetAfterMs !== undefined) return false
+    // A member that was forgotten only here would come back with the list of any peer.
+    if (!record.isGone) return true
+    for (const entry of this.#entries.values()) {
+      if (this.#isSilent(entry) && !hasDeparted(entry) && mono - entry.seenAt >= DEPARTED_MS)
+        return true
+    }
+    return false
   }
 
   /**
@@ -514,9 +532,18 @@ export class MemberList {
   }
 
   #setRecord(entry: Entry, record: MemberRecord): void {
-    const stored = ['name', 'release', 'isGone', 'replacedBy', 'isNew'] as const
+    const stored = [
+      'name',
+      'release',
+      'isGone',
+      'replacedBy',
+      'isNew',
+      'leavesOnStop',
+      'hasSetName',
+    ] as const
     if (stored.some((field) => entry.record[field] !== record[field])) this.revision++
     entry.record = record
+    entry.isOverdue &&= this.#timeoutOf(record) < Infinity
     this.#changed.add(record.peer)
     this.isUnsettled = true
   }

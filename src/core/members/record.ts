@@ -42,6 +42,10 @@ export interface MemberFields {
   replacedBy: string | undefined
   /** The member has never completed its initial sync. */
   isNew: boolean
+  /** The member has called its disk disposable (`members.leaveOnStop`). */
+  leavesOnStop: boolean
+  /** The name was given to the daemon, and is not merely that of its host. */
+  hasSetName: boolean
   /** Fingerprints of the shared secrets that the member accepts in a connection handshake. */
   secrets: readonly string[]
   /** The direct neighbours that the member advertises, as truncated hashes of their peer ids. */
@@ -61,7 +65,13 @@ export interface MemberRecord extends Readonly<MemberFields> {
 }
 
 export function emptyMemberFields(peer: string): MemberFields {
-  const flags = { isProxy: true, isGone: false, isNew: false }
+  const flags = {
+    isProxy: true,
+    isGone: false,
+    isNew: false,
+    leavesOnStop: false,
+    hasSetName: false,
+  }
   const lists = { secrets: [], links: [], leaves: [] }
   return {
     peer,
@@ -86,6 +96,8 @@ export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
     isProxy,
     isGone,
     isNew,
+    leavesOnStop: fields.leavesOnStop,
+    hasSetName: fields.hasSetName,
     ...CAPABILITIES,
     name: fields.name.slice(0, TEXT_MAX),
     ...(release === undefined ? {} : { release: release.slice(0, TEXT_MAX) }),

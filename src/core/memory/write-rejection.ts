@@ -14,6 +14,7 @@ export interface WriteRejection {
     | 'NOT_AN_INTEGER'
     | 'NOT_A_NUMBER'
     | 'FIXED_TTL'
+    | 'CLOCK_NOT_SET'
     | 'OUT_OF_RANGE'
     | 'WRITE_TOO_LARGE'
     | 'RESERVED_KEY'

@@ -29,6 +29,12 @@ export class FleetTime {
     this.#offsets.delete(peer)
   }
 
+  /** Whether members are linked, and the clock of none is ahead by more than the tolerated skew. */
+  isNoMemberAhead({ wall, mono }: Now): boolean {
+    const offsets = [...this.#offsets.values()]
+    return offsets.length > 0 && offsets.every((offset) => mono + offset <= wall + this.#skewMs)
+  }
+
   /** Undefined if no known clock is set. */
   ttlStart({ wall, mono }: Now): number | undefined {
     const earliest = this.#earliest

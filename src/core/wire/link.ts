@@ -36,7 +36,7 @@
  * | memberUpdates  | both      | member records that differ, or have changed                      |
  * | roundAsk       | both      | asks the receiver to join a GC round (`expiry/gc/round.ts`)      |
  * | roundReport    | both      | the participants, and their clocks                               |
- * | roundFence     | both      | lists the round's participants (`expiry/gc/isolated-group.ts`)   |
+ * | gcLedger       | both      | what absent members can know (`expiry/gc/ledger-keeper.ts`)      |
  * | roundHistory   | both      | up to which time GC may have run without some member's consent   |
  *
  * An unknown type is ignored, because it comes from a later release. A known type that cannot be
@@ -80,7 +80,7 @@ export interface LinkBodies {
   memberUpdates: messages.MemberUpdates
   roundAsk: messages.RoundAsk
   roundReport: messages.RoundReport
-  roundFence: messages.RoundFence
+  gcLedger: messages.GcLedger
   roundHistory: messages.RoundHistory
 }
 
@@ -121,13 +121,14 @@ const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } }
   memberUpdates: { byte: 26, codec: messages.MemberUpdates.codec() },
   roundAsk: { byte: 27, codec: messages.RoundAsk.codec() },
   roundReport: { byte: 28, codec: messages.RoundReport.codec() },
-  roundFence: { byte: 29, codec: messages.RoundFence.codec() },
+  // 29 must not be used again.
   roundHistory: { byte: 30, codec: messages.RoundHistory.codec() },
   tourWant: { byte: 31, codec: messages.TourWant.codec() },
   tourTaken: { byte: 32, codec: messages.TourTaken.codec() },
   tourOutcome: { byte: 33, codec: messages.TourOutcome.codec() },
   sessionAsk: { byte: 34, codec: messages.SessionAsk.codec() },
   sessionAnswer: { byte: 35, codec: messages.SessionAnswer.codec() },
+  gcLedger: { byte: 40, codec: messages.GcLedger.codec() },
 }
 
 const TYPE_OF_BYTE = new Map(
@@ -147,6 +148,8 @@ const DECODE_LIMITS: object = {
   subBuckets: ENTRIES_MAX,
   subHashes: ENTRIES_MAX,
   participants: ENTRIES_MAX,
+  horizons: ENTRIES_MAX,
+  marks: ENTRIES_MAX,
   keys$: { items: ENTRIES_MAX },
   keyContexts: KEY_CONTEXTS_MAX,
   keyContexts$: { seen: ENTRIES_MAX, witnesses: ENTRIES_MAX },

@@ -8,7 +8,6 @@ import { MAP_BYTES } from '../../api/limits.ts'
 import { OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
 import type { RosterMap } from '../../api/roster.ts'
-import { FORGET_AFTER_MS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import type { EngineOptions } from '../../core/contract/settings.ts'
 import type { MapNetwork } from '../../net/map-network.ts'
@@ -226,7 +225,7 @@ export class RosterMaps implements MapSource {
     return new MapMembers({
       self: { peer: options.peerId, name: config.name, release: VERSION },
       hash: cluster.hash,
-      forgetAfterMs: config.members?.forgetAfter ?? FORGET_AFTER_MS,
+      forgetAfterMs: config.members?.forgetAfter,
       transport,
       holders: () => roster.membersAndWritersOf(name),
       isLeaf: (peer) => roster.grants.isLeaf(peer),

@@ -3,6 +3,7 @@
  * A member is *missing* if the list has no path to it.
  */
 import { isOutdated } from '../../api/releases.ts'
+import { hasDeparted } from '../../core/members/member-entry.ts'
 import type { MemberEntry } from '../../core/members/member-entry.ts'
 import type { Now } from '../../core/base/now.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
@@ -66,14 +67,10 @@ export function buildMemberList(sources: MemberSources): Member[] {
 }
 
 /** Whether the member is left out of lists: it has left or was forgotten, and has not returned. */
-export function isHiddenFromLists({
-  record,
-  isReachable,
-  isForgotten,
-  isOverdue,
-}: MemberEntry): boolean {
-  const showsReplaced = record.replacedBy !== undefined && !isOverdue
-  return !isReachable && (isForgotten || (record.isGone && !showsReplaced))
+export function isHiddenFromLists(entry: MemberEntry): boolean {
+  const showsReplaced =
+    entry.record.replacedBy !== undefined && !entry.isOverdue && !entry.isForgotten
+  return hasDeparted(entry) && !showsReplaced
 }
 
 function departedPeers({ entries }: MemberSources): PeerId[] {
@@ -208,19 +205,22 @@ function neverConnectedMembers(
 }
 
 /**
- * Marks as replaced each missing daemon whose name a later one has: its disk or its pod was replaced. If a third daemon has had that name in its
- * lifetime or since, as those of one machine do by default, the successor must have its address, too.
+ * Marks as replaced each missing daemon whose name a later one has: its disk or its pod was replaced. Both names must have been set,
+ * because many devices have the same host name. If a third daemon has had that name in its lifetime or since, the successor must have its address, too.
  */
 function markMembersReplacedByNamesake(
   members: readonly Member[],
   entries: ReadonlyMap<PeerId, MemberEntry>,
 ): Member[] {
-  const present = members.filter(
-    ({ state, peer = '' }) => state === 'linked' || entries.get(peer)?.isReachable === true,
-  )
+  const hasSetName = ({ peer = '' }: Member): boolean =>
+    entries.get(peer)?.record.hasSetName === true
+  const present = members
+    .filter(({ state, peer = '' }) => state === 'linked' || entries.get(peer)?.isReachable === true)
+    .filter(hasSetName)
   return members.map((member) => {
     const { name, lastSeen, cause: _cause, reason: _reason, stalled: _stalled, ...rest } = member
-    if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
+    if (!isMissing(member) || !hasSetName(member) || name === undefined || lastSeen === undefined)
+      return member
     const namesakes = present.filter((other) => other.name === name)
     if (namesakes.length === 0) return member
     const isShared = namesakes.length > 1 || sharesNameWithOfflinePeer(member, entries)

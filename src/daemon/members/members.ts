@@ -4,6 +4,7 @@
  */
 import { MemberCensus } from '../../core/members/census.ts'
 import { MemberList } from '../../core/members/member-list.ts'
+import { hasDeparted } from '../../core/members/member-entry.ts'
 import type { MemberEntry } from '../../core/members/member-entry.ts'
 import type { MemberListOptions } from '../../core/members/member-list.ts'
 import { isCutSet } from '../../core/members/spanning-tree.ts'
@@ -46,8 +47,6 @@ export interface RosterListing {
 
 export interface MembersOptions extends Omit<MemberListOptions, 'keeps'> {
   roster?: RosterListing
-  /** Whether a member of the roster stays listed however long it is silent. */
-  keepsRoster?: boolean
   /** Whether the store is from the backup of a fleet (`restored-fleet.ts`). */
   awaitsFleet?: boolean
   /** Called once, when the members of that fleet are known, or an operator has said that there are none. */
@@ -82,13 +81,12 @@ export class Members implements MemberView {
     options: MembersOptions,
     stored: readonly SavedMember[],
   ) {
-    const { roster, keepsRoster = false } = options
+    const { roster } = options
     this.#file = file
     this.#awaitsFleet = options.awaitsFleet === true
     this.#onFleetKnown = options.onFleetKnown
     // The roster does not say who has left, so the list must.
-    const keeps = (peer: PeerId, dismissed: boolean): boolean =>
-      (keepsRoster || dismissed) && roster?.isListedMember(peer) === true
+    const keeps = (peer: PeerId): boolean => roster?.isListedMember(peer) === true
     this.list = new MemberList({ ...options, keeps }, stored, readSystemClocks())
     this.census = new MemberCensus(this.list, {
       mayConnect: (peer) => this.#host?.allows(peer) ?? true,
@@ -148,7 +146,13 @@ export class Members implements MemberView {
   }
 
   isPermanentlyGone(peer: PeerId): boolean {
-    return this.list.get(peer)?.record.isGone === true
+    const { record, isOverdue = false } = this.list.get(peer) ?? {}
+    return record !== undefined && (record.isGone || (isOverdue && record.leavesOnStop))
+  }
+
+  isExpected(peer: PeerId): boolean {
+    const entry = this.list.get(peer)
+    return entry !== undefined && !entry.isOverdue && !hasDeparted(entry)
   }
 
   /** Whether other members are expected, and no path leads to any of them. */
@@ -314,7 +318,9 @@ export class Members implements MemberView {
 }
 
 function absencesOf(entries: readonly MemberEntry[]): Absences {
-  const missing = entries.filter(({ record, isReachable }) => !isReachable && !record.isGone)
+  const missing = entries.filter(
+    ({ record, isReachable }) => !isReachable && !record.isGone && record.hasSetName,
+  )
   const missingNames = new Set(missing.map(({ record }) => record.name))
   missingNames.delete('')
   return {

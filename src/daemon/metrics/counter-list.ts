@@ -46,7 +46,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'hearsay_expired_evicted_total',
-    help: 'Expired keys that this daemon has deleted without absent members, because its memory was full.',
+    help: 'Values with a fixed TTL that this daemon has freed by a clock in doubt, because its memory was full.',
     from: 'counters.expiredEvicted',
   },
   {

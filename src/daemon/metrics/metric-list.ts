@@ -1,4 +1,5 @@
 /** The gauges of the daemon and of its peers. */
+import { membersHoldingMuchGarbage } from '../../api/map-health.ts'
 import type { PeerStatus } from '../../api/daemon.ts'
 import { SECOND_MS, gauges } from './metric.ts'
 import type { Metric } from './metric.ts'
@@ -31,6 +32,20 @@ export const GAUGES = gauges([
     name: 'hearsay_garbage_absent_members',
     help: 'Absent members for which expired data waits; the status names them.',
     read: (s) => s.garbage.waitsFor.length,
+  },
+  {
+    name: 'hearsay_garbage_held_by',
+    help: 'Exists for each absent member, up to ten, while garbage that waits takes a tenth of the room for the map.',
+    labels: { member: 'laptop' },
+    read: (s) =>
+      membersHoldingMuchGarbage(s)
+        .slice(0, 10)
+        .map(({ peer, name }, _, all) => ({
+          labels: {
+            member: all.filter((one) => one.name === name).length > 1 ? peer : name || peer,
+          },
+          value: 1,
+        })),
   },
   {
     name: 'hearsay_tombstones',

@@ -21,7 +21,7 @@ export const MET_ADDRESSES_MAX = 4
 export const ADVERTISED_ADDRESSES_MAX = 8
 /** Remembered ports: more than any daemon listens on. */
 const PORTS_MAX = 16
-/** A peer that was not seen for this long is forgotten, unless another time is configured. */
+/** A peer that was not seen for this long is forgotten, unless the member list expects it. */
 export const FORGET_AFTER_MS = 14 * 24 * 3600 * 1000
 /** How often a lasting connection is noted, so that it is in the file if the process crashes. */
 const SEEN_EVERY_MS = 3600 * 1000
@@ -112,7 +112,6 @@ export class AddressBook {
       const { addresses, more = [], met = 0 } = entry.withWebSockets ?? entry
       const all = [...addresses, ...more].slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
       const seenAt = now - (latest - lastSeen)
-      if (seenAt < now - this.#forgetAfterMs) continue
       this.#putAndEvictOldest({
         peer,
         met: all.slice(0, met),
@@ -221,12 +220,17 @@ export class AddressBook {
     return known
   }
 
-  /** Forgets peers that were not seen for long, at the monotonic time `now`. Peers that are present are kept. */
-  expire(now: number, isPresent: (peer: PeerId) => boolean): void {
+  /** Forgets peers that were not seen for long, at the monotonic time `now`. Peers that are present or expected are kept. */
+  expire(
+    now: number,
+    isPresent: (peer: PeerId) => boolean,
+    isExpected: (peer: PeerId) => boolean = () => false,
+  ): void {
     // A copy, because a peer that is seen again moves to the end.
     for (const known of Array.from(this.#entries.values())) {
       if (!isPresent(known.peer)) {
-        if (known.seenAt < now - this.#forgetAfterMs) this.forget(known.peer)
+        if (known.seenAt < now - this.#forgetAfterMs && !isExpected(known.peer))
+          this.forget(known.peer)
       } else if (known.seenAt < now - SEEN_EVERY_MS) {
         this.#putAndEvictOldest({ ...known, seenAt: now, offMs: 0 })
         this.#saveSoon()

@@ -20,6 +20,8 @@ const REMOVED = [
   'commands: forget',
   'commands: ready --wait',
   'errorCodes: NEEDS_UPGRADE',
+  'settings: expiry.evict',
+  'settings: expiry.hold',
   'settings: upgrade.format',
   'http: Roster.leaves[].tooOld',
   'http: RosterMade.leaves[].tooOld',

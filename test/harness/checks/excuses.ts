@@ -171,9 +171,9 @@ export const EXCUSES = {
   'silent-member': {
     checkers: ['alarms'],
     covers:
-      'one member that one node has never listed, was told to forget, or has not heard for `members.forgetAfter`',
-    limit: 'nobody-waits-for-an-unknown-or-long-silent-member',
-    mutant: 'E17',
+      'one member that one node has never listed, was told to forget, or has not heard for `members.forgetAfter`, where that is set',
+    limit: 'nobody-waits-for-an-unknown-or-forgotten-member',
+    mutant: 'E17 forget',
   },
   'unproven-deletes': {
     checkers: ['alarms', 'recovery'],
@@ -275,36 +275,30 @@ export const EXCUSES = {
     checkers: ['recovery'],
     covers: 'one wait for garbage collection, by the largest error of a clock',
     limit: 'a-fast-clock-delays-garbage-collection',
-    mutant: 'E8 never',
+    mutant: 'E7',
   },
   evicts: {
     checkers: ['influence'],
     covers: 'one commit of a full node',
-    limit: 'a-full-daemon-evicts-expired-keys',
+    limit: 'a-daemon-refuses-writes',
     mutant: 'L5',
   },
   'extension-lost': {
     checkers: ['alarms', 'Redis replies'],
     covers:
       'one extended write that had expired on a member, and the alarm for its key, or for an extended key that a client has deleted or replaced',
-    limit: 'an-extension-of-a-ttl-is-lost',
-    mutant: 'E17',
+    limit: 'a-removed-member-returns',
+    mutant: 'E17 forget',
   },
   'freed-in-part': {
     checkers: ['Redis replies'],
     covers: 'one write that garbage collection may have taken',
-    limit: 'a-key-returns-in-part',
-    mutant: 'E8 hold',
+    limit: 'a-removed-member-returns',
+    mutant: 'E7 before',
   },
 
   // Merges of concurrent commands.
 
-  'resets-forgotten': {
-    checkers: ['Redis replies'],
-    covers: 'the increments of one key of which a node has freed a tombstone',
-    limit: 'tombstones-are-dropped-early',
-    mutant: 'K18 repeat',
-  },
   'several-ttls': {
     checkers: ['Redis replies'],
     covers: 'the TTL after one removal',

@@ -33,7 +33,6 @@ export class AlarmChecker implements Observer {
       if (effect.type !== 'log') continue
       const { fields, level, message } = effect
       if (fields['code'] === 'EXPIRY_REVOKED') this.#causes.strike()
-      if (fields['whose'] === 'all') this.#causes.hasLostResets = true
       const causes = this.#causesOf(node, fields)
       if (fields['code'] === 'EXTENSION_LOST' || (causes === undefined && level !== 'error'))
         continue

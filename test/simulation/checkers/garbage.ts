@@ -24,7 +24,7 @@ export class GarbageChecker {
     this.#fleet = simulation.fleet
   }
 
-  /** Absent members hold back only what they can know, and a majority waits only for `expiry.hold`. */
+  /** Absent members hold back only what they can know. */
   checkWithAbsentMembers(): void {
     const { commands, peers } = this.#sim
     const fleet = this.#fleet
@@ -50,10 +50,6 @@ export class GarbageChecker {
       'a key that no absent member knows',
       ({ live }) => live.replica.siblings('fresh').length,
     )
-    if (peers.length <= fleet.peers.length / 2) return
-    const from = Math.max(commands.lastDeadline - fleet.now(node).wall, this.#datedAheadMs())
-    this.#wait(from + fleet.settings.expiry.hold!)
-    this.#freed('expired items of a quorum', (one) => this.#expired(one))
   }
 
   /** Garbage collection is silent, and takes a dot for each item. Items with an expiry of their own are purged without one. */

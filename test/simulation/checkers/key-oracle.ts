@@ -40,15 +40,17 @@ export interface Reader {
 export interface Member extends Reader {
   /** The latest time that it can have confirmed in a round, also if its clock was set back since. */
   confirmed: number
-  /** It may delete what has expired on it without anybody else: its memory is short, or it has forgotten a member. */
+  /** It may delete what has expired on it without anybody else: it has forgotten a member. */
   mayForce: boolean
+  /** Its memory is short, so it may evict values whose fixed TTL has ended by its own clock. */
+  mayEvict: boolean
 }
 
 /** It begins with a SET, or with a write to a key that shows nothing. A TTL belongs to it. */
 interface Incarnation {
   deadline: number
-  /** A quorum may have collected values of it. */
-  isPastHold: boolean
+  /** A node that has forgotten a member may have collected values of it. */
+  isForced: boolean
 }
 
 interface Write extends Timed {
@@ -70,8 +72,6 @@ interface Write extends Timed {
   /** EXPIRE and PERSIST that are for its incarnation. `isLate`: the write may have been collected before. */
   ttls: { ttl: Ttl; isSure: boolean; isLate: boolean }[]
   mayBeCollected: boolean
-  /** Members on which it has expired at some time. */
-  expiredOn: Set<string>
 }
 
 interface Ttl {
@@ -81,7 +81,7 @@ interface Ttl {
   deadline: number
   sureFor: Set<Incarnation>
   maybeFor: Set<Incarnation>
-  /** A quorum may have collected it with its whole incarnation, while an absent member wrote to that. */
+  /** It may have been collected with its whole incarnation, while a forgotten member wrote to that. */
   mayBeGone: boolean
 }
 
@@ -110,8 +110,6 @@ export class KeyOracle {
   mayAlarmFollow = false
   /** Whether values may have been collected without some member. */
   mayBeForced = false
-  /** Whether increments that a reset has removed may return. */
-  mayUndoResets = false
   readonly #key: string
   readonly #audit: Audit
   readonly #writes: Write[] = []
@@ -180,7 +178,6 @@ export class KeyOracle {
         mayBeRemovedBy: [],
         ttls: [],
         mayBeCollected: false,
-        expiredOn: new Set(),
       }
       for (const ttl of this.#ttls) attach(write, ttl)
       this.#writes.push(write)
@@ -193,16 +190,15 @@ export class KeyOracle {
 
   /**
    * Notes what garbage collection may have deleted so far. `members` are all that are not forgotten, also those
-   * that are down. A value may go when it has expired for every member that knows it; or `hold` ago for one, and at some time for
-   * another: the smallest quorum. A TTL may go `hold` after it was set, when a quorum holds none of its values.
+   * that are down. A value may go when it has expired for every member that knows it, or for one that has forgotten a member.
+   * A TTL may go when such a node holds none of its values.
    */
-  allowCollection(members: readonly Member[], hold: number): void {
+  allowCollection(members: readonly Member[]): void {
     for (const write of this.#writes) {
       let isKnownLive = false
-      let isPastHold = false
       let isExpired = false
       let isForced = false
-      for (const { name, known, wall, confirmed, mayForce } of members) {
+      for (const { known, wall, confirmed, mayForce, mayEvict } of members) {
         if (!mayKnow(known, write.stamp) && !knowsOf(known, write)) continue
         const earliest = earliestOf(write, known)
         if (earliest > Math.max(wall, confirmed)) isKnownLive ||= knowsOf(known, write)
@@ -210,14 +206,12 @@ export class KeyOracle {
         write.mayBeCollected ||= write.isFixed && earliest <= confirmed
         if (earliest > wall) continue
         isExpired = true
-        write.expiredOn.add(name)
-        isPastHold ||= earliest + hold <= wall
+        write.mayBeCollected ||= write.isFixed && mayEvict
         isForced ||= mayForce
       }
-      isForced ||= isPastHold && write.expiredOn.size >= 2
       write.mayBeCollected ||= isForced || (isExpired && !isKnownLive)
       this.mayBeForced ||= isForced
-      if (isForced) for (const one of write.incarnations) one.isPastHold = true
+      if (isForced) for (const one of write.incarnations) one.isForced = true
     }
     for (const incarnation of this.#incarnations) {
       const ttls = this.#ttls.filter((ttl) => !ttl.mayBeGone && ttl.maybeFor.has(incarnation))
@@ -225,10 +219,7 @@ export class KeyOracle {
       const empty = members.filter(({ known }) => !this.#holdsSome(incarnation, known))
       for (const ttl of ttls) {
         const knowing = empty.filter(({ known }) => mayKnow(known, ttl.stamp))
-        const quorum = knowing.filter(
-          ({ wall }) => incarnation.isPastHold || ttl.wall + hold <= wall,
-        )
-        ttl.mayBeGone = quorum.length >= 2 || knowing.some(({ mayForce }) => mayForce)
+        ttl.mayBeGone = knowing.some(({ mayForce }) => mayForce)
       }
     }
   }
@@ -244,7 +235,7 @@ export class KeyOracle {
   }
 
   #begin(deadline: number): Incarnation {
-    const incarnation = { deadline, isPastHold: false }
+    const incarnation = { deadline, isForced: false }
     this.#incarnations.push(incarnation)
     return incarnation
   }
@@ -293,8 +284,8 @@ export class KeyOracle {
         latestOf(write, known),
         ...write.incarnations.map((one) => shared.get(one) ?? 0),
       )
-      // The reset of an expired counter is in its incarnation, so a quorum may have collected it.
-      const mayLoseReset = write.isIncrement && write.incarnations.some((one) => one.isPastHold)
+      // The reset of an expired counter is in its incarnation, so it may have been collected with that.
+      const mayLoseReset = write.isIncrement && write.incarnations.some((one) => one.isForced)
       const removers = write.removedBy.filter(
         ({ stamp }) => !stamp.isLost && surelyKnows(known, stamp),
       )
@@ -302,7 +293,6 @@ export class KeyOracle {
         removers.length === 0
           ? undefined
           : {
-              'resets-forgotten': write.isIncrement && this.mayUndoResets,
               'freed-in-part': mayLoseReset && !removers.some(({ isSeen }) => isSeen),
             }
       let ban: Verdict['ban']

@@ -6,7 +6,6 @@ import type { CoreEvent } from '../../../src/core/contract/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
-import { FORGET_AFTER_MS } from '../../harness/member-lists.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
@@ -59,6 +58,16 @@ export class TimeoutChecker implements Observer {
     if (contacts.overdue.size > 0) this.#causes.forgetting.add(node)
   }
 
+  /** A member list is saved with the members that it reaches, so a crash loses a contact that had not got so far. */
+  stopped(node: SimNode): void {
+    const { heardAt } = this.#contacts.get(node) ?? {}
+    for (const [peer] of this.#fleet.options.isLegacy === true ? [] : (heardAt ?? [])) {
+      const isLinking = node.engine?.isGreeted(peer) === true
+      if (isLinking && this.#fleet.roster.lists.of(node).get(peer)?.isReachable !== true)
+        heardAt!.delete(peer)
+    }
+  }
+
   /** Whether the node does not wait for that member, and has a cause that the simulator knows of. */
   hasGivenUp(node: SimNode, member: SimNode): boolean {
     const { options, roster, time } = this.#fleet
@@ -71,7 +80,7 @@ export class TimeoutChecker implements Observer {
       !listed.has(member.id) ||
       roster.removed.has(member) ||
       (forgetting.has(node) && forgotten.has(member)) ||
-      silentMs + 2 * clockErrorMs >= (options.forgetAfterMs ?? FORGET_AFTER_MS)
+      silentMs + 2 * clockErrorMs >= (options.forgetAfterMs ?? Infinity)
     )
   }
 }

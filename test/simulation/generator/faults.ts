@@ -246,7 +246,7 @@ function longPartition(d: Draw): void {
   d.timeline.extendTo(at + ms)
 }
 
-/** A node is away for days. Counters are exact for up to seven; a reader may stay away longer. */
+/** A node is away for days, or for a year. */
 function absence(d: Draw): void {
   const [at, node, before] = [d.at(), d.node(), d.span()]
   d.timeline.add(
@@ -255,7 +255,7 @@ function absence(d: Draw): void {
       ? { do: 'partition', side: [node], ms: Infinity }
       : { do: 'crash', node, downMs: Infinity },
   )
-  const days = d.world.applications.length === 0 ? 21 : 2
+  const days = d.random.pick([2, 9, 21, 365])
   d.timeline.add(at + before, { do: 'suspendAll', ms: days * DAY_MS })
   const returnAt = at + before + d.random.int(1, 40_000)
   d.timeline.add(returnAt, { do: 'heal' })

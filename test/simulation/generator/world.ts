@@ -9,7 +9,6 @@ import { FIXED_PREFIX } from '../../harness/redis-model.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { drawSizes } from '../../harness/small-sizes.ts'
 import {
-  DAY_MS,
   FAULT_KINDS,
   FAULT_WEIGHTS,
   FORGETS,
@@ -281,7 +280,6 @@ function drawSettings(
       skew: SKEW_MS,
       grace: random.pick([2_000, 61_000]),
       purgeInterval: random.pick([5_000, PURGE_INTERVAL_MS]),
-      hold: random.pick([15_000, DAY_MS]),
       fixedPrefixes: [FIXED_PREFIX],
     },
   }

@@ -326,7 +326,7 @@ export const ALARMS: Regression[] = [
         faults: { linkDelay: [1, 60], gossipDelay: [1, 3000], commitTime: [0, 3000] },
         repair: { interval: 30000, removalsMax: 3, removalHold: 60000 },
         limits: { writeQueueBytes: 2000 },
-        expiry: { grace: 2000, purgeInterval: 5000, hold: 15000, fixedPrefixes: ['sensor'] },
+        expiry: { grace: 2000, purgeInterval: 5000, fixedPrefixes: ['sensor'] },
         orderWait: 120000,
       },
       [
@@ -370,7 +370,7 @@ export const ALARMS: Regression[] = [
         endMs: 240000,
         logBytes: Infinity,
         repair: { removalsMax: 3 },
-        expiry: { grace: 2000, hold: 15000, fixedPrefixes: ['sensor'] },
+        expiry: { grace: 2000, fixedPrefixes: ['sensor'] },
       },
       [
         [

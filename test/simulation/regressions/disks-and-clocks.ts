@@ -128,7 +128,7 @@ export const DISKS_AND_CLOCKS: Regression[] = [
         endMs: 26_967,
         faults: { linkDelay: [1, 200], bandwidth: 5_000, gossipDelay: [1, 5], commitTime: [0, 0] },
         repair: { interval: 30_000, gapDelay: 10, removalsMax: 10, removalHold: 60_000 },
-        expiry: { purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        expiry: { purgeInterval: 5_000, fixedPrefixes: ['sensor'] },
       },
       [
         [26, 14_517, { do: 'limitMemory', node: 1, bytes: 600 }],
@@ -176,7 +176,7 @@ export const DISKS_AND_CLOCKS: Regression[] = [
         writers: 1,
         isFormed: false,
         endMs: 4_596,
-        expiry: { grace: 2_000, hold: 15_000 },
+        expiry: { grace: 2_000 },
       },
       [
         [1, 0, { do: 'command', node: 1, line: 'ZINCRBY k *.25 b' }],

@@ -138,7 +138,7 @@ export const EDGES_OF_CHECKS: Regression[] = [
         endMs: 37_585,
         faults: { gossipDelay: [1, 400] },
         repair: { removalsMax: 10 },
-        expiry: { grace: 2_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        expiry: { grace: 2_000, fixedPrefixes: ['sensor'] },
       },
       [
         [2, 0, { do: 'command', node: 2, line: 'SADD presence b; PEXPIRE presence 3000' }],
@@ -181,7 +181,7 @@ export const EDGES_OF_CHECKS: Regression[] = [
         endMs: 120_000,
         logBytes: Infinity,
         repair: { interval: 30_000, removalsMax: 10, removalHold: 5_000 },
-        expiry: { grace: 2_000, purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        expiry: { grace: 2_000, purgeInterval: 5_000, fixedPrefixes: ['sensor'] },
         orderWait: 10_000,
       },
       [
@@ -202,7 +202,7 @@ export const EDGES_OF_CHECKS: Regression[] = [
         endMs: 302_544,
         faults: { linkDelay: [1, 20], gossipDelay: [1, 100], commitTime: [0, 500] },
         repair: { interval: 30_000, removalsMax: 10, removalHold: 30_000 },
-        expiry: { grace: 2_000, purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        expiry: { grace: 2_000, purgeInterval: 5_000, fixedPrefixes: ['sensor'] },
         orderWait: 0,
       },
       [
@@ -251,7 +251,6 @@ export const EDGES_OF_CHECKS: Regression[] = [
         endMs: 24_468,
         faults: { linkDelay: [1, 10_000] },
         repair: { interval: 30_000, removalHold: 60_000 },
-        expiry: { hold: 15_000 },
         orderWait: 120_000,
       },
       [

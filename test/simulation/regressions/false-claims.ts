@@ -134,7 +134,7 @@ export const FALSE_CLAIMS: Regression[] = [
         endMs: 401_728,
         faults: { linkDelay: [1, 2_000], bandwidth: 5_000, commitTime: [0, 0] },
         repair: { interval: 30_000, removalsMax: 10, removalHold: 5_000 },
-        expiry: { grace: 2_000, purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        expiry: { grace: 2_000, purgeInterval: 5_000, fixedPrefixes: ['sensor'] },
         orderWait: 10_000,
       },
       [

@@ -7,7 +7,7 @@ import type { RepairSizes } from '../../../src/core/contract/repair-sizes.ts'
 import type { CoreSettings } from '../../../src/core/contract/settings.ts'
 import { CALM, SETTINGS } from '../../harness/fleet.ts'
 import type { Faults } from '../../harness/fleet.ts'
-import { CALM_WORLD, DAY_MS, put } from '../scenario.ts'
+import { CALM_WORLD, put } from '../scenario.ts'
 import type { Action, Op, Scenario, Step, World, Workload } from '../scenario.ts'
 
 export function scenario(
@@ -84,7 +84,7 @@ export function formedScenario(
     limits: { ...SETTINGS.limits, ...limits },
     gossip: { inlineBytes },
     order: { wait: orderWait },
-    expiry: { skew: 3_000, grace: 61_000, purgeInterval: 10_000, hold: DAY_MS, ...expiry },
+    expiry: { skew: 3_000, grace: 61_000, purgeInterval: 10_000, ...expiry },
   }
   return {
     seed,

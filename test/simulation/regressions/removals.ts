@@ -235,7 +235,7 @@ export const REMOVALS: Regression[] = [
         endMs: 31_293,
         faults: { gossipDelay: [1, 400], commitTime: [0, 10], commitFailure: 0.2 },
         repair: { removalsMax: 3 },
-        expiry: { hold: 15_000, fixedPrefixes: ['sensor'] },
+        expiry: { fixedPrefixes: ['sensor'] },
       },
       [
         [2, 3, write(1, put(1, 15_000))],
@@ -268,7 +268,7 @@ export const REMOVALS: Regression[] = [
         endMs: 60_300,
         faults: { gossipDelay: [1, 1_000], commitTime: [0, 0] },
         repair: { interval: 30_000, sessionsMax: 1, removalsMax: 3, removalHold: 30_000 },
-        expiry: { grace: 2_000, purgeInterval: 5_000, hold: 15_000, fixedPrefixes: ['sensor'] },
+        expiry: { grace: 2_000, purgeInterval: 5_000, fixedPrefixes: ['sensor'] },
         orderWait: 120_000,
       },
       [

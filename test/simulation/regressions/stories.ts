@@ -2,7 +2,6 @@
 import { DAY_MS } from '../scenario.ts'
 import type { Story } from './story.ts'
 
-const HOLD = { hold: 15_000 }
 /** A key that expires and is collected, so that all members have been in one round. */
 const ROUND = '0: SET warm * PX 1000 | pass 40000'
 
@@ -33,24 +32,22 @@ export const STORIES: readonly Story[] = [
   {
     name: 'one of two partitioned nodes does not garbage-collect a key whose TTL the other extended',
     nodes: 2,
-    ...HOLD,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 0 | 1: PERSIST k | pass 120000 | heal | expect k 1`,
   },
   {
     name: 'a minority partition does not garbage-collect a key whose TTL the majority extended',
     nodes: 5,
-    ...HOLD,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 0 1 | 2: PERSIST k | pass 120000 | heal | expect k 1`,
   },
   {
-    name: 'a PERSIST on a partitioned node survives if the partition heals within the garbage collection grace period',
+    name: 'a PERSIST on a partitioned node survives if the partition heals soon',
     nodes: 3,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS - 3_600_000} | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a key expires despite a PERSIST on a partitioned node if the partition outlasts the garbage collection grace period',
+    name: 'a PERSIST on a partitioned node survives a partition of a year',
     nodes: 3,
-    steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS + 60_000} | pass 60000 | heal | expect k nil`,
+    steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${365 * DAY_MS} | pass 60000 | heal | expect k 1`,
   },
   {
     name: 'garbage collection of a key waits for an offline node that received the key during a brief reconnect',
@@ -65,7 +62,6 @@ export const STORIES: readonly Story[] = [
   {
     name: 'a node with a fast clock deletes no unexpired key in a fleet of two',
     nodes: 2,
-    ...HOLD,
     steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
   },
   {
@@ -148,7 +144,6 @@ export const STORIES: readonly Story[] = [
   {
     name: 'a field of an expired hash does not reappear when the member that wrote it reconnects',
     nodes: 3,
-    ...HOLD,
     steps:
       '0: HSET k a 1 | pass 500 | gossip 1 | 2: HSET k b 4 | pass 10 | gossip 0 | 0: PEXPIRE k 2000 | pass 50 | split 2 | pass 60000 | heal | expect k nil',
   },
@@ -177,11 +172,10 @@ export const STORIES: readonly Story[] = [
       '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 4000 | only 0 | pass 11000 | only 0 2 | pass 4000 | only 0 | pass 11000 | only 0 3 | pass 4000 | freed 0',
   },
   {
-    name: 'a quorum can garbage-collect an expired key even if the voting nodes connect one at a time',
+    name: 'an expired key is freed even if the nodes connect one at a time',
     nodes: 5,
-    ...HOLD,
     steps:
-      '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 15000 | only 0 2 | pass 15000 | freed 0',
+      '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 15000 | only 0 2 | pass 15000 | only 0 3 | pass 15000 | only 0 4 | pass 15000 | freed 0',
   },
   {
     name: "a node's vote for garbage collection applies only to keys that the node knows to be expired",
@@ -217,39 +211,32 @@ export const STORIES: readonly Story[] = [
     steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 2 | pass 60000 | heal | expect k nil`,
   },
   {
-    name: 'a PERSIST lost to garbage collection is reported, even if its writer has left the cluster',
+    name: 'a PERSIST survives if its writer has left the cluster, and only an absent node has it',
     nodes: 5,
-    ...HOLD,
     steps:
-      '0: SET k 1 PX 5000 | pass 500 | split 3 4 | 4: PERSIST k | pass 500 | leave 4 | pass 60000 | heal | expect k nil',
+      '0: SET k 1 PX 5000 | pass 500 | split 3 4 | 4: PERSIST k | pass 500 | leave 4 | pass 60000 | heal | expect k 1',
   },
   {
-    name: 'a PERSIST lost to garbage collection during a partition is reported, even after the other nodes restart',
+    name: 'a PERSIST of a forgotten node is reported as lost, even after the other nodes restart',
     nodes: 3,
-    ...HOLD,
-    steps: `${EXTENDED_BY_1} | pass 60000 | crash 0 | crash 2 | start 0 | start 2 | heal | expect k nil`,
+    steps: `${EXTENDED_BY_1} | pass 6000 | ignore 1 0 2 | pass 60000 | crash 0 | crash 2 | start 0 | start 2 | heal | expect k nil`,
   },
   {
-    name: 'a PERSIST lost to eviction on a peer is reported when the delete arrives by gossip',
+    name: 'a PERSIST of a forgotten peer is reported as lost when the delete arrives by gossip',
     seed: 6,
     nodes: 2,
-    steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | delay 3000 | heal | pass 1000 | room 0 800 | 0: SET other 1 | pass 20000`,
+    steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | ignore 1 0 | delay 3000 | pass 9000 | heal | pass 20000`,
   },
   {
-    name: 'data loss is reported if a partitioned node evicts an expired key despite a concurrent PERSIST',
+    name: 'a partitioned node that is full does not evict an expired key',
     nodes: 2,
-    steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | room 0 800 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k nil`,
+    steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | room 0 800 | 0: SET other 1 | pass 6000 | room 0 0 | heal | expect k 1`,
   },
   {
     name: 'a daemon at its memory limit does not evict an expired key that another daemon created',
     nodes: 2,
     steps:
       '1: SET k 1 PX 5000 | pass 500 | split 1 | 1: PERSIST k | pass 6000 | room 0 800 | 0: SET other 1 | pass 6000 | room 0 0 | heal | expect k 1',
-  },
-  {
-    name: 'a full daemon evicts the newest expired key first, because peers are least likely to have extended its TTL',
-    nodes: 2,
-    steps: `${EXTENDED_BY_1} | 0: SET reading 1 PX 6000 | pass 100 | crash 0 | pass 7000 | start 0 | room 0 1200 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k 1`,
   },
   {
     name: 'a daemon at its memory limit accepts DEL of a counter',
@@ -269,10 +256,10 @@ export const STORIES: readonly Story[] = [
       '0: INCRBY k 1 | pass 500 | 1: INCRBY k 4 | pass 500 | split 0 | 0: DEL k | 1: INCRBY k 16 | pass 100 | room 0 2000 | pass 1000 | heal | expect k 16',
   },
   {
-    name: 'a partitioned daemon brings deleted increments back if a full one has evicted their tombstone (K18)',
+    name: 'a partitioned daemon brings no deleted increments back beside a full one (K18)',
     nodes: 2,
     steps:
-      '1: INCRBY k 4 | pass 500 | split 0 | 0: DEL k | 1: INCRBY k 16 | pass 100 | room 0 400 | 0: SET other 1 | pass 10000 | room 0 0 | heal | expect k 20',
+      '1: INCRBY k 4 | pass 500 | split 0 | 0: DEL k | 1: INCRBY k 16 | pass 100 | room 0 400 | 0: SET other 1 | pass 10000 | room 0 0 | heal | expect k 16',
   },
   {
     name: 'HDEL removes a field that has expired locally but whose TTL another node extended',
@@ -339,7 +326,6 @@ export const STORIES: readonly Story[] = [
     seed: 8175,
     nodes: 3,
     isStar: true,
-    ...HOLD,
     steps:
       '1: INCRBYFLOAT balance *.5 | pass 50 | 1: PEXPIRE balance 8000 | pass 100 | only 0 2 | 1: PERSIST balance | pass 12000 | 1: INCRBYFLOAT balance *.5 | 0: SET balance *.5 PX 51000 | pass 30000',
   },
@@ -353,7 +339,6 @@ export const STORIES: readonly Story[] = [
   {
     name: 'an alarm is raised when a string expires despite a concurrent PEXPIRE, even if it has a later sibling that has expired',
     nodes: 2,
-    hold: 15_000,
     expiry: { grace: 600_000 },
     steps: [
       'split 0 | 1: SET sensor * | pass 20 | 0: SET sensor * PX 18000 | pass 100 | heal | pass 28000 | 0: PEXPIRE sensor 4000',
@@ -372,7 +357,6 @@ export const STORIES: readonly Story[] = [
     nodes: 3,
     isStar: true,
     readers: 2,
-    ...HOLD,
     steps:
       'split 1 0 | 2: SET sensor * KEEPTTL | heal | gossip 1 | pass 475 | 0: PEXPIRE sensor 8000 | move 4 0 | pass 50 | split 0 | 0: SET sensor * PX 6000 | pass 1838 | 2: SET sensor * KEEPTTL | pass 12000 | only 0 1 | pass 3000',
   },
@@ -382,7 +366,6 @@ export const STORIES: readonly Story[] = [
     nodes: 3,
     isStar: true,
     readers: 2,
-    ...HOLD,
     steps:
       'move 4 2 | 0: INCRBYFLOAT balance *.5 | pass 50 | split 2 | 0: INCRBYFLOAT balance *.5 | 2: SET balance *.5 PX 2000 | pass 334 | 0: DEL balance | heal | pass 2500 | room 1 600 | 1: INCRBYFLOAT balance *.5 | move 4 1',
   },
@@ -391,17 +374,15 @@ export const STORIES: readonly Story[] = [
     seed: 5836,
     nodes: 5,
     writers: 3,
-    ...HOLD,
     expiry: { purgeInterval: 500 },
     steps:
       'only 0 4 | 0: INCRBY limiter *; PEXPIRE limiter 1000 NX | pass 12000 | 4: SET sensor2 * PX 2000 | pass 12 | 3: SET sensor2 * PX 5000',
   },
   {
-    name: 'a quorum suffices to garbage-collect the old TTL metadata of an overwritten key at once',
+    name: 'the old TTL metadata of an overwritten key is freed after two long partitions',
     seed: 2309,
     nodes: 3,
     writers: 1,
-    ...HOLD,
     expiry: { purgeInterval: 500 },
     steps:
       'split 2 | sleep 172800000 | pass 20321 | heal | 0: INCRBYFLOAT balance *.5 | pass 45 | pass 407 | pass 50 | 2: PEXPIRE balance 2000 | pass 50 | split 2 | 0: PERSIST balance | pass 500 | 0: DEL balance | pass 2291 | gossip 1 | 1: INCRBY balance * | pass 6119 | 0: INCRBYFLOAT balance *.1; PEXPIRE balance 199780000 NX | heal | 1: PEXPIRE balance 2000 | pass 372 | 2: SET balance *.5 PX 494199000 | crash 0 | 1: INCRBYFLOAT balance *.5 | sleep 172800000 | pass 29231 | start 0 | pass 814',
@@ -411,17 +392,15 @@ export const STORIES: readonly Story[] = [
     seed: 4377,
     nodes: 3,
     writers: 2,
-    ...HOLD,
     expiry: { purgeInterval: 500 },
     steps:
       '1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 175000 | pass 355 | move 1 - | 1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 116000 | 0: ZREMRANGEBYSCORE window 0 5000; ZADD window * a; PEXPIRE window 173000 | pass 15152 | 0: PEXPIRE window 4000 | pass 30000 | move 1 0 | pass 5464 | 1: PERSIST window',
   },
   {
-    name: 'if a PERSIST is lost to eviction, a read-only replica is allowed to drop the key before that loss is reported',
+    name: 'a read-only replica keeps a PERSIST when it moves to a member that is full',
     seed: 7935,
     nodes: 2,
     readers: 1,
-    ...HOLD,
     steps:
       '0: HINCRBYFLOAT totals b *.5 | 1: HINCRBY totals a * | move 2 1 | pass 13 | 0: HSET totals c *.5 | pass 50 | 0: PEXPIRE totals 2000 | pass 50 | split 0 | 1: PERSIST totals | pass 2500 | room 0 4000 | 0: HINCRBYFLOAT totals c *.5 | pass 450 | 0: HINCRBYFLOAT totals c *.5 | pass 273 | move 2 0',
   },
@@ -430,7 +409,6 @@ export const STORIES: readonly Story[] = [
     seed: 8810,
     nodes: 1,
     readers: 2,
-    ...HOLD,
     steps:
       '0: SET sensor2 * PX 3000 | pass 15457 | clock 0 86400000 | 0: SET lease2 * XX PX 202398000',
   },

@@ -28,7 +28,7 @@ import type { CoreSettings } from '../../../src/core/contract/settings.ts'
 import { settingsOf } from '../../harness/redis-fleet.ts'
 import type { FleetShape } from '../../harness/redis-fleet.ts'
 import { Timeline } from '../generator/timeline.ts'
-import { CALM_WORLD, DAY_MS, puts, remove, PATIENT_MS } from '../scenario.ts'
+import { CALM_WORLD, puts, remove, PATIENT_MS } from '../scenario.ts'
 import type { Action, Probe, Scenario, World } from '../scenario.ts'
 
 export interface Story extends Partial<FleetShape> {
@@ -42,7 +42,7 @@ export interface Story extends Partial<FleetShape> {
 }
 
 export function scenarioOf(story: Story): Scenario {
-  const { seed = 1, nodes, readers = 0, writers, isStar, hold = DAY_MS } = story
+  const { seed = 1, nodes, readers = 0, writers, isStar } = story
   const timeline = new Timeline()
   const clocks = new Map<number, number>()
   for (const step of story.steps.split(' | ')) {
@@ -50,7 +50,7 @@ export function scenarioOf(story: Story): Scenario {
     if (name === 'pass') timeline.endMs += Number(words[0])
     else timeline.add(timeline.endMs, actionOf(name, words, clocks))
   }
-  const settings = settingsOf({ ...story, seed, hold })
+  const settings = settingsOf({ ...story, seed })
   const world: World = {
     ...CALM_WORLD,
     nodes,

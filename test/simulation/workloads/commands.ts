@@ -279,6 +279,7 @@ export class CommandClients implements Observer {
     const isExcused = audit.excusesFor('Redis replies', {
       'memory-full': code === 'MEMORY_FULL' && this.#causes.shortOfMemory.has(node),
       'store-failed': code === 'STORE_FAILED' && this.#failedStores.has(node),
+      'wrong-clock': code === 'CLOCK_NOT_SET' && this.#causes.hadWrongClock,
       overloaded:
         code === 'OVERLOADED' && settings.limits.writeQueueBytes < SETTINGS.limits.writeQueueBytes,
     })
@@ -291,7 +292,7 @@ export class CommandClients implements Observer {
       const key = this.#key(name)
       const isExtended = key.mutations.some(({ item }) => item && isExpiryRecordSubkey(item.key))
       const hasCause =
-        isExtended && this.#fleet.audit.excusesFor('alarms', this.#causesOfAlarm(node, key))
+        isExtended && this.#fleet.audit.excusesFor('alarms', this.#causesOfAlarm(key))
       check(hasCause, 'false EXTENSION_LOST', () => `${node.id} names ${name}`)
       key.oracle.hasAlarm = true
     }
@@ -301,7 +302,7 @@ export class CommandClients implements Observer {
    * Why the key may have been freed without some member. The mark of forced collections is one for all keys, and also rises when a
    * member is forgotten or restored. So a client's delete can look like a loss (E17).
    */
-  #causesOfAlarm(node: SimNode, key: Key): Excuses {
+  #causesOfAlarm(key: Key): Excuses {
     const isDeleted = key.mutations.some((one) => !one.isFreeing && one.supersedes.length > 0)
     const keys = isDeleted ? [...this.#keys.values()] : [key]
     const leaseEnd = isDeleted ? this.#causes.firstLeaseEnd : Infinity
@@ -312,7 +313,6 @@ export class CommandClients implements Observer {
     return {
       'extension-lost':
         keys.some(({ oracle }) => oracle.mayBeForced) ||
-        leaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
         ((hasExpired || isDeleted) && roster.removed.size + forgetting.size > 0),
       'unknown-outcome': keys.some(({ isInDoubt }) => isInDoubt),
       'after-amnesia': (hasExpired || isDeleted) && hasAmnesia,
@@ -365,28 +365,25 @@ export class CommandClients implements Observer {
     const mayAlarmFollow =
       fleet.readers.length > 0 &&
       !fleet.peers.every((node, _at, [first]) => node.isOn && holdTheSame(node, first!))
-    for (const { oracle, mutations } of this.#keys.values()) {
+    for (const { oracle } of this.#keys.values()) {
       oracle.mayAlarmFollow = mayAlarmFollow
       oracle.hadWrongClock = this.#causes.hadWrongClock
-      oracle.mayUndoResets = this.#causes.hasLostResets && mutations.some(freesTombstone)
-      oracle.allowCollection(readers, this.#holdMs)
+      oracle.allowCollection(readers)
     }
-  }
-
-  /** A quorum does not wait while memory is short. */
-  get #holdMs(): number {
-    return this.#causes.underPressure.size > 0 ? 0 : this.#fleet.settings.expiry.hold!
   }
 
   /** `walls`: the clocks of all nodes. */
   #member(node: SimNode, walls: readonly number[]): Member {
     const wall = walls[node.index]!
     // A round takes the earlier of two clocks.
-    const latest = Math.max(...walls.with(node.index, 0))
-    const confirmed = Math.max(this.#confirmed.get(node) ?? 0, Math.min(wall, latest))
+    const [latest = 0, second = 0] = walls.with(node.index, 0).sort((a, b) => b - a)
+    // Two clocks that are far ahead can be the majority of a round.
+    const promised = second > wall + this.#fleet.settings.expiry.skew ? second : 0
+    const confirmed = Math.max(this.#confirmed.get(node) ?? 0, Math.min(wall, latest), promised)
     this.#confirmed.set(node, confirmed)
-    const mayForce = this.#causes.underPressure.has(node) || this.#causes.forgetting.has(node)
-    return { name: node.id, known: this.#knowledge.of(node), wall, confirmed, mayForce }
+    const mayForce = this.#causes.forgetting.has(node)
+    const mayEvict = this.#causes.underPressure.has(node)
+    return { name: node.id, known: this.#knowledge.of(node), wall, confirmed, mayForce, mayEvict }
   }
 
   judge(nodes: readonly SimNode[] = this.#fleet.running): void {

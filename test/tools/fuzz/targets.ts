@@ -224,7 +224,7 @@ class LinkUse {
       case 'memberUpdates':
       case 'roundAsk':
       case 'roundReport':
-      case 'roundFence':
+      case 'gcLedger':
       case 'roundHistory':
         break
     }

@@ -469,7 +469,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R18 peers',
     what: 'digests and answers to pulls do not wait for the sync of what they say',
     file: 'context/link-sender.js',
-    find: `if (unsynced.hasUnsyncedCommits && !TYPES_WITHOUT_FSYNC.has(type))`,
+    find: `if (mustWait && !TYPES_WITHOUT_FSYNC.has(type))`,
     replace: `if (false)`,
   },
   {

@@ -92,8 +92,9 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
     name: 'verdict lone',
     what: 'a daemon that never had a peer waits for unknown members before it frees keys',
     file: 'expiry/gc/gc-members.js',
-    find: `return this.#history.hadFleet || hasPeers;`,
-    replace: `return true;`,
+    find: `!haveLeft)
+            return this.#history.hadFleet || hasPeers;`,
+    replace: `!haveLeft) return true;`,
     also: [
       {
         file: 'expiry/gc/collector.js',

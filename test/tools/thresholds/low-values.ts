@@ -79,7 +79,6 @@ export const ENDS_ORDER: readonly string[] = [
 export const DRAWN_AS_OPTIONS: readonly string[] = [
   'anti-entropy/pull/bucket-comparison.ts UNSPLIT_ACTORS_MAX',
   'contract/repair-sizes.ts ATOMIC',
-  'contract/settings.ts EXPIRY_HOLD_MS',
   'contract/settings.ts ORDER_WAIT_MS',
   'data-types/counter/summary-index.ts SUMMARY_BYTES',
   'memory/memory-limiter.ts SPARE_GAPS',

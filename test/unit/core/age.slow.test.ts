@@ -49,7 +49,7 @@ function fleetWith(
   shape: Partial<FleetShape>,
   firstEmpty = Infinity,
 ): RedisFleet {
-  const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS, ...shape })
+  const fleet = new RedisFleet({ seed: 1, nodes: 2, ...shape })
   const format2 = { isShared: true, hadFleet: true, forcedAt: 0 }
   const meta = { completeAsOf: START_WALL_MS, clock: START_WALL_MS, lossAt: 0, format2 }
   for (const { disk } of fleet.nodes.slice(0, firstEmpty)) {
@@ -333,7 +333,7 @@ describe('a counter of a daemon that starts often (K23)', () => {
     }
 
     it('is split on a leaf that counts before it has a link', () => {
-      const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 1, hold: DAY_MS })
+      const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 1 })
       const leaf = fleet.nodes[1]!
       fleet.form()
       run(fleet, leaf, 'SET linked once')

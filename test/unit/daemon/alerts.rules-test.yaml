@@ -322,3 +322,20 @@ tests:
             exp_annotations:
               summary: The disk of hub is nearly full
               description: 0B are left for its store.
+
+  - name: garbage waits for a dead member
+    interval: 1m
+    input_series:
+      - series: hearsay_garbage_held_by{instance="hub", job="h", member="laptop"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: HearsayGarbageWaits
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: HearsayGarbageWaits
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: hub, job: h, member: laptop }
+            exp_annotations:
+              summary: Expired keys on hub wait for laptop
+              description: They take a tenth of the room for the map. Bring that member back, or run "hearsay remove laptop" if it is gone for good.

@@ -46,6 +46,17 @@ const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status
   ],
   ['full', 'nearly full memory', { memory: { ...well.memory, nearlyFull: true } }],
   [
+    'garbage-waits',
+    'expired keys that wait for an absent member in a tenth of the map',
+    {
+      garbage: {
+        items: 9,
+        bytes: well.memory.mapBytesMax / 10,
+        waitsFor: [{ peer: 'p', name: 'laptop' }],
+      },
+    },
+  ],
+  [
     'journal-gap',
     'entries that a journal has lost',
     { appenders: [{ key: 'k', writer: 'p', gaps: [{ from: 1, to: 2, at: NOW, isRecent: true }] }] },

@@ -23,7 +23,10 @@ function entry(
   fields: Partial<MemberFields>,
   rest: Partial<MemberEntry> = {},
 ): MemberEntry {
-  const record = makeRecord({ ...emptyMemberFields(peer), isProxy: false, ...fields }, quickHash)
+  const record = makeRecord(
+    { ...emptyMemberFields(peer), isProxy: false, hasSetName: true, ...fields },
+    quickHash,
+  )
   const times = { firstSeen: 0, lastSeen: LAST_SEEN, seenAt: 50, unreachableAt: 50 }
   return {
     record,

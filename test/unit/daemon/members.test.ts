@@ -10,6 +10,8 @@ import { Members } from '../../../src/daemon/members/members.ts'
 import type { MembersOptions } from '../../../src/daemon/members/members.ts'
 import { readSystemClocks } from '../../../src/daemon/base/now.ts'
 import type { FleetTransport } from '../../../src/net/fleet-transport.ts'
+import { emptyMemberFields, makeRecord } from '../../../src/core/members/record.ts'
+import { quickHash } from '../../harness/quick-hash.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { listOptions } from '../../harness/member-lists.ts'
 import { NOW, peer as linkedPeer } from '../../harness/status-fixture.ts'
@@ -83,18 +85,45 @@ describe('the persisted member list', () => {
     return members
   }
 
-  /** As the engine does, and the daemon every second. No neighbour keeps a member list. */
+  /** As the engine does, and the daemon every second. */
   function look(members: Members): string[] {
     members.refresh()
-    const listless = new Map(world.linked.map((one) => [one.peer, one]))
-    members.list.settle({ synced: [], listless }, readSystemClocks())
+    const hasList = ({ peer }: LinkedMember): boolean =>
+      members.list.get(peer)?.record.hasSetName === true
+    const listless = new Map(
+      world.linked.filter((one) => !hasList(one)).map((one) => [one.peer, one]),
+    )
+    const synced = world.linked.filter(hasList).map(({ peer }) => peer)
+    members.list.settle({ synced, listless }, readSystemClocks())
     members.refresh()
     return members.all().map(({ peer, state }) => `${peer} ${state}`)
   }
 
-  it('is not built again by a refresh, unless a member may have replaced another', async () => {
+  /** Links with a daemon whose name is set to `b`. */
+  function meet(members: Members, peer: string): void {
+    const fields = { ...emptyMemberFields(peer), name: 'b', isProxy: false, hasSetName: true }
+    members.list.merge(
+      makeRecord(fields, quickHash),
+      { knownMs: 0, silentMs: 0 },
+      readSystemClocks(),
+    )
+    link({ peer })
+  }
+
+  it('lets no daemon replace another by a name that was not set, such as that of its host', async () => {
     const members = await start()
     link({ peer: 'old' })
+    look(members)
+    world.linked = []
+    look(members)
+    time.tick(MINUTE_MS)
+    meet(members, 'successor')
+    assert.deepEqual(look(members).sort(), ['me self', 'old away', 'successor linked'])
+  })
+
+  it('is not built again by a refresh, unless a member may have replaced another', async () => {
+    const members = await start()
+    meet(members, 'old')
     look(members)
     const built = mock.method(members, 'all')
     world.linked = []
@@ -102,7 +131,7 @@ describe('the persisted member list', () => {
     time.tick(MINUTE_MS)
     members.refresh()
     assert.equal(built.mock.callCount(), 0)
-    link({ peer: 'successor' })
+    meet(members, 'successor')
     assert.deepEqual(look(members).sort(), ['me self', 'old replaced', 'successor linked'])
     assert.ok(members.isPermanentlyGone('old'))
   })
@@ -177,13 +206,13 @@ describe('the persisted member list', () => {
     })
   }
 
-  it('drops a member and its address after fourteen days, not counting local downtime', async () => {
+  it('drops a member and its address after members.forgetAfter, not counting local downtime', async () => {
     await remember([
       { peer: 'old', firstSeen: 0, lastSeen: DAY_MS },
       { peer: 'recent', firstSeen: 0, lastSeen: 2 * DAY_MS },
     ])
     world.book = new Set(['old', 'recent'])
-    const members = await start()
+    const members = await start([], { forgetAfterMs: 14 * DAY_MS })
     for (const [ms, left] of [
       [13 * DAY_MS, ['old', 'recent']],
       [1, ['recent']],
@@ -221,20 +250,22 @@ describe('the persisted member list', () => {
       return members
     }
 
+    const forgetAfterMs = 14 * DAY_MS
     const kinds: [string, Partial<MembersOptions>, string[]][] = [
-      ['cluster without a roster', {}, ['me self']],
-      ['cluster with a roster', { roster, keepsRoster: true }, ['b away', 'me self']],
-      ['cluster with a roster and member expiry', { roster }, ['me self']],
+      ['cluster without a roster', {}, ['b away', 'me self']],
+      ['cluster with a roster', { roster }, ['b away', 'me self']],
+      ['cluster with member expiry', { forgetAfterMs }, ['me self']],
+      ['cluster with a roster and member expiry', { roster, forgetAfterMs }, ['me self']],
     ]
     for (const [kind, more, shown] of kinds) {
-      it(`the member stops counting towards the cluster size, but may still hold data (${kind})`, async () => {
+      it(`the member counts until it times out, and may hold data even then (${kind})`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
         assert.deepEqual(
           [members.census.expectsMembers(), members.census.isLastMember(false)],
           [true, false],
         )
-        assert.deepEqual([members.list.expected(), members.list.size], [[], 1])
+        assert.equal(members.list.expected().length, shown.length - 1)
         link()
         assert.deepEqual(look(members), ['b linked', 'me self'])
         assert.deepEqual([members.list.expected().length, members.longAbsentMembers()], [1, []])
@@ -245,6 +276,7 @@ describe('the persisted member list', () => {
         it(`an operator can remove the member for good, ${inFleet ? 'on all daemons' : 'on this daemon only'} (${kind})`, async () => {
           const members = await cutOff(more)
           look(members)
+          time.tick(15 * DAY_MS)
           members.forget('b', inFleet)
           assert.deepEqual([look(members), members.census.isLastMember(false)], [['me self'], true])
           time.tick(30 * DAY_MS)
@@ -273,7 +305,7 @@ describe('the persisted member list', () => {
     })
 
     it("if the saved list is lost, the member is restored from the cluster's roster", async () => {
-      const members = await start([], { roster, keepsRoster: true })
+      const members = await start([], { roster })
       assert.deepEqual(
         members.summarise().silent?.map(({ name }) => name),
         ['b'],
@@ -285,11 +317,14 @@ describe('the persisted member list', () => {
   })
 
   it('still shows a member as "replaced", with no address, after the successor disconnects', async () => {
-    await remember([{ peer: 'old', name: 'b', firstSeen: 0, lastSeen: NOW - 1 }])
     world.book = new Set(['old', 'b'])
     const members = await start()
+    meet(members, 'old')
+    look(members)
+    world.linked = []
+    look(members)
     time.tick(MINUTE_MS)
-    link()
+    meet(members, 'b')
     look(members)
     world.linked = []
     look(members)

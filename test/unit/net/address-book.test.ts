@@ -100,7 +100,7 @@ describe('address book', () => {
     assert.deepEqual(names(book), ['linked'])
   })
 
-  it('survives a restart, without reviving forgotten peers or expired entries', async () => {
+  it('survives a restart, without forgotten peers, and keeps an old one only while the fleet expects it', async () => {
     const book = await AddressBook.open(file, log)
     for (const peer of ['a', 'b', 'c']) book.markSeen(peer, [at(1)])
     assert.equal(book.forget('b'), true)
@@ -110,6 +110,13 @@ describe('address book', () => {
     stored.peers[0]!.lastSeen -= FORGET_AFTER_MS + 1
     await writeFile(file, JSON.stringify(stored))
     const again = await AddressBook.open(file, log)
+    again.expire(
+      performance.now(),
+      () => false,
+      () => true,
+    )
+    assert.deepEqual(names(again), ['a', 'c'])
+    again.expire(performance.now(), () => false)
     assert.deepEqual(names(again), ['c'])
     await again.close()
   })

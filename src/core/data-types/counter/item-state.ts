@@ -41,3 +41,13 @@ export function isTombstone(item: Item): boolean {
 function isFullyReset(item: Item): boolean {
   return !hasLiveIncrements(mergeCounterStates([counterStateOfItem(item)]))
 }
+
+/**
+ * A tombstone that waits for the daemon that counted has this much added to its expiry, which is
+ * thousands of years (K26 tombstone-waits). Every release then keeps it, and such tombstones sort last, by age.
+ */
+export const WAITING_TOMBSTONES_FROM = 2 ** 47
+
+export function isWaitingTombstone(item: Item): boolean {
+  return item.expiry >= WAITING_TOMBSTONES_FROM && item.hasCounts && isTombstone(item)
+}

@@ -6,7 +6,7 @@
  * for only a second, and a peer that missed it could then bring the cancelled increments back.
  *
  * There is one tombstone for each daemon that has incremented the counter, so that each daemon can
- * evict the tombstone for its own increments (K18 tombstone-limit). Tombstones do not pile up: a
+ * confirm and evict the tombstone for its own increments (K26 tombstone-waits, K18 tombstone-limit). Tombstones do not pile up: a
  * later reset replaces a daemon's earlier tombstone.
  *
  * An expired counter is reset too, or a peer's concurrent TTL extension would revive its total.
@@ -18,7 +18,7 @@ import { appendTo } from '../../base/append-to.ts'
 import { KIND_COUNTER } from '../../items/item.ts'
 import type { Item, KeyLifetime } from '../../items/item.ts'
 import { ItemSet } from '../../items/item-identity.ts'
-import { newTombstoneExpiry, isUnexpiredForWrite } from '../keys/subkey-items.ts'
+import { newResetExpiry, isUnexpiredForWrite } from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
@@ -61,11 +61,7 @@ export function replaceWithTombstones(
   for (const [incarnation, expired] of expiredByIncarnation) {
     if (expired.every(isTombstone)) continue
     const lifetime = { incarnation, deadline: deadlineOfItem(txn, key, expired[0]!) }
-    const { plus } = mergeCounterStates(expired.map(counterStateOfItem))
-    writeResetTombstone(txn, internalKey, expired, plus, {
-      expiry: newTombstoneExpiry(txn, expired),
-      lifetime,
-    })
+    writeTombstonePerDaemon(txn, internalKey, expired, lifetime)
   }
   const remaining = new ItemSet(txn.siblings(internalKey))
   return items.filter((item) => remaining.has(item) && !isTombstone(item))
@@ -81,6 +77,7 @@ function writeTombstonePerDaemon(
   txn: WriteTransaction,
   internalKey: string,
   items: readonly Item[],
+  lifetime?: KeyLifetime,
 ): void {
   const { plus } = mergeCounterStates(items.map(counterStateOfItem))
   const peers = contributingPeers(
@@ -94,13 +91,13 @@ function writeTombstonePerDaemon(
     if (other === undefined) appendTo(itemsByPeer, peer, item)
   }
   const shards = shardsByPeer(plus)
-  const expiry = newTombstoneExpiry(txn, items)
   for (const peer of peers) {
     // An atomic write may make only so many mutations. This loop writes one tombstone per daemon
     // for a single reset, so raise the limit for each tombstone after the first.
     if (peer !== first) txn.step.allowExtraMutation()
     const observed = shards.get(peer) ?? NO_SHARDS
-    writeResetTombstone(txn, internalKey, itemsByPeer.get(peer) ?? [], observed, { expiry })
+    const ttl = { expiry: newResetExpiry(txn, items, observed), ...(lifetime && { lifetime }) }
+    writeResetTombstone(txn, internalKey, itemsByPeer.get(peer) ?? [], observed, ttl)
   }
 }
 

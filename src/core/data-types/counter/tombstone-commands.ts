@@ -1,10 +1,8 @@
 /**
  * Maintenance of counter tombstones. A tombstone lists the increments that a reset cancelled, and
- * those increments must never count again. This file has two commands:
- * - One evicts tombstones to free memory (K18 tombstone-limit). It first copies each reset into the
- *   affected counter items.
- * - The other restores a tombstone that a peer's change has removed while the cancelled increments
- *   are still stored (K19 keep-needed-tombstone).
+ * those increments must never count again. So before a tombstone is evicted (K18 tombstone-limit), or
+ * begins to expire (K26 tombstone-waits), its reset is copied into the affected counter items. And one
+ * that a peer removes before those increments is restored (K19 keep-needed-tombstone).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -12,10 +10,16 @@ import type { Change } from '../../map/change.ts'
 import { KIND_COUNTER, estimateItemBytes } from '../../items/item.ts'
 import type { Item } from '../../items/item.ts'
 import { rangeBoundAtTime, itemToBound } from '../../items/range-bound.ts'
-import { hasOnlyCounterShardsOf, newTombstoneExpiry } from '../keys/subkey-items.ts'
+import { hasOnlyCounterShardsOf, newResetExpiry, newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { counterStateOfItem, isTombstone, peersOfItem } from './item-state.ts'
+import {
+  counterStateOfItem,
+  isTombstone,
+  isWaitingTombstone,
+  peersOfItem,
+  WAITING_TOMBSTONES_FROM,
+} from './item-state.ts'
 import {
   hasLiveIncrements,
   mergeShards,
@@ -37,41 +41,92 @@ function isStandaloneCounterTombstone(item: Item): boolean {
   return item.hasCounts && item.incarnation === undefined && isTombstone(item)
 }
 
-/**
- * Returns a command that frees about `bytes` by deleting counter tombstones, oldest first. The
- * command returns how many it deleted. If `whose` is `own`, it deletes only the tombstones that
- * cancel this daemon's own increments.
- */
-export function makeEvictTombstonesCommand(bytes: number, whose: 'own' | 'all'): Command<number> {
-  let from = rangeBoundAtTime(1, 0)
-  let bytesLeft = bytes
-  let count = 0
+/** Returns a command that visits the stored items in order of expiry, until `visit` returns false. */
+function makeScanCommand(
+  fromExpiry: number,
+  visit: (txn: WriteTransaction, item: Item) => boolean,
+): Command<void> {
+  let from = rangeBoundAtTime(1, fromExpiry)
   return (txn) => {
     let scannedCount = 0
     for (const item of txn.committed.fromBound(from)) {
-      if (bytesLeft <= 0) break
       from = itemToBound(item)
       txn.step.yieldIfFull()
       if (++scannedCount > SCAN_ITEMS_PER_COMMIT) txn.step.yieldNow()
-      if (
-        !isStandaloneCounterTombstone(item) ||
-        (whose === 'own' && !hasOnlyCounterShardsOf(item, txn.localPeerHash))
-      )
-        continue
-      if (!txn.isStored(item)) continue
-      deleteTombstoneKeepingCounterReset(txn, item)
-      bytesLeft -= estimateItemBytes(item)
-      count++
+      if (!visit(txn, item)) return
     }
-    return count
   }
 }
 
 /**
- * Deletes a tombstone without undoing its counter reset: first copies the reset into the affected
- * counter items (K3 repeat-resets). Also deletes the counter items that are then fully reset.
+ * Returns a command that frees about `bytes` by deleting counter tombstones, oldest first, and counts
+ * them. It takes those for this daemon's own increments, or also those that wait for no member.
  */
+export function makeEvictTombstonesCommand(
+  bytes: number,
+  whose: 'own' | 'confirmed',
+  hasLeft: (peerHash: string) => boolean,
+): Command<number> {
+  let bytesLeft = bytes
+  let count = 0
+  const scan = makeScanCommand(0, (txn, item) => {
+    if (bytesLeft <= 0) return false
+    if (!isStandaloneCounterTombstone(item)) return true
+    const mayGo =
+      hasOnlyCounterShardsOf(item, txn.localPeerHash) ||
+      (whose === 'confirmed' && (!isWaitingTombstone(item) || peersOfItem(item).every(hasLeft)))
+    if (!mayGo || !txn.isStored(item)) return true
+    deleteTombstoneKeepingCounterReset(txn, item)
+    bytesLeft -= estimateItemBytes(item)
+    count++
+    return true
+  })
+  return (txn) => {
+    scan(txn)
+    return count
+  }
+}
+
+/** Returns a command that confirms the tombstones under these internal keys that wait for this daemon. */
+export function makeConfirmTombstonesCommand(internalKeys: readonly string[]): Command<void> {
+  let at = 0
+  return (txn) => {
+    for (; at < internalKeys.length; at++) {
+      txn.step.yieldIfFull()
+      for (const item of txn.counterShare(internalKeys[at]!, txn.localPeerHash))
+        if (isWaitingTombstone(item)) confirmIfOwn(txn, item)
+    }
+  }
+}
+
+/**
+ * Returns a command that visits every waiting tombstone. It confirms those that wait for this daemon,
+ * and deletes those of daemons that have left, once their seven days are over.
+ */
+export function makeSweepTombstonesCommand(hasLeft: (peerHash: string) => boolean): Command<void> {
+  return makeScanCommand(WAITING_TOMBSTONES_FROM, (txn, item) => {
+    if (!isWaitingTombstone(item) || !txn.isStored(item) || confirmIfOwn(txn, item)) return true
+    const isOver = !txn.clockInDoubt && item.expiry - WAITING_TOMBSTONES_FROM <= txn.wall
+    if (isOver && peersOfItem(item).every(hasLeft)) deleteTombstoneKeepingCounterReset(txn, item)
+    return true
+  })
+}
+
+/** The daemon that counted confirms a tombstone by rewriting it with an ordinary expiry, which every member then sees. */
+function confirmIfOwn(txn: WriteTransaction, tombstone: Item): boolean {
+  if (!hasOnlyCounterShardsOf(tombstone, txn.localPeerHash)) return false
+  if (isStandaloneCounterTombstone(tombstone)) repeatReset(txn, tombstone)
+  rewriteWithNewDot(txn, tombstone.key, tombstone, { expiry: newTombstoneExpiry(txn, [tombstone]) })
+  return true
+}
+
 function deleteTombstoneKeepingCounterReset(txn: WriteTransaction, tombstone: Item): void {
+  repeatReset(txn, tombstone)
+  txn.replaceItems(tombstone.key, [tombstone])
+}
+
+/** Copies a reset into the affected counter items (K3 repeat-resets), and deletes those that it cancels whole. */
+function repeatReset(txn: WriteTransaction, tombstone: Item): void {
   const internalKey = tombstone.key
   const reset = counterStateOfItem(tombstone).minus
   const [peer, other] = peersOfItem(tombstone)
@@ -88,7 +143,6 @@ function deleteTombstoneKeepingCounterReset(txn: WriteTransaction, tombstone: It
       rewriteWithNewDot(txn, internalKey, item, { counts })
     else if (txn.isStored(item)) txn.replaceItems(internalKey, [item])
   }
-  txn.replaceItems(internalKey, [tombstone])
 }
 
 function shardsMissingFromKnown(
@@ -118,7 +172,7 @@ export function makeRestoreTombstonesCommand(change: Change): Command<void> | un
       txn.replaceItems(name, [], {
         kind: KIND_COUNTER,
         counts,
-        expiry: newTombstoneExpiry(txn, []),
+        expiry: newResetExpiry(txn, [], minus),
       })
     }
   }

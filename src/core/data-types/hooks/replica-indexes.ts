@@ -20,7 +20,8 @@ import { DeleteMarkerIndex, isDeleteMarker } from '../keys/unfinished-deletes.ts
 import { RankIndexes } from '../keys/rank-indexes.ts'
 import { CounterSummaryIndex } from '../counter/summary-index.ts'
 import type { ActorId } from '../../dots/bytes.ts'
-import { isTombstone } from '../counter/item-state.ts'
+import { TombstoneRuns } from '../keys/tombstone-runs.ts'
+import { isTombstone, isWaitingTombstone } from '../counter/item-state.ts'
 import { isStringValue } from './item-rules.ts'
 
 /** The replica's items by internal key. It is updated before the secondary indexes. */
@@ -30,6 +31,9 @@ interface PrimaryIndex {
   siblingCount(internalKey: string): number
   fromKey(internalKey: string): Iterable<Item>
   held(actor: ActorId, counter: number): Item | undefined
+  rankOfName(internalKey: string): number
+  nameAtRank(rank: number): string | undefined
+  hasOnlyTombstones(internalKey: string): boolean
 }
 
 export class ReplicaIndexes {
@@ -44,6 +48,9 @@ export class ReplicaIndexes {
   readonly counters: CounterSummaryIndex
   /** The number and the total size of counter tombstones. */
   readonly tombstones = { items: 0, bytes: 0 }
+  /** Those of them that wait for the daemon that counted (K26 tombstone-waits). */
+  readonly waitingTombstones = { items: 0, bytes: 0 }
+  readonly tombstoneRuns: TombstoneRuns
   /** The number of items that store a TTL of data format 1, including their tombstones. */
   format1TtlItemCount = 0
   readonly #primaryIndex: PrimaryIndex
@@ -57,6 +64,7 @@ export class ReplicaIndexes {
 
   constructor(primaryIndex: PrimaryIndex) {
     this.#primaryIndex = primaryIndex
+    this.tombstoneRuns = new TombstoneRuns(primaryIndex, this.tombstones)
     this.counters = new CounterSummaryIndex(primaryIndex)
     this.incarnations = new KeyIncarnationIndex(primaryIndex, this, (one) =>
       this.keyCounts.invalidateCachedExpiry(one),
@@ -100,6 +108,7 @@ export class ReplicaIndexes {
     const { storedKeyCount } = this
     this.counters.insert(item, siblingCount > 0)
     this.#updateItemTotals(item, 1)
+    if (!isTombstone(item)) this.tombstoneRuns.onValueInserted(item.key)
     if (!isExpiryRecordSubkey(item.key)) this.#incrementKeyTotals(item, siblingCount)
     this.#updateKeyCounts(item, storedKeyCount)
   }
@@ -147,8 +156,13 @@ export class ReplicaIndexes {
       if (isFormat1TtlSubkey(item.key)) this.format1TtlItemCount += delta
     }
     if (isTombstone(item)) {
+      const bytes = delta * estimateItemBytes(item)
       this.tombstones.items += delta
-      this.tombstones.bytes += delta * estimateItemBytes(item)
+      this.tombstones.bytes += bytes
+      if (isWaitingTombstone(item)) {
+        this.waitingTombstones.items += delta
+        this.waitingTombstones.bytes += bytes
+      }
       if (isDeleteMarker(item)) this.deleteMarkers.recordItemChange(item, delta)
     }
     this.incarnations.recordItemChange(item, delta)

@@ -79,6 +79,7 @@ export class KeyIncarnationIndex {
    * `#byDeadline` nor `#withoutValues`.
    */
   #dirty = new Set<KeyIncarnation>()
+  #earliestChangedDeadline = -Infinity
 
   readonly #onChange: (incarnation: KeyIncarnation) => void
 
@@ -196,15 +197,6 @@ export class KeyIncarnationIndex {
     return lone === undefined ? this.#table.listWithElements(key) : [lone]
   }
 
-  /** The highest timestamp among a key incarnation's items, in milliseconds. */
-  lastWrittenAt(incarnation: KeyIncarnation): number {
-    const items = [...this.#stringItemsOf(incarnation), ...this.#expiryRecordsOf(incarnation)]
-    return items.reduce(
-      (latest, { ms }) => Math.max(latest, ms),
-      incarnation.subkeys?.lastWrittenAt ?? 0,
-    )
-  }
-
   /** Iterates the key incarnations that have values and expire after `wall`, earliest first. */
   expiringAfter(wall: number): Cursor<KeyIncarnation> {
     return this.#byDeadline.from(({ deadline }) => deadline - wall, { inclusive: false })
@@ -214,13 +206,20 @@ export class KeyIncarnationIndex {
    * Yields the candidates for garbage collection: the expired key incarnations, earliest first, and
    * then those that have no values left.
    */
-  *iterateGarbage(wall: number): Generator<KeyIncarnation, undefined> {
-    for (const incarnation of this.expiringAfter(-Infinity)) {
+  *iterateGarbage(wall: number, expiredAfter = -Infinity): Generator<KeyIncarnation, undefined> {
+    for (const incarnation of this.expiringAfter(expiredAfter)) {
       if (incarnation.deadline > wall) break
       yield incarnation
     }
     yield* this.#withoutValues.keys()
     return undefined
+  }
+
+  /** The earliest deadline among the key incarnations with values that have changed since the last call. */
+  takeEarliestChangedDeadline(): number {
+    const deadline = this.#earliestChangedDeadline
+    this.#earliestChangedDeadline = Infinity
+    return deadline
   }
 
   /** Since when a candidate is garbage: its deadline or, without values, the time of its expiry record. */
@@ -328,6 +327,7 @@ export class KeyIncarnationIndex {
       this.#loneCount -= incarnation.stringsWithId
       const { valueCount, records, deadline, subkeys } = incarnation
       if (valueCount > 0) {
+        this.#earliestChangedDeadline = Math.min(this.#earliestChangedDeadline, deadline)
         if (deadline !== NEVER) this.#byDeadline.insert(incarnation)
         else if (subkeys !== undefined) this.#dropEntryIfLoneCollection(incarnation)
       } else if (records > 0) {

@@ -128,6 +128,8 @@ interface SubkeyRange {
   key: string
   tag: SubkeyTag
   after?: string | undefined
+  /** Whether the filter rejects every tombstone, so that the scan may seek past them. */
+  skipsTombstones?: boolean
 }
 
 type ItemPredicate = (item: Item) => boolean
@@ -170,19 +172,21 @@ export function* findSubkeysSorted(
  */
 function* findCommittedSubkeys(
   view: MapView,
-  { key, tag, after = '' }: SubkeyRange,
+  { key, tag, after = '', skipsTombstones = false }: SubkeyRange,
   isWanted: ItemPredicate,
 ): Generator<string> {
   const { committed } = view
   const prefix = subkeyPrefix(key, tag)
   const changed = view.changed(key, tag)
   const isChanged = (name: string): boolean => changed.some((names) => names.has(name))
-  const skippedMax = changed.every(({ size }) => size === 0) ? SKIPS_PER_END_CHECK : 0
+  const isUnchanged = changed.every(({ size }) => size === 0)
+  const source = isUnchanged && skipsTombstones ? committed.tombstoneRuns : committed
+  const skippedMax = isUnchanged ? SKIPS_PER_END_CHECK : 0
   let skipped = 0
   let last = ''
   let start: string | undefined = after >= prefix ? `${after}\0` : prefix
   while (start !== undefined) {
-    const items = committed.fromKey(start)
+    const items: Iterable<Item> = source.fromKey(start)
     start = undefined
     for (const item of items) {
       const isMatch = isWanted(item)

@@ -7,8 +7,9 @@ import { createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import { findSubkeys } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
-import { TOMBSTONE_RETENTION_MS, contributingPeers } from '../counter/shards.ts'
-import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
+import { NO_SHARDS, TOMBSTONE_RETENTION_MS, contributingPeers } from '../counter/shards.ts'
+import type { CounterShards } from '../counter/shards.ts'
+import { counterStateOfItem, isTombstone, WAITING_TOMBSTONES_FROM } from '../counter/item-state.ts'
 
 /**
  * Whether a write must treat an item as unexpired. If the local clock may be wrong, that includes
@@ -70,4 +71,15 @@ export function newTombstoneExpiry(
 ): number {
   const latest = items.reduce((max, { ms }) => Math.max(max, ms), latestWall)
   return Math.floor(latest) + TOMBSTONE_RETENTION_MS
+}
+
+/** The expiry of a tombstone for these shards. It waits for the daemon that counted, unless that is this one. */
+export function newResetExpiry(
+  txn: WriteTransaction,
+  items: readonly Item[],
+  minus: CounterShards,
+): number {
+  const peers = [...contributingPeers({ plus: NO_SHARDS, minus })]
+  const waits = peers.some((peer) => peer !== txn.localPeerHash)
+  return newTombstoneExpiry(txn, items) + (waits ? WAITING_TOMBSTONES_FROM : 0)
 }

@@ -31,7 +31,7 @@ export const AFTER_SUBKEYS = '\x01'
 const AFTER_DATABASES = `${SUBKEY_PREFIX}\0e`
 
 /**
- * Iterates the keys with stored items in byte order, starting at `from`. Keys of the Redis
+ * Iterates the keys with stored values in byte order, starting at `from`, and some with only tombstones. Keys of the Redis
  * databases 1 to 15 are skipped, unless `from` is in one of those databases.
  */
 export function storedKeysFrom(replica: Replica, from: string): Generator<string, undefined> {
@@ -105,7 +105,7 @@ function* stringKeysFrom(replica: Replica, from: string): Generator<string, unde
   let last: string | undefined
   let start: string | undefined = from
   while (start !== undefined) {
-    const items = replica.fromKey(start)
+    const items = replica.tombstoneRuns.fromKey(start)
     start = undefined
     for (const { key } of items) {
       if (key === last) {
@@ -146,7 +146,7 @@ function* collectionKeysFrom(replica: Replica, from: string): Generator<string, 
   const skippedPrefix = databasesPrefixToSkip(from)
   let start: string | undefined = subkeysLowerBound(from)
   while (start !== undefined) {
-    const items = replica.fromKey(start)
+    const items = replica.tombstoneRuns.fromKey(start)
     start = undefined
     for (const { key: name } of items) {
       if (!name.startsWith(SUBKEY_PREFIX)) return undefined
@@ -166,10 +166,6 @@ function* collectionKeysFrom(replica: Replica, from: string): Generator<string, 
   return undefined
 }
 
-function previousInternalKey(replica: Replica, internalKey: string): string | undefined {
-  return replica.nameAtRank(replica.rankOfName(internalKey) - 1)
-}
-
 /** Iterates the keys below `before` that have string or counter items, in descending order. */
 function* stringKeysDescending(
   replica: Replica,
@@ -177,7 +173,7 @@ function* stringKeysDescending(
   skippedPrefix: string | undefined,
 ): Generator<string, undefined> {
   let end = before
-  for (let name; (name = previousInternalKey(replica, end)) !== undefined;) {
+  for (let name; (name = replica.tombstoneRuns.keyBefore(end)) !== undefined;) {
     const subkey = parseSubkey(name)
     if (subkey !== undefined) {
       end = replica.subkeyCounts.hasReservedPrefixKeys
@@ -199,7 +195,7 @@ function* collectionKeysDescending(
   let end = subkeysLowerBound(before)
   for (
     let name;
-    (name = previousInternalKey(replica, end)) !== undefined && name >= AFTER_DATABASES;
+    (name = replica.tombstoneRuns.keyBefore(end)) !== undefined && name >= AFTER_DATABASES;
   ) {
     const key = parseSubkey(name)?.key
     if (key === undefined) end = name

@@ -414,7 +414,11 @@ function createElementIterator(listSubkeys: typeof findSubkeys) {
       !changed.some((names) => names.has(name))
         ? [found]
         : view.condensedSiblings(name).filter(isUnexpired)
-    for (const name of listSubkeys(view, { key, tag, after: last }, mayShow)) {
+    for (const name of listSubkeys(
+      view,
+      { key, tag, after: last, skipsTombstones: true },
+      mayShow,
+    )) {
       const value = mergeSiblings(itemsOf(name), wallMs)
       if (value !== undefined) yield { field: name.slice(start), value }
     }

@@ -28,6 +28,7 @@ import type { WriteTransaction } from './transaction.ts'
 import { unexpiredSiblings } from '../incarnations/item-expiry.ts'
 import { keyTtlOf } from '../old-ttl/reading.ts'
 import { selectCounterItemsToMerge } from '../counter/increments.ts'
+import { WAITING_TOMBSTONES_FROM } from '../counter/item-state.ts'
 import { SHARDS_MAX } from '../counter/shard-codec.ts'
 import { counterStateOfItem, isTombstone, isVisible } from '../read/reading.ts'
 import {
@@ -49,7 +50,7 @@ import {
   timestampShards,
 } from '../counter/shards.ts'
 import type { CounterShards, CounterState } from '../counter/shards.ts'
-import { newTombstoneExpiry, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
+import { newResetExpiry, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from './item-rewrite.ts'
 import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 
@@ -143,7 +144,7 @@ function rewriteCounterItem(
   // If all its increments were reset, the item only serves as a tombstone. Keep it no longer than
   // the usual tombstone retention, so that it does not take up memory for ever.
   const isFullyReset = !hasLiveIncrements(mergeCounterStates([counts]))
-  const expiryMax = newTombstoneExpiry(txn, [item])
+  const expiryMax = newResetExpiry(txn, [item], counts.minus)
   const isTooLate = isFullyReset && (expiry === 0 || expiry > expiryMax)
   rewriteWithNewDot(txn, internalKey, item, {
     expiry: isTooLate ? expiryMax : expiry,
@@ -165,7 +166,7 @@ function isTombstonePastHalfRetention(
   return items.some(
     ({ expiry }) =>
       expiry !== 0 &&
-      expiry - wallMs < TOMBSTONE_RETENTION_MS / 2 &&
+      (expiry % WAITING_TOMBSTONES_FROM) - wallMs < TOMBSTONE_RETENTION_MS / 2 &&
       (counterExpiry === 0 || counterExpiry > expiry),
   )
 }

@@ -33,7 +33,7 @@ import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import { decideOnce } from './transaction.ts'
 import type { Command, NewItem, WriteTransaction } from './transaction.ts'
-import { checkValueSize } from './refusals.ts'
+import { checkNotFrozen, checkValueSize } from './refusals.ts'
 import { DELETE_MARKER, isDeleteMarker } from '../keys/unfinished-deletes.ts'
 import { writeMarker } from './marker.ts'
 import { Yield } from './commit-work-limit.ts'
@@ -129,6 +129,7 @@ export function chooseKeyLifetime(
     if (isLater) best = { incarnation, deadline }
   }
   if (best.incarnation === OWN_INCARNATION) return newKeyLifetime(0)
+  checkNotFrozen(txn.committed, best.deadline)
   // Beside a TTL of data format 1, incarnation zero can have another deadline than the key: none, if
   // its writers had not seen that TTL, or that of a concurrent EXPIRE. A new value must not get it.
   const zero =
@@ -294,9 +295,10 @@ export function makeSetDeadlineCommand(key: string, until: number): Command<bool
       if (isOver) removeKey(start, key)
       return false
     }
-    for (const incarnation of isOver
+    for (const [incarnation, old] of isOver
       ? []
-      : expiryTimesByIncarnation(start, key, start.wall).keys()) {
+      : expiryTimesByIncarnation(start, key, start.wall)) {
+      checkNotFrozen(start.committed, old)
       if (start.siblings(expiryRecordSubkey(key, incarnation)).length === 0)
         start.budget.requireRoomForExpiryRecord()
       writeExpiryRecord(start, key, { incarnation, deadline })

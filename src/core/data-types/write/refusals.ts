@@ -1,5 +1,6 @@
 /** The error that refuses a write, and the checks that all data types share. */
-import { KEY_BYTES_MAX } from '../../items/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import { KEY_BYTES_MAX, NEVER } from '../../items/item.ts'
 import { lengthWithoutDbPrefix } from '../../items/key-length.ts'
 import { checkValueLimit } from '../../memory/write-rejection.ts'
 import type { WriteRejection, WriteLimits } from '../../memory/write-rejection.ts'
@@ -19,6 +20,23 @@ export class RefusedWrite extends Error {
 export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): void {
   const refusal = checkValueLimit(length, limits)
   if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
+}
+
+/** Refuses to change a key incarnation that the fleet may have freed as expired (E21 promise-to-refuse). */
+export function checkNotFrozen(
+  { gcLedger: { frozenUntil }, memory }: Replica,
+  deadline: number,
+): void {
+  if (deadline > frozenUntil) return
+  if (frozenUntil < NEVER) {
+    const message =
+      'the key has expired by the clocks of the fleet, and the clock of this daemon is behind: set it. Puts and deletes still work'
+    throw new RefusedWrite('CLOCK_NOT_SET', message)
+  }
+  throw new RefusedWrite(
+    memory.isBoundByDisk ? 'STORE_FAILED' : 'MEMORY_FULL',
+    'this daemon had no room for changes of TTLs, so the key may have expired: make room, and let it catch up. Puts and deletes still work',
+  )
 }
 
 /**

@@ -59,7 +59,8 @@ export function makeShareDeadlineCommand(keys: readonly string[]): Command<void>
       txn.step.yieldIfFull()
       const key = keys[at]!
       const { deadline, early } = findEarlyIncarnations(txn, key, txn.wall)
-      for (const incarnation of early.keys()) {
+      for (const [incarnation, own] of early) {
+        if (own <= txn.committed.gcLedger.frozenUntil) continue
         txn.budget.requireRoomForExpiryRecord()
         writeExpiryRecord(txn, key, { incarnation, deadline })
       }

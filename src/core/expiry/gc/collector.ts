@@ -6,11 +6,13 @@
  *
  * Expired values are hidden at once, so none of this changes what clients read. Any member can be
  * the collector. A member that joins another's round postpones its own, so the collector rarely
- * changes. The collector remembers each member's confirmation (`confirmations.ts`), so members can
- * confirm in different rounds.
+ * changes. The collector remembers each member's confirmation, and what it can know
+ * (`member-ledger.ts`), so members can confirm in different rounds.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import type { Now } from '../../base/now.ts'
+import { peersOfItem, WAITING_TOMBSTONES_FROM } from '../../data-types/counter/item-state.ts'
 import type { EngineContext } from '../../context/engine-context.ts'
 import type { DispatchOutcome } from '../../context/life-cycle.ts'
 import { gcIntervalMs } from '../../contract/pacing.ts'
@@ -30,26 +32,27 @@ import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { LocalWrites } from '../../writes/local-writes.ts'
 import {
-  lastDotCountersBeforeIsolation,
+  createHoldsUpTest,
   GARBAGE_HIGH_FRACTION,
-  selectKeyIncarnationsToDelete,
-  dropParticipantsWithSlowClocks,
+  medianClockOf,
+  withoutSlowClocks,
   earliestClockOf,
   FRACTION_TO_FREE,
   findGarbage,
   isLeftToWriters,
 } from './deletion-rules.ts'
-import type { GcCandidate } from './deletion-rules.ts'
+import type { Witness } from './deletion-rules.ts'
 import { GarbageEvictor } from './eviction.ts'
 import type { EvictionScope } from './eviction.ts'
 import { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
 import { GcMembers } from './gc-members.ts'
-import { IsolatedGroup } from './isolated-group.ts'
+import { LedgerKeeper } from './ledger-keeper.ts'
 import { LostTtlExtensionDetector } from './lost-ttl-extensions.ts'
 import { MemberWatcher } from './member-changes.ts'
 import { ReconnectRound } from './reconnect-round.ts'
 import { GcRoundProtocol } from './round.ts'
 import { turnDelayMs } from './turns.ts'
+import { WaitingTombstones } from './waiting-tombstones.ts'
 import { makeDeleteKeyIncarnationsCommand } from './write-commands.ts'
 
 /** The minimum pause between two GC rounds. A daemon without peers uses the shorter one below. */
@@ -57,6 +60,8 @@ const ROUND_PAUSE_MS = 1_000
 const ROUND_PAUSE_ALONE_MS = 50
 /** For how many intervals, and up to one more, a participant leaves the next GC round to its collector. */
 const TAKEOVER_INTERVALS = 2
+/** The GC rounds in which a member that has returned gets to confirm. The first can come before it has caught up. */
+const ATTEMPTS = 3
 /** A map counts as full at this fraction of its capacity. */
 const FULL_FRACTION = 0.95
 /**
@@ -66,11 +71,6 @@ const FULL_FRACTION = 0.95
  */
 const HOT_KEY_EXPIRED_VALUES = 8
 const HOT_KEY_EXPIRED_ELEMENTS = 1_000
-/**
- * An `IsolatedGroup` takes its id from the GC round that formed it. A daemon without links is a
- * group by itself, which no round has formed, and uses this id instead.
- */
-const NO_ROUND_ID = '\0'.repeat(ECHO_ID_BYTES)
 
 export interface GarbageState extends GarbageSize {
   /**
@@ -82,10 +82,11 @@ export interface GarbageState extends GarbageSize {
 
 export class GarbageCollector {
   readonly history: GcHistory
+  readonly ledgerKeeper: LedgerKeeper
   readonly #engine: EngineContext
   readonly #writes: LocalWrites
   readonly #rounds: GcRoundProtocol
-  readonly #isolatedGroup: IsolatedGroup
+  readonly #waitingTombstones: WaitingTombstones
   readonly #lostExtensions: LostTtlExtensionDetector
   readonly #forcedGcMark: ForcedGcHighWaterMark
   readonly #evictor: GarbageEvictor
@@ -95,6 +96,15 @@ export class GarbageCollector {
   #isRoundRunning = false
   /** Whether another daemon began a GC round while this daemon's round was running. */
   #overlapsOtherRound = false
+  /** The median of the clocks in this daemon's last GC round, if one of them was slow. */
+  #majorityClock: number | undefined
+  /** How many GC rounds may still free nothing before this daemon leaves them to another. */
+  #attemptsLeft = 0
+  /**
+   * What expired by `clock` had to wait in the last GC round, and need not be judged again while
+   * the `witnesses` are the same.
+   */
+  #judged = { witnesses: '', clock: -Infinity }
   /**
    * When to check next whether a periodic GC round is needed; undefined while there is no garbage
    * and no key has a TTL. This and the following times are monotonic.
@@ -123,6 +133,7 @@ export class GarbageCollector {
     writes: LocalWrites,
     catchUpChecks: CatchUpChecks,
     history: GcHistory,
+    latestCommitAt: number,
   ) {
     const { options, replica } = engine
     this.#engine = engine
@@ -132,20 +143,20 @@ export class GarbageCollector {
     // on its peers. Raise the `ForcedGcHighWaterMark`, stored in `forcedAt`, to the time of the
     // restore, so that the peers log such losses (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
-    const membersBlockingGc = (garbageBytesMin = 0): string[] => {
-      const { bytes, waitsFor } = this.garbageState(engine.now().wall)
-      return bytes < garbageBytesMin ? [] : waitsFor.map(({ peer, name }) => name || peer)
-    }
     // A refusal advises to remove them, which can lose writes, so that must be worth it.
-    replica.memory.membersBlockingGc = () => membersBlockingGc(FRACTION_TO_FREE * replica.bytes)
-    this.#members = new GcMembers(engine, history)
-    this.#isolatedGroup = new IsolatedGroup(options.peerId, NO_ROUND_ID)
+    replica.memory.membersBlockingGc = () => {
+      const { bytes, waitsFor } = this.garbageState(engine.now().wall)
+      if (bytes < FRACTION_TO_FREE * replica.bytes) return []
+      return waitsFor.map(({ peer, name }) => name || peer)
+    }
+    this.ledgerKeeper = new LedgerKeeper(engine, latestCommitAt)
+    this.#members = new GcMembers(engine, history, this.ledgerKeeper)
+    this.#waitingTombstones = new WaitingTombstones(engine, writes, this.#members)
     this.#lostExtensions = new LostTtlExtensionDetector(engine)
     this.#forcedGcMark = new ForcedGcHighWaterMark(engine, history)
-    this.#evictor = new GarbageEvictor(engine, writes, this.#forcedGcMark, {
+    this.#evictor = new GarbageEvictor(engine, writes, {
       isAwaitingPeerClockCheck: () => this.isAwaitingPeerClockCheck,
-      createOwnGarbageFilter: () => this.#createOwnGarbageFilter(),
-      membersBlockingGc,
+      createHasLeftTest: () => this.#members.createHasLeftTest(),
     })
     this.#memberWatcher = options.members && new MemberWatcher(options.members)
     this.#reconnectRound = new ReconnectRound(engine)
@@ -153,18 +164,29 @@ export class GarbageCollector {
       describeSelfAsParticipant: () => this.#describeSelfAsParticipant(),
       minRoundIntervalMs: (peer) => this.#minRoundIntervalMs([peer]),
       onJoinedRemoteRound: () => this.#deferToOtherCollector(),
-      onIsolatedGroupFormed: (round, members, since) => {
-        if (members.includes(options.peerId))
-          this.#isolatedGroup.setMembers(round, members, since, writes.lastDot)
-      },
+      ledgerKeeper: this.ledgerKeeper,
     })
   }
 
   garbageState(wall: number): GarbageState {
-    const { incarnations } = this.#engine.replica
-    const oldest = incarnations.iterateGarbage(wall).next().value
-    const waitsFor = oldest === undefined ? [] : this.#members.absentUnconfirmed(oldest)
-    return { ...incarnations.garbageSize(wall), waitsFor }
+    const { replica, options } = this.#engine
+    const oldest = replica.incarnations.iterateGarbage(wall).next().value
+    const absent = new Set(oldest && this.#members.holdingUp(oldest))
+    const [tombstone] = replica.fromBound(rangeBoundAtTime(1, WAITING_TOMBSTONES_FROM))
+    const [owner] = tombstone === undefined ? [] : peersOfItem(tombstone)
+    for (const one of owner === undefined ? [] : this.#members.absent()) {
+      const peerHash = options.peerHashOf?.(one.record.peer)
+      if (peerHash !== undefined && toBinaryString(peerHash) === owner) absent.add(one)
+    }
+    const [expired, tombstones] = [
+      replica.incarnations.garbageSize(wall),
+      replica.waitingTombstones,
+    ]
+    return {
+      items: expired.items + tombstones.items,
+      bytes: expired.bytes + tombstones.bytes,
+      waitsFor: Array.from(absent, ({ record: { peer, name } }) => ({ peer, name })),
+    }
   }
 
   /**
@@ -178,11 +200,17 @@ export class GarbageCollector {
     return options.hasPeers || this.history.hadFleet || this.#members.memberIds().size > 1
   }
 
-  onLinkUp({ id }: Peer): void {
-    this.#isolatedGroup.onLinkUp(id)
+  onLinkUp(peer: Peer): void {
+    this.ledgerKeeper.onLinkUp(peer)
+  }
+
+  onLinkDown(peer: Peer): void {
+    this.ledgerKeeper.onLinkDown()
+    this.#rounds.onLinkDown(peer)
   }
 
   onPeerHello(peer: Peer): void {
+    this.ledgerKeeper.onPeerHello(peer)
     this.#members.setHadOtherMembers(true)
     this.#forcedGcMark.sendTo(peer)
   }
@@ -192,21 +220,12 @@ export class GarbageCollector {
     if (!this.#engine.policy.isNamedMap) this.#members.setHadOtherMembers(false)
   }
 
-  onLinkDown(peer: Peer): void {
-    this.#isolatedGroup.onLinkDown(peer.id, this.#engine.now().mono)
-    const { peers, options } = this.#engine
-    if (peers.size === 0)
-      this.#isolatedGroup.setMembers(NO_ROUND_ID, [options.peerId], Infinity, this.#writes.lastDot)
-    this.#rounds.onLinkDown(peer)
-  }
-
   /** Dispatches a message. Returns `unknown` if its type does not belong to garbage collection. */
   onMessage(peer: Peer, { type, body }: LinkMessage): DispatchOutcome {
     if (type === 'roundAsk')
       return this.#rounds.handleJoinRequest(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.handleParticipantReport(peer, body)
-    else if (type === 'roundFence')
-      this.#rounds.announceIsolatedGroup(toBinaryString(body.round), body.members, peer)
+    else if (type === 'gcLedger') this.ledgerKeeper.onMessage(peer, body)
     else if (type !== 'roundHistory') return 'unknown'
     else if (Number.isSafeInteger(body.forcedAt))
       this.#forcedGcMark.raiseAndBroadcast(body.forcedAt, peer)
@@ -226,7 +245,8 @@ export class GarbageCollector {
    * Requests a GC round ahead of schedule if garbage grows fast, or if one key has enough garbage
    * to slow its commands down.
    */
-  onCommitted(change: Change): void {
+  onCommitted(change: Change, now: Now): void {
+    this.#waitingTombstones.onCommitted(change, now)
     const { replica } = this.#engine
     const { incarnations, memory } = replica
     if (!incarnations.hasDeadlinesOrGarbage || this.#wantsOnDemandRound || this.#isRoundRunning)
@@ -281,6 +301,7 @@ export class GarbageCollector {
     return Math.min(
       this.#isRoundRunning ? Infinity : next,
       this.#evictor.nextWakeupAt(),
+      this.#waitingTombstones.nextWakeupAt(),
       this.#rounds.nextWakeupAt(),
     )
   }
@@ -298,9 +319,10 @@ export class GarbageCollector {
     if (clock.jumpCount !== this.#lastClockJump.jumps)
       this.#lastClockJump = { jumps: clock.jumpCount, last: this.#writes.lastDot }
     this.#handleMemberChanges()
+    this.ledgerKeeper.afterEvents()
+    this.#waitingTombstones.afterEvents(this.#engine.now())
     this.#evictor.tombstoneEvictor.afterEvents()
-    // If memory is short, evict without asking the other members: when writes have waited too long
-    // for a GC round, or during the initial sync, when no round runs.
+    // Evict when writes have waited too long for a GC round, or during the initial sync, when none runs.
     if (mono >= this.#evictor.nextWakeupAt() || !this.#engine.completeness.hasFinishedInitialSync)
       this.#evictIfMemoryIsShort()
     if (this.#isRoundRunning) return
@@ -311,9 +333,7 @@ export class GarbageCollector {
       this.#wantsOnDemandRound = false
       return this.#evictIfMemoryIsShort()
     }
-    // If members are unreachable, run the first GC round soon, to record that they are cut off.
-    // While they stay cut off, they cannot extend the TTL of a key created after that round. Such a
-    // key can be collected without waiting for them (`isolated-group.ts`).
+    // If members are unreachable, the first GC round runs soon, to settle their horizons.
     this.#periodicRoundAt ??=
       mono +
       turnDelayMs(options.members) +
@@ -323,21 +343,25 @@ export class GarbageCollector {
     if (!this.#reconnectRound.takeTurn(mono) && !isScheduled) return
     this.#wantsOnDemandRound = false
     this.#periodicRoundAt = mono + interval
-    // After a membership change, run a GC round even without garbage, to record which members are
-    // cut off. While that lasts, they cannot see or extend keys created after the round, so those
-    // keys can be collected without asking them (`isolated-group.ts`).
+    // After a membership change a GC round runs even without garbage, so that the horizons spread.
     const isDue =
       this.#hasOwnGarbage(wall) || this.#memberListRevision !== options.members?.revision
     // Otherwise each commit would ask again, and scan the garbage that must stay for now.
     if (!isDue) this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
-    if (isDue && options.members !== undefined && this.#engine.completeness.hasFinishedInitialSync)
+    const mayRun = options.members !== undefined || this.#members.memberIds().size === 1
+    if (
+      isDue &&
+      mayRun &&
+      !this.#engine.policy.isReadOnly &&
+      this.#engine.completeness.hasFinishedInitialSync
+    )
       this.#startGcRound(!isScheduled)
     else this.#evictIfMemoryIsShort()
   }
 
   #hasOwnGarbage(wall: number): boolean {
     const isOwn = this.#createOwnGarbageFilter()
-    for (const { incarnation } of findGarbage(
+    for (const incarnation of findGarbage(
       this.#engine.replica,
       wall,
       this.#members.isOtherMemberSkipping,
@@ -368,7 +392,7 @@ export class GarbageCollector {
     if (changes === undefined) return
     const { replica, options, peers } = this.#engine
     const { mono, wall } = this.#engine.now()
-    if (changes.hasRemovedMember) this.#members.onMemberRemoved()
+    for (const one of changes.removed) this.ledgerKeeper.onMemberGone(one.shortId, one.firstSeen)
     this.#members.forgetAbsences(changes.reconnectedPeers)
     // A forgotten member may return with a TTL extension for a key that GC has deleted without it.
     // Raise `#forcedGcMark`, so that the member logs the loss (E17 lost-extension-alarm). A writing
@@ -390,14 +414,11 @@ export class GarbageCollector {
       changes.reconnectedPeers.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
     if (!shouldRunOwnRound || this.#reconnectRound.dueAt < Infinity) return
+    this.#attemptsLeft = ATTEMPTS
     this.#reconnectRound.plan(mono)
   }
 
-  /**
-   * Evicts expired keys and counter tombstones if local writes wait for memory, or if values from
-   * peers do not fit. Unlike a GC round, eviction does not ask whether another member has extended
-   * a TTL.
-   */
+  /** Evicts if local writes wait for memory, or if values from peers do not fit. */
   #evictIfMemoryIsShort(): void {
     if (this.#evictor.hasWaitingWrites)
       this.#evictor.evictThenResumeWrites(this.#allowedEvictionScope())
@@ -406,11 +427,11 @@ export class GarbageCollector {
   }
 
   #allowedEvictionScope(): EvictionScope {
-    const { clock, peers, options } = this.#engine
-    // Only expired keys are evicted, but a fast clock makes live keys look expired. So if linked
-    // peers could confirm the clock and have not done so, evict no key.
+    const { clock, peers } = this.#engine
+    // A fast clock makes live values look expired. So none is evicted if linked peers could confirm
+    // the clock and have not done so.
     if (peers.size > 0 && !clock.isConfirmedByPeers) return 'none'
-    return this.#members.memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
+    return this.#members.memberIds().size === 1 ? 'all' : 'own'
   }
 
   /** Backs off because another daemon is running GC rounds. This daemon takes over if they stop. */
@@ -419,7 +440,10 @@ export class GarbageCollector {
     const { mono, wall } = this.#engine.now()
     const interval = Math.max(gcIntervalMs(options), this.#minRoundIntervalMs())
     const turnMs = turnDelayMs(options.members)
-    this.#periodicRoundAt = mono + turnMs + interval * (TAKEOVER_INTERVALS + options.random.float())
+    // The other collector lacks the confirmations that absent members have given to this one.
+    if (this.#attemptsLeft === 0 || !this.#members.hasConfirmationOfAbsentMember())
+      this.#periodicRoundAt =
+        mono + turnMs + interval * (TAKEOVER_INTERVALS + options.random.float())
     this.#overlapsOtherRound ||= this.#isRoundRunning
     this.#pauseUntil = mono + ROUND_PAUSE_MS
     this.#onDemandBackoffUntil = this.#pauseUntil + turnMs
@@ -446,11 +470,13 @@ export class GarbageCollector {
     const { forecastCapacity: capacity, isSkippingItems } = replica.memory
     const isFull =
       isSkippingItems || this.#evictor.hasWaitingWrites || replica.bytes >= FULL_FRACTION * capacity
+    const { promisedUntil } = this.ledgerKeeper.freeze
+    this.ledgerKeeper.prepareForRound()
     return {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#engine.now().wall)),
-      members: this.#members.hashMemberIds(this.#members.memberIds()),
-      ...this.#isolatedGroup.describeForGcReport(this.#writes.lastDot?.actor),
+      ...this.#members.describeMembers(),
+      ...(promisedUntil > 0 && { promisedUntil }),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
       ...(isSkippingItems && { isSkipping: true }),
@@ -465,63 +491,76 @@ export class GarbageCollector {
     const { jumpCount: jumps } = clock
     this.#isRoundRunning = true
     this.#memberListRevision = options.members?.revision ?? -1
-    this.#rounds.startRound(id, maySkipMeteredLinks, (participants) => {
-      const present = dropParticipantsWithSlowClocks(participants, options.settings.expiry.skew)
+    this.ledgerKeeper.earliestRecordMs = Infinity
+    const finish = (reported: Participant[]): void => {
+      const participants = [...new Map(reported.map((one) => [one.peer, one])).values()]
+      const { skew } = options.settings.expiry
+      const median = medianClockOf(participants)
+      const isSlow = (one: Participant): boolean => one.clock < median - skew
       const idleMs = Math.max(0, ...participants.map((one) => one.idleMs))
-      if (present[0]?.peer !== options.peerId || clock.jumpCount !== jumps)
-        return this.#finishGcRound(0, idleMs, false)
+      this.#majorityClock = participants.some(isSlow) ? median : undefined
+      if (participants[0]?.peer !== options.peerId || clock.jumpCount !== jumps)
+        return this.#finishGcRound(0, idleMs)
+      if (isSlow(participants[0])) return this.#finishGcRound(0, idleMs, true)
+      const present = withoutSlowClocks(participants, skew)
       this.#handleMemberChanges()
-      const { attendance, hasAllMembers } = this.#members.recordRoundAttendance(present, version)
-      if (!hasAllMembers && lastDotCountersBeforeIsolation(present) === undefined)
-        this.#rounds.announceIsolatedGroup(
-          id,
-          present.map(({ peer }) => peer),
-        )
-      const candidates = this.#findGcCandidates(version, present, hasAllMembers)
-      const { safe, forced } = selectKeyIncarnationsToDelete(
-        candidates,
-        attendance,
-        options.settings.expiry,
+      this.ledgerKeeper.prepareForRound()
+      const selected = this.#selectGarbage(
+        version,
+        present,
+        this.#members.recordRound(present, version),
       )
       // The records of others go along with other garbage, because their writers run no round while
       // this daemon does.
-      const selected = [...safe, ...forced]
-      if (!selected.some(this.#createOwnGarbageFilter()))
-        return this.#finishGcRound(0, idleMs, hasAllMembers)
-      this.#forcedGcMark.raiseToCover(forced)
+      if (!selected.some(this.#createOwnGarbageFilter())) return this.#finishGcRound(0, idleMs)
       this.#writes.submitMaintenanceWrite(
         makeDeleteKeyIncarnationsCommand(selected, version),
-        (count) => this.#finishGcRound(count ?? 0, idleMs, hasAllMembers),
+        (count) => this.#finishGcRound(count ?? 0, idleMs),
       )
-    })
+    }
+    const majorityClock = this.#majorityClock
+    this.#rounds.startRound({ id, sparesMetered: maySkipMeteredLinks, majorityClock, finish })
   }
 
   /**
    * The garbage that this GC round may delete, by the clocks of all participants. A key that was
    * written after the round began is left out, because they may not have seen that write.
    */
-  #findGcCandidates(
+  #selectGarbage(
     indexVersion: number,
     present: readonly Participant[],
-    hasAllMembers: boolean,
-  ): GcCandidate[] {
+    witnesses: readonly Witness[],
+  ): KeyIncarnation[] {
     const { replica, clock } = this.#engine
-
+    const { creationTimes } = this.ledgerKeeper.ledger
     // A wrong clock can make live keys look expired. So if the clock is in doubt and no peer can
-    // check it, collect only keys that this daemon created after the last clock jump. Their
-    // deadlines came from the same clock, so the clock's error cancels out.
+    // check it, only keys go that have surely expired, or that this daemon created after the last
+    // clock jump. Their deadlines came from the same clock, so the clock's error cancels out.
     const distrustsClock =
-      present.length === 1 &&
-      clock.state(this.#engine.now()).doubt &&
-      !(hasAllMembers && present[0]!.isFull)
+      present.length === 1 && clock.state(this.#engine.now()).doubt && !present[0]!.isFull
     const wall = earliestClockOf(present)
-    return [...findGarbage(replica, wall, this.#members.isOtherMemberSkipping)].filter(
-      ({ incarnation: { id, valueCount: values, changedInVersion: changedAt } }) =>
-        changedAt <= indexVersion &&
-        (values === 0 ||
-          !distrustsClock ||
-          this.#wasWrittenAfterClockJump(keyIncarnationIdToDot(id))),
+    const summary = JSON.stringify(
+      witnesses.map(({ confirmation, horizon }) => [confirmation?.confirmedAt, horizon.ms]),
     )
+    const earliestChange = replica.incarnations.takeEarliestChangedDeadline()
+    const isSame = summary === this.#judged.witnesses
+    const from = isSame ? Math.min(this.#judged.clock, earliestChange - 1, wall) : -Infinity
+    this.#judged = { witnesses: summary, clock: wall }
+    const sureTime = distrustsClock ? this.ledgerKeeper.sureTime.now : Infinity
+    const selected: KeyIncarnation[] = []
+    for (const one of findGarbage(replica, wall, this.#members.isOtherMemberSkipping, from)) {
+      const hasValues = one.valueCount > 0
+      const mayBeLive =
+        hasValues &&
+        one.deadline > sureTime &&
+        !this.#wasWrittenAfterClockJump(keyIncarnationIdToDot(one.id))
+      const isForLater = mayBeLive || one.changedInVersion > indexVersion
+      if (!isForLater && witnesses.some(createHoldsUpTest(replica, creationTimes, one))) continue
+      if (!isForLater) selected.push(one)
+      // A write can still keep a selected key from being deleted, without changing it.
+      if (hasValues) this.#judged.clock = Math.min(this.#judged.clock, one.deadline - 1)
+    }
+    return selected
   }
 
   #wasWrittenAfterClockJump({ actor, counter }: Dot): boolean {
@@ -531,22 +570,22 @@ export class GarbageCollector {
     )
   }
 
-  #finishGcRound(deleted: number, idleMs: number, hasAllMembers: boolean): void {
+  #finishGcRound(deleted: number, idleMs: number, isClockSlow = false): void {
     const { options, replica, peers } = this.#engine
     const { mono, wall } = this.#engine.now()
     const { purgeInterval } = options.settings.expiry
     this.#engine.count('collectionRounds', 1)
     this.#engine.count('itemsCollected', deleted)
     this.#isRoundRunning = false
+    this.#attemptsLeft = Math.max(0, this.#attemptsLeft - 1, deleted > 0 ? 1 : 0)
     this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
-    // Add jitter if another daemon's GC round overlapped this one. Overlapping rounds can put the
-    // same daemons into different `IsolatedGroup`s. Unless all agree on one group, they cannot
-    // collect the keys that absent members have never seen (E7 collection-fence).
+    // Jitter after overlapping GC rounds lets one of the collectors win.
     const jitter = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
-    // A collector cannot delete the items that it has skipped, so it lets another take over.
+    // A collector with skipped items or a slow clock cannot delete everything, so it lets another take over.
     const yields =
-      replica.memory.isSkippingItems && peers.size > 0 && !this.#members.isOtherMemberSkipping
+      isClockSlow ||
+      (replica.memory.isSkippingItems && peers.size > 0 && !this.#members.isOtherMemberSkipping)
     const delay = yields ? TAKEOVER_INTERVALS + 1 : jitter
     this.#periodicRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
     // Always pause between GC rounds. If this round freed none of the garbage, back off for longer:
@@ -558,13 +597,7 @@ export class GarbageCollector {
       (deleted === 0 && this.#garbageLeftBytes > 0
         ? Math.max(purgeInterval, 2 * ROUND_PAUSE_MS)
         : pauseMs)
-    // If memory is still short, evict: delete garbage without asking the other members. That can
-    // lose a TTL extension. If all members are reachable, the next GC round can ask them instead,
-    // so spare the keys whose TTL can be extended (`mayEvictIncarnations: false`).
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
-      this.#evictor.evictThenResumeWrites(this.#allowedEvictionScope(), {
-        deleted,
-        mayEvictIncarnations: !hasAllMembers,
-      })
+      this.#evictor.evictThenResumeWrites(this.#allowedEvictionScope(), deleted)
   }
 }

@@ -1,25 +1,23 @@
 /**
- * Decides which expired keys a GC round may delete (E6 confirm-before-collect, E7 collection-fence,
- * E8 quorum-and-hold).
+ * Decides which expired keys a GC round may delete (E6 confirm-before-collect, E7 member-horizon).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { toBinaryString } from '../../dots/bytes.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
+import type { Dot } from '../../dots/dot.ts'
 import type { Replica } from '../../map/replica.ts'
-import { EXPIRY_HOLD_MS } from '../../contract/settings.ts'
-import type { CoreSettings } from '../../contract/settings.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
-import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
+import {
+  INCARNATION_ZERO,
+  keyIncarnationIdToDot,
+} from '../../data-types/incarnations/key-incarnation.ts'
 import { isExpiryConfirmed } from './confirmations.ts'
+import type { CreationTimes } from './creation-times.ts'
+import type { Horizon } from './horizons.ts'
 import type { ExpiryConfirmation } from './confirmations.ts'
 
-/**
- * A lot of garbage, as a fraction of the map's size limit. If garbage grows by this much, a GC
- * round starts early. If more than this awaits confirmation by absent members, the wait is cut from
- * `expiry.hold` to at most `expiry.skew + expiry.grace`.
- */
+/** If garbage grows by this fraction of the map's size limit, a GC round starts early. */
 export const GARBAGE_HIGH_FRACTION = 0.1
 /** The fraction of its capacity that a full daemon tries to free. */
 export const FRACTION_TO_FREE = 0.05
@@ -30,28 +28,11 @@ export const FRACTION_TO_FREE = 0.05
  */
 const ORPHAN_RECORD_RETENTION_MS = 10 * 60_000
 
-export interface GcCandidate {
-  incarnation: KeyIncarnation
-  /**
-   * The wall-clock time from which `expiry.hold` counts (E8 quorum-and-hold): the key's expiry time
-   * or, if only its expiry record is left, the time when that record was written. A member that has
-   * not received the record has been absent at least since then.
-   */
-  garbageSince: number
-}
-
-export interface GcRoundAttendance {
-  /** The participants of this GC round, without those whose clocks are far behind. */
-  present: readonly Participant[]
-  /**
-   * Each member's latest confirmation of which keys have expired, from this or an earlier GC round.
-   */
-  confirmations: readonly ExpiryConfirmation[]
-  /**
-   * The number of members in the fleet, present or not, including this daemon. Infinity if unknown
-   * members may exist, as after a restore from a backup.
-   */
-  memberCount: number
+/** A member whose word is needed before a key is deleted. */
+export interface Witness {
+  /** Its latest confirmation, from this or an earlier GC round. */
+  confirmation: ExpiryConfirmation | undefined
+  horizon: Horizon
 }
 
 /**
@@ -66,18 +47,19 @@ export interface GcRoundAttendance {
 export function* findGarbage(
   replica: Replica,
   wall: number,
-  isOtherMemberSkipping = false,
-): Generator<GcCandidate> {
+  isOtherMemberSkipping: boolean,
+  expiredAfter = -Infinity,
+): Generator<KeyIncarnation> {
   const lacksItems =
     isOtherMemberSkipping || replica.memory.isSkippingItems || replica.context.gapCount > 0
-  for (const incarnation of replica.incarnations.iterateGarbage(wall)) {
+  for (const incarnation of replica.incarnations.iterateGarbage(wall, expiredAfter)) {
     const garbageSince = replica.incarnations.garbageSince(incarnation)
     if (
       !lacksItems ||
       hasExpired(replica, incarnation, wall) ||
       garbageSince + ORPHAN_RECORD_RETENTION_MS <= wall
     )
-      yield { incarnation, garbageSince }
+      yield incarnation
   }
 }
 
@@ -107,19 +89,26 @@ function hasExpired(replica: Replica, incarnation: KeyIncarnation, wall: number)
   return replica.incarnations.garbageSince(incarnation) <= deadline && deadline <= wall
 }
 
+export function medianClockOf(participants: readonly Participant[]): number {
+  const clocks = participants.map(({ clock }) => clock).sort((a, b) => a - b)
+  return clocks[(clocks.length - 1) >> 1] ?? 0
+}
+
 /**
- * Drops participants whose clocks are more than `skewMs` behind the median. A key is collected only
- * once it has expired by every participant's clock. So a clock that is an hour slow would delay all
- * collection by an hour.
+ * A key is collected only once it has expired for every participant, so a clock that is an hour slow
+ * would delay all collection by an hour. A participant that is more than `skewMs` behind the median
+ * therefore counts with the time that it has promised (E21 promise-to-refuse), or else as absent.
  */
-export function dropParticipantsWithSlowClocks(
+export function withoutSlowClocks(
   participants: readonly Participant[],
   skewMs: number,
 ): Participant[] {
-  const distinct = [...new Map(participants.map((one) => [one.peer, one])).values()]
-  const clocks = distinct.map(({ clock }) => clock).sort((a, b) => a - b)
-  const median = clocks[(clocks.length - 1) >> 1] ?? 0
-  return distinct.filter(({ clock }) => clock >= median - skewMs)
+  const median = medianClockOf(participants)
+  return participants.flatMap((one) => {
+    if (one.clock >= median - skewMs) return [one]
+    const clock = Math.min(one.promisedUntil ?? 0, median)
+    return clock > one.clock ? [{ ...one, clock }] : []
+  })
 }
 
 /** The time of a GC round: what has expired by then has expired for every participant. */
@@ -127,68 +116,21 @@ export function earliestClockOf(present: readonly Participant[]): number {
   return Math.min(...present.map(({ clock }) => clock))
 }
 
-/**
- * If the participants are exactly one isolated group (`isolated-group.ts`), returns the last
- * counter that each one's actor used before the isolation. Absent members cannot have seen later
- * dots (E7 collection-fence). Otherwise returns undefined.
- *
- * Each participant reports its group's id in `fence`, and the group's size in `fenceSize`.
- */
-export function lastDotCountersBeforeIsolation(
-  present: readonly Participant[],
-): Map<string, number> | undefined {
-  const rounds = new Set(present.map(({ fence }) => toBinaryString(fence)))
-  if (rounds.size !== 1 || present.some(({ fenceSize }) => fenceSize !== present.length))
-    return undefined
-  return new Map(present.map(({ actor, head }) => [toBinaryString(actor), head]))
-}
-
-/**
- * Selects the expired key incarnations to delete. `safe`: no member can have extended the TTL.
- * `forced`: only a quorum has confirmed the expiry, so an absent member may have extended the TTL.
- */
-export function selectKeyIncarnationsToDelete(
-  candidates: readonly GcCandidate[],
-  { present, confirmations, memberCount }: GcRoundAttendance,
-  { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
-): { safe: KeyIncarnation[]; forced: KeyIncarnation[] } {
-  const earliestClock = earliestClockOf(present)
-  const maxCounters = lastDotCountersBeforeIsolation(present)
-  const safe: KeyIncarnation[] = []
-  const confirmedByQuorum: GcCandidate[] = []
-  let waitingBytes = 0
-  for (const candidate of candidates) {
-    const { incarnation } = candidate
-    let [votes, sameListVotes] = [0, 0]
-    for (const confirmation of confirmations) {
-      if (!isExpiryConfirmed(confirmation, incarnation)) continue
-      votes++
-      if (confirmation.hasSameMemberList) sameListVotes++
+/** Returns whether a witness holds up the deletion of this garbage: it has not confirmed, and may know it. */
+export function createHoldsUpTest(
+  replica: Replica,
+  creationTimes: CreationTimes,
+  incarnation: KeyIncarnation,
+): (witness: Witness) => boolean {
+  const garbageSince = replica.incarnations.garbageSince(incarnation)
+  let creation: (Dot & { ms: number }) | undefined
+  return ({ confirmation, horizon }) => {
+    if (confirmation && isExpiryConfirmed(confirmation, incarnation, garbageSince)) return false
+    if (incarnation.id === INCARNATION_ZERO) return true
+    if (creation === undefined) {
+      const dot = keyIncarnationIdToDot(incarnation.id)
+      creation = { ...dot, ms: creationTimes.of(replica, dot) }
     }
-    if (sameListVotes === memberCount || isCreatedInIsolation(incarnation, maxCounters))
-      safe.push(incarnation)
-    else {
-      waitingBytes += incarnation.bytes
-      if (votes > 1 && 2 * votes > memberCount) confirmedByQuorum.push(candidate)
-    }
+    return creation.ms <= horizon.ms || creation.counter <= (horizon.heads.get(creation.actor) ?? 0)
   }
-  const capacity = Math.min(...present.map((one) => one.capacity))
-  const isFull = present.some((one) => one.isFull) && totalBytes(safe) < FRACTION_TO_FREE * capacity
-  const isHeavy = waitingBytes > GARBAGE_HIGH_FRACTION * capacity
-  const waitMs = isFull ? 0 : isHeavy ? Math.min(hold, skew + grace) : hold
-  const due = confirmedByQuorum.filter(({ garbageSince }) => garbageSince + waitMs <= earliestClock)
-  return { safe, forced: due.map(({ incarnation }) => incarnation) }
-}
-
-function isCreatedInIsolation(
-  { id }: KeyIncarnation,
-  maxCounters: Map<string, number> | undefined,
-): boolean {
-  if (maxCounters === undefined) return false
-  const { actor, counter } = keyIncarnationIdToDot(id)
-  return counter > (maxCounters.get(actor) ?? Infinity)
-}
-
-function totalBytes(incarnations: readonly KeyIncarnation[]): number {
-  return incarnations.reduce((sum, { bytes }) => sum + bytes, 0)
 }

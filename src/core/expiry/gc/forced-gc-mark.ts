@@ -1,6 +1,6 @@
 /**
- * Garbage collection is *forced* when it deletes expired keys without asking every member, which
- * can lose a TTL extension. This high-water mark is the latest write timestamp of any value that
+ * Garbage collection is *forced* when it deletes expired keys without asking a member that was
+ * removed or forgotten, which can lose a TTL extension. This high-water mark is the latest write timestamp of any value that
  * may have been deleted in this way. Daemons use it to detect such losses
  * (E17 lost-extension-alarm).
  *
@@ -10,7 +10,6 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { EngineContext } from '../../context/engine-context.ts'
-import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
 import type { GcHistory } from '../../map/records/record-layout.ts'
 import type { Peer } from '../../peers/peer.ts'
 
@@ -37,19 +36,6 @@ export class ForcedGcHighWaterMark {
    */
   raiseTo(ms: number): void {
     this.raiseAndBroadcast(Math.min(Math.max(1, Math.floor(ms)), Number.MAX_SAFE_INTEGER))
-  }
-
-  /**
-   * Raises the mark to the latest write timestamp of these expired key incarnations. Must be called
-   * before forced GC deletes them: anti-entropy does not say why a value was removed, so a member
-   * that extended the TTL logs the loss only if the mark covers the value's timestamp.
-   */
-  raiseToCover(incarnations: readonly KeyIncarnation[]): void {
-    let latest = -1
-    const index = this.#engine.replica.incarnations
-    for (const one of incarnations)
-      if (one.valueCount > 0) latest = Math.max(latest, index.lastWrittenAt(one))
-    if (latest >= 0) this.raiseTo(latest)
   }
 
   raiseAndBroadcast(timestampMs: number, from?: Peer): void {

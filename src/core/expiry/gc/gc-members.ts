@@ -6,44 +6,60 @@
  */
 import type { EngineContext } from '../../context/engine-context.ts'
 import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
-import { sameBytes } from '../../dots/bytes.ts'
+import { sameBytes, toBinaryString } from '../../dots/bytes.ts'
 import type { GcHistory } from '../../map/records/record-layout.ts'
 import type { Participant } from '../../wire/messages.ts'
-import { ExpiryConfirmations, isExpiryConfirmed } from './confirmations.ts'
-import type { GcRoundAttendance } from './deletion-rules.ts'
+import { hasDeparted } from '../../members/member-entry.ts'
+import type { MemberEntry } from '../../members/member-entry.ts'
+import { createHoldsUpTest } from './deletion-rules.ts'
+import type { Witness } from './deletion-rules.ts'
+import { decodeHorizon, encodeHorizon, KNOWS_NOTHING, mergeHorizons } from './horizons.ts'
+import type { LedgerKeeper } from './ledger-keeper.ts'
+import { ANY_NEIGHBOUR, EVERYBODY } from './member-ledger.ts'
 
 export class GcMembers {
   readonly #engine: EngineContext
   readonly #history: GcHistory
-  readonly #confirmations = new ExpiryConfirmations()
+  readonly #keeper: LedgerKeeper
   /** The state at this daemon's last GC round: the absent members, and whether another skipped items. */
   #absentMembers = new Set<string>()
   #isOtherMemberSkipping = false
 
-  constructor(engine: EngineContext, history: GcHistory) {
+  constructor(engine: EngineContext, history: GcHistory, keeper: LedgerKeeper) {
     this.#engine = engine
     this.#history = history
+    this.#keeper = keeper
   }
 
   get isOtherMemberSkipping(): boolean {
     return this.#isOtherMemberSkipping
   }
 
-  /** The absent members that have not confirmed the expiry of this key. */
-  absentUnconfirmed(incarnation: KeyIncarnation): { peer: string; name: string }[] {
-    const waitsFor = []
-    for (const { isReachable, record } of this.#engine.options.members?.expected() ?? []) {
-      const { peer, name } = record
-      if (isReachable && !this.#absentMembers.has(peer)) continue
-      const confirmation = this.#confirmations.latestFrom(peer)
-      if (confirmation?.hasSameMemberList !== true || !isExpiryConfirmed(confirmation, incarnation))
-        waitsFor.push({ peer, name })
-    }
-    return waitsFor
+  /** The members that no path reaches, or that have missed this daemon's last round. */
+  absent(): Readonly<MemberEntry>[] {
+    return this.#expected.filter(
+      ({ isReachable, record }) => !isReachable || this.#absentMembers.has(record.peer),
+    )
   }
 
-  onMemberRemoved(): void {
-    this.#confirmations.markMemberListChanged()
+  hasConfirmationOfAbsentMember(): boolean {
+    return this.absent().some(({ shortId }) => this.#witness(shortId).confirmation !== undefined)
+  }
+
+  /** The absent members for which this garbage waits. */
+  holdingUp(incarnation: KeyIncarnation): Readonly<MemberEntry>[] {
+    const { creationTimes } = this.#keeper.ledger
+    const holdsUp = createHoldsUpTest(this.#engine.replica, creationTimes, incarnation)
+    return this.absent().filter(({ shortId }) => holdsUp(this.#witness(shortId)))
+  }
+
+  get #expected(): Readonly<MemberEntry>[] {
+    return this.#engine.options.members?.expected() ?? []
+  }
+
+  #witness(id: string): Witness {
+    const { ledger } = this.#keeper
+    return { confirmation: ledger.entries.get(id)?.confirmation, horizon: ledger.horizonOf(id) }
   }
 
   /** An absence from this daemon's last round is stale when the member reconnects, or another daemon runs the rounds. */
@@ -58,7 +74,7 @@ export class GcMembers {
   }
 
   isAnyMemberUnreachable(): boolean {
-    return this.#engine.options.members?.expected().some(({ isReachable }) => !isReachable) === true
+    return this.#expected.some(({ isReachable }) => !isReachable)
   }
 
   /**
@@ -67,11 +83,38 @@ export class GcMembers {
    */
   memberIds(): Set<string> {
     const { options, peers } = this.#engine
-    const expected = options.members?.expected().map(({ record }) => record.peer) ?? []
+    const expected = this.#expected.map(({ record }) => record.peer)
     return new Set([options.peerId, ...expected, ...peers.keys()])
   }
 
-  hashMemberIds(peers: ReadonlySet<string>): Uint8Array<ArrayBuffer> {
+  /** Returns whether the daemon with a peer hash is no member any more. */
+  createHasLeftTest(): (peerHash: string) => boolean {
+    const { options, completeness } = this.#engine
+    const ids = this.memberIds()
+    const isUnknown =
+      !completeness.hasFinishedInitialSync || (ids.size === 1 && this.mayHaveUnknownMembers())
+    if (isUnknown || options.peerHashOf === undefined) return () => false
+    const hashes = new Set(Array.from(ids, (peer) => toBinaryString(options.peerHashOf!(peer))))
+    return (peerHash) => !hashes.has(peerHash)
+  }
+
+  /** Tells the collector whom this daemon expects, so that it can judge a list that differs from its own. */
+  describeMembers(): Required<Pick<Participant, 'members' | 'reachable' | 'absent'>> {
+    const [ids, reachable] = [this.memberIds(), this.memberIds()]
+    let absent = KNOWS_NOTHING
+    for (const { isReachable, record, shortId } of this.#expected) {
+      if (isReachable || this.#engine.peers.has(record.peer)) continue
+      reachable.delete(record.peer)
+      absent = mergeHorizons(absent, this.#keeper.ledger.horizonOf(shortId))
+    }
+    return {
+      members: this.#hashMemberIds(ids),
+      reachable: this.#hashMemberIds(reachable),
+      absent: encodeHorizon(absent),
+    }
+  }
+
+  #hashMemberIds(peers: ReadonlySet<string>): Uint8Array<ArrayBuffer> {
     const text = [...peers].sort().join('\n')
     return Uint8Array.from(this.#engine.options.hash(new TextEncoder().encode(text)).subarray(0, 8))
   }
@@ -79,39 +122,43 @@ export class GcMembers {
   /**
    * Records a confirmation for each participant of a GC round: this daemon now has every TTL
    * extension that the participant made before `confirmedAt`. It covers only keys unchanged since
-   * the round began, when `replica.incarnations` had the version `indexVersion`.
+   * the round began, when `replica.incarnations` had the version `indexVersion`. Returns the
+   * witnesses, those that have confirmed least first.
    */
-  recordRoundAttendance(
-    present: readonly Participant[],
-    indexVersion: number,
-  ): { attendance: GcRoundAttendance; hasAllMembers: boolean } {
-    const ids = this.memberIds()
-    const hash = this.hashMemberIds(ids)
-    for (const { peer, clock, members } of present) {
-      // Use the earlier of the member's clock and this daemon's (`present[0]`). A fast clock could
-      // confirm an expiry too early and then be set back. The key would be live again, and its TTL
-      // could still be extended (E16 exact-confirmation).
-      const earlier = Math.min(clock, present[0]!.clock)
-      this.#confirmations.add(peer, {
-        indexVersion,
-        confirmedAt: earlier,
-        hasSameMemberList: sameBytes(members, hash),
-      })
+  recordRound(present: readonly Participant[], indexVersion: number): Witness[] {
+    const keeper = this.#keeper
+    const { ledger } = keeper
+    const [self, ...others] = present as [Participant, ...Participant[]]
+    const absent = this.memberIds()
+    const own = this.describeMembers()
+    const witnesses: Witness[] = []
+    absent.delete(self.peer)
+    if (others.some(({ reachable }) => reachable === undefined))
+      keeper.assumeContactWith([EVERYBODY])
+    if (absent.size === 0 && this.mayHaveUnknownMembers())
+      witnesses.push(this.#witness(ANY_NEIGHBOUR))
+    for (const one of others) {
+      // A fast clock could confirm an expiry too early and then be set back. The key would be live
+      // again, and its TTL could still be extended (E16 exact-confirmation).
+      const confirmedAt = Math.min(one.clock, self.clock)
+      const settledAt = Math.min(confirmedAt, keeper.earliestRecordMs - 1)
+      if (sameBytes(one.members, own.members)) {
+        const entry = ledger.raise(keeper.idOf(one.peer), KNOWS_NOTHING)
+        entry.confirmation = { indexVersion, confirmedAt, settledAt }
+      } else if (one.reachable !== undefined && sameBytes(one.reachable, own.reachable)) {
+        // It expects other absent members, so its word counts only for what they cannot know.
+        witnesses.push({ confirmation: undefined, horizon: decodeHorizon(one.absent) })
+      } else continue
+      absent.delete(one.peer)
     }
-    const presentIds = new Set(present.map(({ peer }) => peer))
-    this.#absentMembers = new Set([...ids].filter((peer) => !presentIds.has(peer)))
-    this.#isOtherMemberSkipping = present.slice(1).some(({ isSkipping }) => isSkipping === true)
-    const members = ids.size === 1 && this.#mayHaveUnknownMembers() ? Infinity : ids.size
-    const hasAllMembers =
-      members === presentIds.size && present.every((one) => sameBytes(one.members, hash))
-    return {
-      attendance: {
-        present,
-        confirmations: this.#confirmations.retainMembers(ids),
-        memberCount: members,
-      },
-      hasAllMembers,
-    }
+    const ids = Array.from(absent, (peer) => keeper.idOf(peer))
+    keeper.assumeContactWith(ids.filter((id) => !ledger.entries.has(id)))
+    this.#absentMembers = absent
+    this.#isOtherMemberSkipping = others.some(({ isSkipping }) => isSkipping === true)
+    const timeOf = ({ confirmation }: Witness): number => confirmation?.confirmedAt ?? 0
+    return [...witnesses, ...ids.map((id) => this.#witness(id))].sort(
+      (a, b) => timeOf(a) - timeOf(b),
+    )
   }
 
   /**
@@ -119,11 +166,14 @@ export class GcMembers {
    * happens if unreachable members were dropped from the list, or after a restore from a backup,
    * which has no member list.
    */
-  #mayHaveUnknownMembers(): boolean {
+  mayHaveUnknownMembers(): boolean {
     const { members, hasPeers } = this.#engine.options
-    const others = [...members!.entries()].filter((entry) => entry !== members!.self)
-    const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
-    if (members!.silent().length > 0) return true
+    if (members === undefined) return this.#history.hadFleet || hasPeers
+    const others = [...members.entries()].filter((entry) => entry !== members.self)
+    const haveLeft = others.every(
+      (entry) => entry.record.isGone || entry.isForgotten || hasDeparted(entry),
+    )
+    if (members.silent().length > 0) return true
     if (this.#engine.policy.isNamedMap) return !haveLeft
     if (this.#engine.completeness.isLastMember) return false
     if (others.length === 0 || !haveLeft) return this.#history.hadFleet || hasPeers

@@ -7,9 +7,15 @@ import type { MemberList } from '../../members/member-list.ts'
  */
 type MemberPresence = 'reachable' | 'leaving' | 'away' | 'gone'
 
+interface MemberState {
+  presence: MemberPresence
+  shortId: string
+  firstSeen: number
+}
+
 export interface MemberChanges {
-  /** Whether a member has left the fleet, or was dropped from it. */
-  hasRemovedMember: boolean
+  /** The members that have left the fleet, or were dropped from it. */
+  removed: MemberState[]
   /**
    * Whether a member was dropped without announcing its departure. Such a member may return with
    * unreplicated writes.
@@ -21,7 +27,7 @@ export interface MemberChanges {
 export class MemberWatcher {
   readonly #list: MemberList
   #revision: number
-  #states: ReadonlyMap<string, MemberPresence>
+  #states: ReadonlyMap<string, MemberState>
 
   constructor(list: MemberList) {
     this.#list = list
@@ -36,26 +42,29 @@ export class MemberWatcher {
     const after = (this.#states = presenceOfMembers(this.#list))
     this.#revision = this.#list.revision
     const changes: MemberChanges = {
-      hasRemovedMember: false,
+      removed: [],
       hasForgottenMember: false,
       reconnectedPeers: [],
     }
     for (const peer of new Set([...before.keys(), ...after.keys()])) {
-      const [was, is = 'gone'] = [before.get(peer), after.get(peer)]
+      const [was, is = 'gone'] = [before.get(peer)?.presence, after.get(peer)?.presence]
       if (is === 'reachable' && was !== is) changes.reconnectedPeers.push(peer)
       if (is !== 'gone' || was === is) continue
-      changes.hasRemovedMember = true
+      changes.removed.push(after.get(peer) ?? before.get(peer)!)
       changes.hasForgottenMember ||= was === 'reachable' || was === 'away'
     }
     return changes
   }
 }
 
-function presenceOfMembers(list: MemberList): Map<string, MemberPresence> {
-  const states = new Map<string, MemberPresence>()
-  for (const entry of list.entries()) if (entry !== list.self) states.set(entry.record.peer, 'gone')
-  for (const { record, isReachable } of list.expected()) {
-    states.set(record.peer, !isReachable ? 'away' : record.isGone ? 'leaving' : 'reachable')
+function presenceOfMembers(list: MemberList): Map<string, MemberState> {
+  const states = new Map<string, MemberState>()
+  const expected = new Set(list.expected())
+  for (const entry of list.entries()) {
+    const { record, isReachable, shortId, firstSeen } = entry
+    const ofExpected = !isReachable ? 'away' : record.isGone ? 'leaving' : 'reachable'
+    const presence = expected.has(entry) ? ofExpected : 'gone'
+    if (entry !== list.self) states.set(record.peer, { presence, shortId, firstSeen })
   }
   return states
 }

@@ -25,7 +25,8 @@ import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { MEMBERS_MAX } from '../../members/record.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { LinkBodies, LinkType } from '../../wire/link.ts'
+import type { LinkBodies } from '../../wire/link.ts'
+import type { LedgerKeeper } from './ledger-keeper.ts'
 import type { Participant } from '../../wire/messages.ts'
 
 const ROUND_TIMEOUT_MS = 30_000
@@ -52,11 +53,7 @@ interface Dependencies {
   minRoundIntervalMs(peer: Peer): number
   /** Called when this daemon joins a GC round that another daemon started. */
   onJoinedRemoteRound(): void
-  /**
-   * Called when the participants (`members`) of a GC round that others missed form an
-   * `IsolatedGroup`. `since` is the monotonic time when this daemon joined the round.
-   */
-  onIsolatedGroupFormed(round: string, members: readonly string[], since: number): void
+  ledgerKeeper: LedgerKeeper
 }
 
 interface GcRound {
@@ -68,6 +65,7 @@ interface GcRound {
    * skipped peer counts as absent, but the expiries that it confirmed earlier stay confirmed.
    */
   sparesMetered: boolean
+  majorityClock: number | undefined
   /**
    * Monotonic times: the round's arrival, its deadline, and the deadline for children's reports.
    */
@@ -79,11 +77,11 @@ interface GcRound {
    * this daemon has pulled its parent's changes.
    */
   echo?: EchoWave
-  /** The peers that joined the GC round through this daemon, and whose items it has pulled. */
-  children: Peer[]
   participants: Participant[]
   finish(participants: Participant[]): void
 }
+
+type RoundFields = Pick<GcRound, 'id' | 'parent' | 'sparesMetered' | 'majorityClock' | 'finish'>
 
 export class GcRoundProtocol {
   readonly #engine: EngineContext
@@ -110,13 +108,8 @@ export class GcRoundProtocol {
    * Starts a GC round from this daemon. When the round ends, `finish` receives the list of
    * participants, beginning with this daemon. If the store has failed, the list is empty.
    */
-  startRound(id: string, maySkipMeteredLinks: boolean, finish: GcRound['finish']): void {
-    this.#queryChildren(
-      this.#createRound(
-        { id, parent: undefined, sparesMetered: maySkipMeteredLinks, finish },
-        ROUND_TIMEOUT_MS,
-      ),
-    )
+  startRound(fields: Omit<RoundFields, 'parent'>): void {
+    this.#queryChildren(this.#createRound({ ...fields, parent: undefined }, ROUND_TIMEOUT_MS))
   }
 
   /**
@@ -125,26 +118,35 @@ export class GcRoundProtocol {
   handleJoinRequest(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
     if (wire.round.length !== ECHO_ID_BYTES) return false
     const id = toBinaryString(wire.round)
-    const report = (participants: Participant[]): void =>
-      this.#send(peer, 'roundReport', { round: fromBinaryString(id), participants })
+    const { ledgerKeeper } = this.#deps
+    const report = (participants: Participant[]): void => {
+      if (this.#engine.peers.get(peer.id) !== peer) return
+      if (participants.length > 0) ledgerKeeper.sendBeforeReport(peer)
+      this.#engine.send(peer, 'roundReport', { round: fromBinaryString(id), participants })
+    }
     if (this.#rounds.has(id) || (peer.isLeaf && !this.#passesLeafRateLimit(peer))) {
       report([])
       return true
     }
-    const fields = { id, parent: peer, sparesMetered: wire.sparesMetered === true, finish: report }
+    // A leaf must not make members refuse writes.
+    const majorityClock = peer.isLeaf ? undefined : wire.majorityClock
+    const sparesMetered = wire.sparesMetered === true
+    const fields = { id, parent: peer, sparesMetered, majorityClock, finish: report }
     const round = this.#createRound(fields, Math.min(wire.withinMs, ROUND_TIMEOUT_MS))
     this.#linkUsedAt.set(peer, round.startedAt)
     this.#deps.onJoinedRemoteRound()
-    // A pull between unchanged replicas would not bring the skipped TTL change that keeps this daemon out of the round.
-    const { skipped } = this.#engine.replica.memory
-    if (skipped.mightIncludeTtlChanges && peer.fullReplicaPause.phase === 'reached') {
-      report([])
-      return true
-    }
-    this.#pullItems(peer, round.reportsDueAt, { itemsOnly: false }, (hasItems) => {
+    const { memory } = this.#engine.replica
+    const onPulled = (hasItems: boolean): void => {
+      if (!hasItems && !memory.skipped.mightIncludeTtlChanges) return report([])
+      ledgerKeeper.freeze.onJoinedRound(!hasItems, majorityClock)
+      // A daemon that lacks TTL changes cannot pass them on, so it speaks for itself alone.
       if (hasItems) this.#queryChildren(round)
-      else report([])
-    })
+      else this.#reportParticipants(round)
+    }
+    // A pull between unchanged replicas would not bring a skipped TTL change.
+    if (memory.skipped.mightIncludeTtlChanges && peer.fullReplicaPause.phase === 'reached')
+      onPulled(false)
+    else this.#pullItems(peer, round.reportsDueAt, { itemsOnly: false }, onPulled)
     return true
   }
 
@@ -172,29 +174,12 @@ export class GcRoundProtocol {
       // TTL can only delay a deletion.
       this.#pullItems(peer, round.deadlineAt, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
-          round.children.push(peer)
           const room = MEMBERS_MAX - round.participants.length
           round.participants.push(...participants.slice(0, room))
         }
         done()
       })
     })
-  }
-
-  /**
-   * Tells the participants of a GC round (`members`) that they now form an `IsolatedGroup`. Absent
-   * members cannot know a key created in isolation, so GC need not ask them (E7 collection-fence).
-   *
-   * The announcement, the message `roundFence`, travels down the round's spanning tree. `from` is
-   * the sender; undefined on the daemon that started the round.
-   */
-  announceIsolatedGroup(id: string, members: string[], from?: Peer): void {
-    const round = this.#rounds.get(id)
-    if (round === undefined || round.parent !== from) return
-    this.#deps.onIsolatedGroupFormed(id, members, round.startedAt)
-    for (const child of round.children.splice(0)) {
-      this.#send(child, 'roundFence', { round: fromBinaryString(id), members })
-    }
   }
 
   onLinkDown(peer: Peer): void {
@@ -235,17 +220,13 @@ export class GcRoundProtocol {
     return outcome !== 'late' && outcome !== 'link-lost'
   }
 
-  #createRound(
-    fields: Pick<GcRound, 'id' | 'parent' | 'sparesMetered' | 'finish'>,
-    withinMs: number,
-  ): GcRound {
+  #createRound(fields: RoundFields, withinMs: number): GcRound {
     const { mono } = this.#engine.now()
     const round: GcRound = {
       ...fields,
       startedAt: mono,
       deadlineAt: mono + withinMs,
       reportsDueAt: mono + withinMs * REPORTS_FRACTION,
-      children: [],
       participants: [],
     }
     this.#rounds.set(round.id, round)
@@ -255,7 +236,7 @@ export class GcRoundProtocol {
 
   #queryChildren(round: GcRound): void {
     const { mono } = this.#engine.now()
-    const { id, sparesMetered } = round
+    const { id, sparesMetered, majorityClock } = round
     const withinMs = Math.max(0, Math.floor((round.deadlineAt - mono) * CHILD_FRACTION))
     const isThrottled = (peer: Peer): boolean =>
       sparesMetered &&
@@ -263,8 +244,12 @@ export class GcRoundProtocol {
     const echo: EchoWave = new EchoWave(round.reportsDueAt, {
       sendRequest: (peer) => {
         this.#linkUsedAt.set(peer, mono)
-        const onward = sparesMetered && { sparesMetered }
-        this.#send(peer, 'roundAsk', { round: fromBinaryString(id), withinMs, ...onward })
+        const onward = {
+          ...(sparesMetered && { sparesMetered }),
+          ...(majorityClock !== undefined && { majorityClock }),
+        }
+        this.#deps.ledgerKeeper.sendBeforeRequest(peer)
+        this.#engine.send(peer, 'roundAsk', { round: fromBinaryString(id), withinMs, ...onward })
       },
       onFinished: () => {
         this.#runningEchoes.delete(echo)
@@ -290,10 +275,6 @@ export class GcRoundProtocol {
     const participants = [this.#deps.describeSelfAsParticipant(), ...round.participants.splice(0)]
     this.#engine.submit(syncBarrier((committed) => round.finish(committed ? participants : [])))
   }
-
-  #send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void {
-    if (this.#engine.peers.get(peer.id) === peer) this.#engine.send(peer, type, body)
-  }
 }
 
 /**
@@ -303,6 +284,8 @@ export class GcRoundProtocol {
  */
 function sanitizeParticipantsFromLeaf(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []
-  const isSmall = [own.members, own.fence, own.actor].every(({ length }) => length <= ACTOR_BYTES)
+  const heads = own.absent?.heads ?? []
+  const fields = [own.members, own.reachable ?? [], heads, ...heads.map(({ actor }) => actor)]
+  const isSmall = fields.every(({ length }) => length <= ACTOR_BYTES)
   return isSmall ? [{ ...own, idleMs: Math.min(own.idleMs, leaf.requestedIntervalMs) }] : []
 }

@@ -1,5 +1,5 @@
 /**
- * Resetting a counter leaves a tombstone, which is normally kept for seven days. If tombstones use
+ * Resetting a counter leaves a tombstone, which is kept for at least seven days. If tombstones use
  * too much memory, this module deletes some early (K18 tombstone-limit).
  *
  * Rules: docs/internals/data-types.md#the-rules
@@ -22,15 +22,21 @@ const LOG_EVERY_MS = 60 * 60_000
 export class TombstoneEvictor {
   readonly #engine: EngineContext
   readonly #writes: LocalWrites
+  readonly #createHasLeftTest: () => (peerHash: string) => boolean
   #isEvicting = false
   /**
    * The total size of the tombstones after the last eviction. The next eviction waits until the
    * total has grown by `BATCH_FRACTION` of the map's capacity.
    */
   #bytesAfterLastEviction = 0
-  #loggedAt = { own: -Infinity, all: -Infinity }
+  #loggedAt = { own: -Infinity, confirmed: -Infinity }
 
-  constructor(engine: EngineContext, writes: LocalWrites) {
+  constructor(
+    engine: EngineContext,
+    writes: LocalWrites,
+    createHasLeftTest: () => (peerHash: string) => boolean,
+  ) {
+    this.#createHasLeftTest = createHasLeftTest
     this.#engine = engine
     this.#writes = writes
   }
@@ -60,7 +66,7 @@ export class TombstoneEvictor {
   }
 
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
-  evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
+  evictTombstones(bytes: number, whose: 'own' | 'confirmed', done: (count: number) => void): void {
     const { replica } = this.#engine
     // During the initial sync, the increments that a tombstone cancels may still arrive, and would
     // count again without it. So evict only if the sync could not finish for lack of memory. A peer
@@ -68,22 +74,23 @@ export class TombstoneEvictor {
     const lacksMemory = replica.memory.isSkippingItems && !replica.memory.isBoundByDisk
     const mayEvict = this.#engine.completeness.hasFinishedInitialSync || lacksMemory
     if (replica.tombstones.items === 0 || !mayEvict) return done(0)
-    this.#writes.submitMaintenanceWrite(makeEvictTombstonesCommand(bytes, whose), (count = 0) => {
+    const command = makeEvictTombstonesCommand(bytes, whose, this.#createHasLeftTest())
+    this.#writes.submitMaintenanceWrite(command, (count = 0) => {
       if (count > 0) this.#countAndLogEviction(count, whose)
       done(count)
     })
   }
 
-  #countAndLogEviction(count: number, whose: 'own' | 'all'): void {
+  #countAndLogEviction(count: number, whose: 'own' | 'confirmed'): void {
     const { mono } = this.#engine.now()
     this.#engine.count('resetsForgotten', count)
     if (mono < this.#loggedAt[whose] + LOG_EVERY_MS) return
     this.#loggedAt[whose] = mono
-    const risk = whose === 'own' ? 'an earlier backup' : 'an earlier backup or an absent member'
     this.#engine.emit({
       type: 'log',
       level: 'warn',
-      message: `tombstones of deleted counters were deleted early, to leave memory for keys: ${risk} can bring their totals back`,
+      message:
+        'tombstones of deleted counters were deleted early, to leave memory for keys: an earlier backup can bring their totals back',
       fields: { code: 'RESETS_FORGOTTEN', count, whose },
     })
   }

@@ -20,6 +20,7 @@
  * | `h` zeros (12) number (4)    | an entry of the change log (`change-log.ts`)                  |
  * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-removal-log.ts`)               |
  * | `h` zeros (12) 3*2^30+n (4)  | unfinished pulls (`unfinished-pulls.ts`)                      |
+ * | `h` zeros (12) 2^32-2 (4)    | garbage collection's ledger (`stored-gc-ledger.ts`)           |
  * | `h` zeros (12) ones (4)      | the watermarks (`map/watermarks/watermarks.ts`)               |
  *
  * Every batch writes `m`, the metadata record, so a lost, stale or modified record causes a
@@ -73,8 +74,8 @@ export interface GcHistory {
    */
   hadFleet: boolean
   /**
-   * The latest write timestamp of any value that forced GC may have deleted. GC is forced if it
-   * does not wait for every member to confirm the expiry (`expiry/gc/forced-gc-mark.ts`).
+   * Values up to this timestamp may have been deleted without the confirmation of a member that
+   * was removed (`expiry/gc/forced-gc-mark.ts`).
    */
   forcedAt: number
 }

@@ -4,7 +4,6 @@ import { Change } from '../../../../src/core/map/change.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import { elementsText } from '../../../harness/redis-model.ts'
-import { DAY_MS } from '../../../simulation/scenario.ts'
 
 function run(fleet: RedisFleet, node: SimNode, ...lines: string[]): void {
   for (const line of lines) fleet.send(node, [line.split(' ')], () => undefined)
@@ -22,7 +21,7 @@ function copyItemsWithoutRemovals(fleet: RedisFleet, from: SimNode, to: SimNode)
 describe('a key incarnation whose increments are all cancelled', () => {
   for (const field of ['same', 'other']) {
     it(`does not lend its deadline to the key, which lives on in the ${field} field`, () => {
-      const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS })
+      const fleet = new RedisFleet({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes as [SimNode, SimNode]
       fleet.form()
       run(fleet, a, 'HINCRBY k same 1', 'PEXPIRE k 60000')
@@ -39,7 +38,7 @@ describe('a key incarnation whose increments are all cancelled', () => {
   for (const creator of [0, 1]) {
     /** Node 2 has only the first incarnation. `stale` has both, and the reset of the first. */
     function recreateKey(): { fleet: RedisFleet; stale: SimNode; absent: SimNode } {
-      const fleet = new RedisFleet({ seed: 1, nodes: 3, hold: DAY_MS })
+      const fleet = new RedisFleet({ seed: 1, nodes: 3 })
       const [stale, deleter] = [fleet.nodes[creator]!, fleet.nodes[1 - creator]!]
       fleet.form()
       run(fleet, stale, 'HINCRBY k old 1')

@@ -13,7 +13,6 @@ import type { Command } from '../../../../src/core/data-types/index.ts'
 import { increment, incrementFloat } from '../../../../src/core/data-types/types/counter.ts'
 import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
 import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
-import { DAY_MS } from '../../../simulation/scenario.ts'
 import { checkRanks } from '../../../harness/checks/ranks.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
@@ -26,7 +25,7 @@ interface Race {
 
 /** Returns one of two nodes that agree again, and its clock. */
 function after({ before = () => undefined, one, other }: Race): [SimNode, number] {
-  const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS })
+  const fleet = new RedisFleet({ seed: 1, nodes: 2 })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
   fleet.form()
   fleet.command(b, before)

@@ -47,7 +47,7 @@ describe('a DEL or SET of several commits', () => {
   describe('after a crash', () => {
     function crashDuring(line: string): { fleet: RedisFleet; a: SimNode; b: SimNode } {
       const settings = { ...SETTINGS, limits: { ...SETTINGS.limits, wholeMutations: 1_000 } }
-      const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: 60_000 }, false, { settings })
+      const fleet = new RedisFleet({ seed: 1, nodes: 2 }, false, { settings })
       const [a, b] = fleet.nodes as [SimNode, SimNode]
       fleet.form()
       fleet.command(a, runOf(HASH.split(' ')))

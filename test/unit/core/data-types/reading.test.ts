@@ -17,7 +17,6 @@ import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'
-import { DAY_MS } from '../../../simulation/scenario.ts'
 
 const KEY = binary('online')
 const LIFE_MS = 20_000
@@ -155,7 +154,7 @@ describe('within a transaction that has modified a set, the members', () => {
 
 describe('the TTL of two concurrent strings', () => {
   it(`is the time until both have expired, also after an increment`, () => {
-    const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS })
+    const fleet = new RedisFleet({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const run = (node: SimNode, line: string): void => {
       fleet.send(node, [line.split(' ')], () => undefined)

@@ -5,7 +5,7 @@ import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import type { FleetShape } from '../../../harness/redis-fleet.ts'
-import { HOUR_MS, ROUNDS_MS } from './world.ts'
+import { ROUNDS_MS } from './world.ts'
 
 /** Each member is linked with six others. */
 const inMesh =
@@ -18,7 +18,7 @@ function formed(
   topology = inMesh(nodes),
   shape: Partial<FleetShape> = {},
 ): RedisFleet {
-  const fleet = new RedisFleet({ seed: 1, nodes, hold: HOUR_MS, ...shape }, false, { topology })
+  const fleet = new RedisFleet({ seed: 1, nodes, ...shape }, false, { topology })
   fleet.form()
   return fleet
 }
@@ -109,8 +109,8 @@ describe('garbage collection under churn', () => {
     assert.ok(Math.max(...held) <= 3, held.join())
   })
 
-  it('keeps no more than the garbage of expiry.hold while one member stays down and others restart', () => {
-    const fleet = formed(16, inMesh(16), { hold: 100_000 })
+  it('keeps no garbage while one member stays down and others restart', () => {
+    const fleet = formed(16, inMesh(16))
     const { nodes } = fleet
     const held: number[] = []
     fleet.crash(nodes[15]!)
@@ -123,6 +123,6 @@ describe('garbage collection under churn', () => {
       fleet.pass(20_000)
       held.push(heldBy(writer!))
     }
-    assert.ok(Math.max(...held) <= 7, held.join())
+    assert.ok(Math.max(...held) <= 1, held.join())
   })
 })

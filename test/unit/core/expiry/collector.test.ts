@@ -119,14 +119,14 @@ describe('garbage collection', () => {
     world.fleet.pass(ROUNDS_MS)
     const [list, now] = [world.fleet.roster.lists.of(a), world.fleet.now(a)]
     list.expire({ ...now, mono: now.mono + 400 * HOUR_MS })
-    list.dropOverdue()
+    list.dropOverdue(now)
     assert.equal(list.get(b.id), undefined)
     world.fleet.pass(4 * HOUR_MS)
     assert.equal(a.live.replica.size, 0)
   })
 
   it('does not run on a daemon that has lost contact with all other members, even after a restart', () => {
-    const world = new ExpiryFixture(3)
+    const world = new ExpiryFixture(3, { forgetAfterMs: 300 * HOUR_MS })
     const [a, , laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
     world.fleet.split([laptop])
@@ -134,7 +134,7 @@ describe('garbage collection', () => {
     world.fleet.pass(ROUNDS_MS)
     const [list, now] = [world.fleet.roster.lists.of(laptop), world.fleet.now(laptop)]
     assert.equal(list.expire({ ...now, mono: now.mono + 400 * HOUR_MS }).length, 2)
-    list.dropOverdue()
+    list.dropOverdue(now)
     world.fleet.crash(laptop)
     world.fleet.restart(laptop)
     world.fleet.pass(2 * HOUR_MS)
@@ -144,7 +144,7 @@ describe('garbage collection', () => {
   })
 
   it('keeps expired keys on an isolated daemon, because a timed-out member may have extended their TTLs', () => {
-    const world = new ExpiryFixture(3)
+    const world = new ExpiryFixture(3, { forgetAfterMs: 300 * HOUR_MS })
     const [a, b, laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
     world.fleet.split([laptop])
@@ -152,7 +152,7 @@ describe('garbage collection', () => {
     world.fleet.pass(ROUNDS_MS)
     const [list, now] = [world.fleet.roster.lists.of(laptop), world.fleet.now(laptop)]
     list.expire({ ...now, mono: now.mono + 400 * HOUR_MS })
-    list.dropOverdue()
+    list.dropOverdue(now)
     list.retire(b.id, now)
     world.fleet.pass(2 * HOUR_MS)
     world.fleet.heal()
@@ -161,19 +161,20 @@ describe('garbage collection', () => {
   })
 
   it('counts each of more than a thousand lost TTL extensions once', () => {
-    const world = new ExpiryFixture(3, { hold: 60_000 })
+    const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     const keys = Array.from({ length: 1_100 }, (_, at) => `k${at}`)
     world.do(a, ...keys.map((key) => `SET ${key} v EX 100`))
     world.fleet.split([away])
     world.do(away, ...keys.map((key) => `EXPIRE ${key} 100000`))
-    world.fleet.pass(60_000 + 100_000 + ROUNDS_MS)
+    world.forget(away)
+    world.fleet.pass(100_000 + ROUNDS_MS)
     world.fleet.heal()
     world.fleet.pass(ROUNDS_MS)
     assert.equal(away.live.counters()['extensionsLost'], keys.length)
   })
 
-  it('needs only a quorum after the expiry.hold timeout, and logs any TTL extension that is lost', () => {
+  it('goes on without a member that an operator has forgotten, and logs any TTL extension that is lost', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'SET lost v EX 100', 'SET other v EX 100', 'SET deleted v')
@@ -182,7 +183,8 @@ describe('garbage collection', () => {
     world.do(a, 'DEL deleted')
     world.fleet.pass(HOUR_MS - ROUNDS_MS)
     assert.equal(a.live.replica.size, 2)
-    world.fleet.pass(100_000 + 2 * ROUNDS_MS)
+    world.forget(away)
+    world.fleet.pass(2 * ROUNDS_MS)
     assert.equal(a.live.replica.size, 0)
     world.fleet.heal()
     world.fleet.pass(ROUNDS_MS)
@@ -199,7 +201,7 @@ describe('garbage collection', () => {
 
   for (const hasValue of [true, false]) {
     it(`logs an extension that is lost in its own commit, of a value that ${hasValue ? 'was stored' : 'arrives in it'}`, () => {
-      const world = new ExpiryFixture(3, { hold: 1_000 })
+      const world = new ExpiryFixture(3)
       const { fleet } = world
       const [a, , paused] = world.nodes
       if (hasValue) world.do(a, 'SET k v')
@@ -209,6 +211,8 @@ describe('garbage collection', () => {
       if (!hasValue) world.do(a, 'SET k v')
       world.do(paused, 'EXPIRE k 100000')
       world.do(a, 'EXPIRE k 1')
+      fleet.pass(2 * ROUNDS_MS)
+      world.forget(paused)
       assert.ok(fleet.until(() => a.live.replica.siblings('k').length === 0, 2 * HOUR_MS))
       fleet.pass(1_000)
       fleet.resume(paused)
@@ -221,12 +225,13 @@ describe('garbage collection', () => {
     })
   }
 
-  it('reports a lost TTL extension if a quorum freed the counter while the extending member was offline', () => {
+  it('reports a lost TTL extension if the counter was freed after the extending member was forgotten', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
     world.fleet.split([away])
     world.do(away, 'INCR n', 'EXPIRE n 100000')
+    world.forget(away)
     world.fleet.pass(2 * HOUR_MS)
     world.fleet.heal()
     world.fleet.pass(ROUNDS_MS)
@@ -295,7 +300,7 @@ describe('garbage collection', () => {
     assert.deepEqual(world.refusals(), ['MEMORY_FULL'])
     assert.match(
       JSON.stringify(world.effects.filter(({ type }) => type === 'commanded')),
-      /cannot be freed without node1.*expiry\.evict/,
+      /cannot be freed without node1.*hearsay remove node1/,
     )
     world.do(a, 'DEL old')
     assert.equal(a.live.replica.size, 0)
@@ -328,54 +333,14 @@ describe('garbage collection', () => {
     assert.deepEqual(world.waitsFor(a), ['node2'])
   })
 
-  for (const [evict, creator] of [
-    ['own', 0],
-    ['all', 1],
-  ] as const) {
-    it(`evicts just enough expired keys to fit a write, and logs the eviction (expiry.evict = ${evict})`, () => {
-      const world = new ExpiryFixture(2, { expiry: { evict } })
-      const [a, b] = world.nodes
-      const value = 'v'.repeat(10_000)
-      for (let i = 0; i < 40; i++) world.do(world.nodes[creator], `SET k${i} ${value} EX 20`)
-      world.fleet.crash(b)
-      world.fleet.pass(ROUNDS_MS)
-      world.limit(a, 0)
-      world.do(a, `SET new ${value}`)
-      world.fleet.pass(1_000)
-      assert.deepEqual(world.refusals(), [])
-      const count = 41 - a.live.replica.size
-      assert.ok(count > 1 && count < 6, `${count} keys`)
-      assert.deepEqual(world.logged('EXPIRED_EVICTED'), [
-        { code: 'EXPIRED_EVICTED', count, absent: [b.id] },
-      ])
-      assert.deepEqual(a.live.replica.siblings('k39'), [])
-    })
-  }
-
-  it('evicts expired keys and collects the rest with the shortest purge interval', () => {
-    const world = new ExpiryFixture(2, { expiry: { purgeInterval: 100 } })
-    const [a, b] = world.nodes
-    const value = 'v'.repeat(10_000)
-    for (let i = 0; i < 10; i++) world.do(a, `SET k${i} ${value} EX 20`)
-    world.fleet.crash(b)
-    world.fleet.crash(a, a.disk.batches)
-    world.fleet.restart(a)
-    world.fleet.pass(ROUNDS_MS)
-    world.limit(a, 0)
-    world.do(a, `SET new ${value}`)
-    world.fleet.pass(1_000)
-    assert.deepEqual(world.refusals(), [])
-    world.fleet.heal()
-    world.fleet.pass(ROUNDS_MS)
-    assert.deepEqual(world.held(), [1, 1])
-  })
-
   it('frees enough memory for the retry if a write needed more memory than estimated', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
-    for (let i = 0; i < 40; i++) world.do(a, `SET k${i} ${'v'.repeat(10_000)} EX 20`)
     world.fleet.crash(b)
     world.fleet.pass(ROUNDS_MS)
+    for (let i = 0; i < 40; i++)
+      world.do(a, `SET k${i} ${'v'.repeat(10_000)} PX ${8_000 - 200 * i}`)
+    world.fleet.pass(100)
     world.limit(a, 2_000)
     const line = `SADD s ${Array.from({ length: 20 }, (_, i) => i).join(' ')}`
     for (const _attempt of [1, 2]) world.do(a, line)
@@ -446,10 +411,11 @@ describe('garbage collection', () => {
       )
     })
 
-    it('does not pull for each round that a skipped TTL keeps it out of, and joins again with room', () => {
-      const world = new ExpiryFixture(2)
-      const [a, b] = world.nodes
+    it('does not pull for each round while it skips TTLs, and takes them with room', () => {
+      const world = new ExpiryFixture(3)
+      const [a, b, dead] = world.nodes
       world.do(a, ...KEYS.map((key) => `SET ${key} v`), 'SET brief v EX 20')
+      world.fleet.crash(dead)
       fill(b)
       for (const key of KEYS) world.do(a, `EXPIRE ${key} 86400`)
       world.fleet.pass(3 * ROUNDS_MS)
@@ -464,7 +430,7 @@ describe('garbage collection', () => {
       assert.ok(received.includes('roundAsk') && !received.includes('pullOpen'), received.join())
       b.live.replica.memory.set(UNLIMITED)
       world.fleet.pass(ROUNDS_MS)
-      assert.deepEqual(world.held(), [2 * KEYS.length, 2 * KEYS.length])
+      assert.equal(b.live.replica.size, 2 * KEYS.length + 1)
     })
   })
 
@@ -551,6 +517,7 @@ describe('garbage collection', () => {
       if (event === 'was restored from a backup') {
         restoredAt = world.fleet.now(third).wall
         world.fleet.restart(third)
+        world.fleet.pass(ROUNDS_MS)
       }
       world.fleet.split([away])
       world.do(a, 'DEL k')

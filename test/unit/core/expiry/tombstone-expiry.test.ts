@@ -1,5 +1,10 @@
 /** Which expiries of counter tombstones watchers hear of (E12 events-follow-visibility). */
 import assert from 'node:assert/strict'
+import {
+  isWaitingTombstone,
+  WAITING_TOMBSTONES_FROM,
+} from '../../../../src/core/data-types/counter/item-state.ts'
+import { rewriteWithNewDot } from '../../../../src/core/data-types/write/item-rewrite.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { ExpiryFixture, HOUR_MS } from './world.ts'
 
@@ -28,6 +33,13 @@ describe("the expiry of a counter's tombstone", () => {
     world.do(counter, 'INCRBY n 1')
     world.fleet.heal()
     assert.ok(world.fleet.until(() => world.shows(deleter, 'n') === '1', 60_000))
+    world.fleet.crash(counter)
+    // The tombstones of the previous release expire although the daemon that counted has not confirmed them.
+    world.fleet.command(deleter, (txn) => {
+      const tombstone = txn.siblings('n').find(isWaitingTombstone)!
+      rewriteWithNewDot(txn, 'n', tombstone, { expiry: tombstone.expiry - WAITING_TOMBSTONES_FROM })
+    })
+    world.fleet.pass(200)
     assert.deepEqual(expireTombstones(world, deleter), ['n'])
     assert.equal(world.shows(deleter, 'n'), '6')
   })

@@ -70,7 +70,7 @@ describe('tombstones of deleted counters', () => {
     assert.equal(world.shows(hub, 'k').length, 500)
     assert.deepEqual(
       world.logged('RESETS_FORGOTTEN').map(({ whose }) => whose),
-      ['all'],
+      ['confirmed'],
     )
     world.fleet.agree()
     for (let i = 0; i < 200; i++) assert.equal(world.shows(hub, `n${i}`), '')
@@ -128,7 +128,7 @@ describe('tombstones of deleted counters', () => {
     assert.deepEqual(world.refusals(), [])
     assert.deepEqual(
       world.logged('RESETS_FORGOTTEN').map(({ whose }) => whose),
-      ['all'],
+      ['confirmed'],
     )
     assert.deepEqual(
       [a.live.replica.siblings('n0').length, a.live.replica.siblings('n49').length],

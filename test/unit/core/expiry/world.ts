@@ -12,12 +12,18 @@ export class ExpiryFixture {
   readonly fleet: RedisFleet
   readonly effects: CoreEffect[] = []
 
-  constructor(nodes: number, shape: Partial<FleetShape> = {}) {
-    this.fleet = new RedisFleet({ seed: 1, nodes, hold: HOUR_MS, ...shape })
+  constructor(
+    nodes: number,
+    { forgetAfterMs, ...shape }: Partial<FleetShape> & { forgetAfterMs?: number } = {},
+    started = Infinity,
+  ) {
+    this.fleet = new RedisFleet({ seed: 1, nodes, ...shape }, false, {
+      ...(forgetAfterMs && { forgetAfterMs }),
+    })
     this.fleet.observers.push({
       after: (_node, _event, effects) => void this.effects.push(...effects),
     })
-    this.fleet.form()
+    this.fleet.form(this.fleet.nodes.slice(0, started))
   }
 
   get nodes(): [SimNode, SimNode, SimNode, SimNode, SimNode] {
@@ -51,6 +57,19 @@ export class ExpiryFixture {
     return this.effects.flatMap((one) =>
       one.type === 'log' && one.fields['code'] === code ? [one.fields] : [],
     )
+  }
+
+  jumpClock(node: SimNode, ms: number): void {
+    node.wallAhead += ms
+    this.fleet.dispatch(node, { type: 'tick' })
+  }
+
+  /** What "hearsay remove" does on each of the other members. */
+  forget(member: SimNode): void {
+    for (const node of this.fleet.running.filter((one) => one !== member)) {
+      this.fleet.roster.lists.of(node).forget(member.id, this.fleet.now(node))
+      this.fleet.dispatch(node, { type: 'tick' })
+    }
   }
 
   /** Its map may grow by this much. */

@@ -7,7 +7,7 @@ import { hash } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 function start(shape: Partial<FleetShape> = {}): [RedisFleet, SimNode, SimNode] {
-  const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: 3_600_000, ...shape })
+  const fleet = new RedisFleet({ seed: 1, nodes: 2, ...shape })
   // The checkers know only the writes of the fleet's own nodes.
   fleet.observers.length = 0
   fleet.form()

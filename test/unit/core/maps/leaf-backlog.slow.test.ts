@@ -5,7 +5,7 @@ import { RedisFleet } from '../../../harness/redis-fleet.ts'
 
 describe('a leaf', () => {
   it('uploads large values and then many deletes of short keys without being disconnected', () => {
-    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 1, hold: 3_600_000 })
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 1 })
     const [member, leaf] = fleet.nodes as [SimNode, SimNode]
     const reasons: string[] = []
     fleet.observers.length = 0

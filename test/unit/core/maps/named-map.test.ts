@@ -20,7 +20,7 @@ function restart(fleet: SimCluster, node: SimNode): void {
 
 describe('a named map (an additional keyspace)', () => {
   it('reports "syncing" until one member initializes it', () => {
-    const fleet = new RedisFleet({ seed: 1, nodes: 3, writers: 1, hold: HOUR_MS })
+    const fleet = new RedisFleet({ seed: 1, nodes: 3, writers: 1 })
     const founder = fleet.nodes[1]!
     fleet.startAll()
     fleet.pass(10 * MINUTE_MS)
@@ -31,7 +31,7 @@ describe('a named map (an additional keyspace)', () => {
   })
 
   it('does not revert to "syncing" after a crash right after its creation is acknowledged', () => {
-    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0, hold: HOUR_MS })
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0 })
     const founder = fleet.nodes[0]!
     let isFounded = false
     fleet.observers.push({
@@ -48,7 +48,7 @@ describe('a named map (an additional keyspace)', () => {
   })
 
   it('stays synced if its only member crashes while it pulls the first write of a leaf', () => {
-    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 1, hold: HOUR_MS })
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 1 })
     const [member, leaf] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     fleet.partition(member, leaf)

@@ -271,6 +271,40 @@ describe('the member list', () => {
     assert.deepEqual([lists.of(a).get(c.id), lists.reachableFrom(a)], [undefined, [a.id, b.id]])
   })
 
+  describe('without members.forgetAfter', () => {
+    const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
+    const listed = (list: MemberList, hours: number): string[] => {
+      list.expire(at(hours))
+      list.dropOverdue(at(hours))
+      return Array.from(list.entries(), ({ record }) => record.peer).slice(1)
+    }
+    const listOf = (others: Record<string, object>): MemberList => {
+      const list = new MemberList(listOptions('a'), [], at(0))
+      for (const [peer, fields] of Object.entries(others))
+        list.merge(
+          makeRecord({ ...emptyMemberFields(peer), ...fields }, hash),
+          { knownMs: 0, silentMs: 0 },
+          at(0),
+        )
+      return list
+    }
+
+    it('forgets only a member that leaves on every stop, after an hour', () => {
+      const list = listOf({ device: {}, pod: { leavesOnStop: true } })
+      assert.deepEqual(listed(list, 1), ['device', 'pod'])
+      assert.deepEqual([listed(list, 1.1), list.silent()], [['device'], []])
+      assert.deepEqual([listed(list, 100_000), list.expected().length], [['device'], 1])
+    })
+
+    it('keeps a departure for as long as a member is away that has not heard of it', () => {
+      assert.deepEqual(listed(listOf({ left: { isGone: true } }), 400), [])
+      assert.deepEqual(listed(listOf({ device: {}, left: { isGone: true } }), 400), [
+        'device',
+        'left',
+      ])
+    })
+  })
+
   it('propagates that a member has timed out, and treats the member as active again once a peer has seen it', () => {
     const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
     const open = (peer: string, hours: number) =>
@@ -279,9 +313,8 @@ describe('the member list', () => {
     const [a, fresh] = [open('a', 0), open('fresh', 2)]
     a.merge(open('b', 0).self.record, { knownMs: 0, silentMs: 0 }, at(0))
     assert.deepEqual([a.expire(at(2)), a.expire(at(2)), expected(a)], [['b'], [], []])
-    a.dropOverdue()
     fresh.merge(a.get('b')!.record, a.reportAges(a.get('b')!, at(2)), at(2))
-    assert.deepEqual([fresh.get('b')?.lastSeen, expected(fresh)], [0, []])
+    assert.deepEqual(expected(fresh), [])
     a.merge(open('b', 3).self.record, { knownMs: 0, silentMs: HOUR_MS / 2 }, at(4))
     assert.deepEqual([a.expire(at(4)), expected(a)], [[], ['b']])
   })
@@ -370,7 +403,7 @@ describe('the member list', () => {
         at(2 * index),
       )
       list.expire(at(2 * index + 2))
-      list.dropOverdue()
+      list.dropOverdue(at(2 * index + 2))
     }
     const remembered = list.silent().map(({ record }) => record.peer)
     assert.ok(remembered.length > 0 && remembered.length < pods.length)

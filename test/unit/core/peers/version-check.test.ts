@@ -15,7 +15,7 @@ function meet(release: string, role: 'member' | 'writer' | 'reader') {
     reader: { nodes: 1, readers: 1 },
   }
   const options = ({ index }: SimNode) => (index === 1 ? { release } : {})
-  const fleet = new RedisFleet({ seed: 1, hold: 60_000, options, ...roles[role] })
+  const fleet = new RedisFleet({ seed: 1, options, ...roles[role] })
   const [member, peer] = fleet.nodes as [SimNode, SimNode]
   const reasons: string[] = []
   fleet.observers.push({

@@ -14,7 +14,7 @@ export class Shops extends RedisFleet {
   readonly effects: { node: SimNode; effect: CoreEffect }[] = []
 
   constructor(shape: Partial<FleetShape> = {}) {
-    super({ seed: 1, nodes: 2, readers: 1, hold: 24 * 60 * MINUTE_MS, ...shape })
+    super({ seed: 1, nodes: 2, readers: 1, ...shape })
     this.form()
     this.pass(5_000)
     this.observers.push({

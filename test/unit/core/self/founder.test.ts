@@ -4,13 +4,12 @@ import { EMPTY_HISTORY, EMPTY_META } from '../../../../src/core/map/records/reco
 import { CompletenessTracker } from '../../../../src/core/self/completeness.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
-import { HOUR_MS } from '../expiry/world.ts'
 
 const MINUTE_MS = 60_000
 
 /** Two members of a named map. Each has a write that the other lacks, and no link. */
 function twoMembersApart(): { fleet: RedisFleet; nodes: [SimNode, SimNode] } {
-  const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0, hold: HOUR_MS })
+  const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0 })
   const nodes = fleet.nodes as [SimNode, SimNode]
   fleet.startAll()
   fleet.partition(...nodes)
@@ -70,7 +69,7 @@ describe('the founder of a named map, restarted while it catches up,', () => {
 
 describe('a "map create" that is repeated on an empty disk', () => {
   it('vouches for no write of an absent member, until that is back', () => {
-    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0, hold: HOUR_MS })
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0 })
     const [empty, absent] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     fleet.partition(empty, absent)

@@ -175,7 +175,7 @@ export class Site {
 
   /** As when its memory is short. */
   forgetResets(): void {
-    this.write(makeEvictTombstonesCommand(Infinity, 'own'))
+    this.write(makeEvictTombstonesCommand(Infinity, 'own', () => false))
   }
 
   /** Also what the other one has removed: a dot may be covered here before its removal is applied. */
