@@ -1,6 +1,6 @@
 /**
  * `npm run campaign -- age`: fleets that are five years old run like new ones with the same live data. It prints the ratio of each
- * cost, and fails if a counter is wrong, a token is too long, or a cost exceeds its bound.
+ * cost, and fails if a counter is wrong, a token is too long, or a cost exceeds its bound. The simulated fleet `silence` has a dead member instead.
  */
 import assert from 'node:assert/strict'
 import { tmpdir } from 'node:os'
@@ -10,10 +10,12 @@ import { FLEETS } from './age/fleets.ts'
 import type { Age, AgedFleet } from './age/fleets.ts'
 import { Operations } from './age/operations.ts'
 import type { Cost } from './age/operations.ts'
+import { liveWithDeadMember } from './age/silence.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { built } from './upgrade/builds.ts'
 
 type FleetName = keyof typeof FLEETS
+const NAMES = [...Object.keys(FLEETS), 'silence']
 
 /** An operation on the live data takes at most this many times the cost of a new fleet. */
 const RATIO_MAX = 2
@@ -28,12 +30,7 @@ const PER_PULL = { bytes: 4_000, cpuMs: 10 }
 const PER_KEPT_BYTE = { bytes: 16, cpuMs: 0.05 }
 
 const options = program('npm run campaign -- age', 'Compares old fleets with new ones.')
-  .option(
-    '--only <fleets>',
-    'separated by commas',
-    choicesOf(Object.keys(FLEETS)),
-    Object.keys(FLEETS),
-  )
+  .option('--only <fleets>', 'separated by commas', choicesOf(NAMES), NAMES)
   .option('--days <n>', 'the age of the old fleets; by default five years', wholeNumber(2))
   .option('--quick', 'one year, fewer repetitions, and no verdict on CPU time')
   .option('--checkout <dir>', 'run the daemons of another built checkout')
@@ -46,7 +43,7 @@ const options = program('npm run campaign -- age', 'Compares old fleets with new
   .addOption(seedOption('--seed <n>', 'of the histories'))
   .parse()
   .opts<{
-    only: FleetName[]
+    only: (FleetName | 'silence')[]
     days?: number
     quick?: true
     checkout?: string
@@ -129,8 +126,10 @@ async function upgrade(name: FleetName, old: string): Promise<boolean> {
 await campaign(async () => {
   console.log(`seed ${seed}`)
   let hasHeld = true
-  for (const name of options.only)
-    hasHeld =
-      (await (upgradeFrom === undefined ? compare(name) : upgrade(name, upgradeFrom))) && hasHeld
+  for (const name of options.only) {
+    if (name === 'silence') hasHeld = liveWithDeadMember(quick ? 3 : 30, seed) && hasHeld
+    else if (upgradeFrom === undefined) hasHeld = (await compare(name)) && hasHeld
+    else hasHeld = (await upgrade(name, upgradeFrom)) && hasHeld
+  }
   return hasHeld
 })
