@@ -102,7 +102,8 @@ export class Mirror {
       ended.signal.throwIfAborted()
       this.#onWorking()
       if (performance.now() < refreshAt) continue
-      await this.#refresh(source, REFRESH.maps)
+      if (await this.#mustYield(source, await this.#refresh(source, REFRESH.maps)))
+        throw new TargetError('outage', 'this daemon has no peers, and that of another mirror has')
       refreshAt = performance.now() + REFRESH.ms
     }
   }
@@ -116,8 +117,8 @@ export class Mirror {
   async #awaitLock(source: string): Promise<void> {
     const { once, signal } = this.#options
     for (let hasWaited = false; ; hasWaited = true) {
-      await readMapNames(this.#client, source)
-      if (await this.#table.tryLock(source)) {
+      const yields = await this.#mustYield(source, await readMapNames(this.#client, source))
+      if (!yields && (await this.#table.tryLock(source))) {
         if (hasWaited) this.#options.say('this mirror takes over')
         return
       }
@@ -129,6 +130,16 @@ export class Mirror {
       this.#since.rejecting = Infinity
       await sleep(RETRY_MS, 0, { signal })
     }
+  }
+
+  /** A daemon without a connection to any member or leaf gets no changes of others, so its table would go stale. */
+  async #mustYield(source: string, [map]: string[]): Promise<boolean> {
+    const { peers, leaves } = await this.#clientOf(map!).status()
+    return this.#table.mustYield(source, peers.length + (leaves?.connected ?? 0) > 0)
+  }
+
+  #clientOf(map: string): ControlClient {
+    return this.#options.pattern === undefined ? this.#client : this.#client.map(map)
   }
 
   /** Its end aborts `ended`. Checkpoints name a map that is new, or has caught up, also if no key has changed. */
@@ -166,15 +177,13 @@ export class Mirror {
 
   /** A map that fails stops no other. */
   async #copyIfDue(map: string): Promise<void> {
-    const { prefix, pattern } = this.#options
     const due = this.#due.get(map)!
     if (due.notBefore > performance.now()) return
     this.#due.delete(map)
     this.#since.copying = due.since
-    const client = pattern === undefined ? this.#client : this.#client.map(map)
-    const copy = new MapCopy(client, this.#table, {
+    const copy = new MapCopy(this.#clientOf(map), this.#table, {
       map,
-      prefix,
+      prefix: this.#options.prefix,
       onRejected: ({ key, reason }) =>
         this.#options.say(`${formatKeyAndMapName({ map, key })} was rejected: ${reason}`),
     })

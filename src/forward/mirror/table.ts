@@ -28,6 +28,10 @@ const STORAGE = `
   select $1::regclass::oid || ' ' || coalesce(string_agg(pg_relation_filenode(relid)::text, ' ' order by relid), '') as storage
   from (select relid from pg_partition_tree($1::regclass) union select $1::regclass) as parts`
 
+const LOCK_HOLDERS = `
+  select from pg_locks join pg_database on pg_database.oid = database
+  where (datname, locktype, classid, objid, objsubid) = (current_database(), 'advisory', $1::regclass::oid, hashtext($2)::oid, 2)`
+
 /** Values are compared as text, because `jsonb` takes 1.0 and 1.00 for equal. */
 const upsertSql = (table: string): string => `
   insert into ${table} as stored (map, key, key_bytes, type, value, value_text, value_bytes, siblings, expires_at)
@@ -60,6 +64,7 @@ export class Table {
   readonly #range: Buffer[]
   #connection: Connection | undefined
   #storage: string | undefined
+  #hasPeers = false
 
   /** Throws BAD_ARGUMENT. */
   constructor(options: TableOptions) {
@@ -86,6 +91,8 @@ export class Table {
         ${beginSql(timeoutMs)}`)
       for (const part of ['keys', 'positions', 'rejected'] as const)
         await createIfMissing(client, this.#names[part], COLUMNS[part])
+      // A table that does not fit fails here, so nothing is created beside it.
+      await client.query(`explain ${upsertSql(this.#names.keys)}`, Array(9).fill(null))
       await client.query('commit')
     })
     await this.isReplaced()
@@ -98,8 +105,22 @@ export class Table {
   /** The lock lasts as long as the connection. */
   async tryLock(maps: string): Promise<boolean> {
     const sql = `select where pg_try_advisory_lock($1::regclass::oid::int, hashtext($2))`
-    const source = `${maps} ${this.#range[0]!.toString('hex')}`
-    return (await this.#query(sql, [this.#names.positions, source])).length > 0
+    return this.#askLock(sql, maps)
+  }
+
+  /** Whether the daemon of another mirror has peers, and this one has none. Those with peers share a second lock to say so. */
+  async mustYield(maps: string, hasPeers: boolean): Promise<boolean> {
+    const name = `peers of ${maps}`
+    const change = hasPeers ? 'pg_advisory_lock_shared' : 'pg_advisory_unlock_shared'
+    if (hasPeers !== this.#hasPeers)
+      await this.#askLock(`select ${change}($1::regclass::oid::int, hashtext($2))`, name)
+    this.#hasPeers = hasPeers
+    return !hasPeers && this.#askLock(LOCK_HOLDERS, name)
+  }
+
+  async #askLock(sql: string, name: string): Promise<boolean> {
+    const values = [this.#names.positions, `${name} ${this.#range[0]!.toString('hex')}`]
+    return (await this.#query(sql, values)).length > 0
   }
 
   /** Whether somebody has replaced or truncated the table since the last call. */

@@ -220,11 +220,15 @@ describe('hearsay mirror', () => {
         closeView = () => view.close()
         return view
       })
-      replace(ControlClient.prototype, 'exportKeys', async function (this: ControlClient, keys: unknown) {
-        if (++reads === 2) await fleet.hub.write([put('p/a', '2'), hset('p/z', 'n', '2')])
-        if (reads === 2 && endsView) await closeView()
-        return exportKeys!.call(this, keys) as ReturnType<ControlClient['exportKeys']>
-      })
+      replace(
+        ControlClient.prototype,
+        'exportKeys',
+        async function (this: ControlClient, keys: unknown) {
+          if (++reads === 2) await fleet.hub.write([put('p/a', '2'), hset('p/z', 'n', '2')])
+          if (reads === 2 && endsView) await closeView()
+          return exportKeys!.call(this, keys) as ReturnType<ControlClient['exportKeys']>
+        },
+      )
       const ends = () =>
         column(`select value from hearsay_keys where key in ('p/a', 'p/z') order by key`)
       await copied('p/')
@@ -314,6 +318,32 @@ describe('hearsay mirror', () => {
     await standby.says(/takes over/)
     await fleet.hub.write([put('p/a', '2')])
     await has('default p/a 2')
+  })
+
+  it('hands the lock from a hub without peers to one that has a leaf', async () => {
+    // A fleet of its own stands for a hub that is cut off.
+    const alone = await fleet.start('alone')
+    await alone.write([put('p/a', '1')])
+    await fleet.hub.write([put('p/a', '2')])
+    const cutOff = start('alone')
+    await has('default p/a 1')
+    const standby = start('hub')
+    await standby.says(/stands by/)
+    await alone.write([put('p/b')])
+    await has('default p/a 1', 'default p/b 1')
+    await fleet.join({ name: 'pump', leaf: true, ownMap: true })
+    await cutOff.says(/has no peers/)
+    await has('default p/a 2')
+    await cutOff.says(/stands by/)
+  })
+
+  it('creates no table beside one that does not fit', async () => {
+    await postgres.query('create table orders (id int)')
+    const { code, err } = await once('--table', 'orders')
+    assert.equal(code, 1)
+    assert.match(err, /column "\w+" .*does not exist/)
+    const tables = `select tablename from pg_tables where schemaname = 'public'`
+    assert.deepEqual(await column(tables), ['orders'])
   })
 
   it('deletes no row for a daemon that has not finished its first sync', async () => {
