@@ -197,6 +197,8 @@ const ARGUMENTS = {
     value: 'bytes',
     /** Removes the first `count` elements with the value; the last ones if it is negative, all if it is 0 or absent. */
     count: 'index?',
+    /** Spares this many elements with the value first, from the same end. */
+    skip: 'index?',
   },
   expire: {
     /** Absolute expiry of the whole key, wall-clock milliseconds. */

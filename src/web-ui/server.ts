@@ -47,7 +47,8 @@ async function sendRequest(path: string, options: RequestInit = {}): Promise<Res
 function parseErrorResponse(text: string, status: number): Refused {
   try {
     const { code, message } = JSON.parse(text) as { code: string; message: string }
-    return new Refused(code, message)
+    // The user has typed into a form, and knows nothing of the lines of its batch.
+    return new Refused(code, message.replace(/^line \d+: /, ''))
   } catch {
     return new Refused('BAD_REQUEST', `The server answered HTTP ${status}.`)
   }
@@ -111,6 +112,7 @@ export interface Change {
   score?: string
   beside?: true
   count?: number
+  skip?: number
   ttlMs?: number
   expiresAt?: number
   fixed?: true

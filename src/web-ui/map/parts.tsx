@@ -23,7 +23,7 @@ export function Parts({ type, ...key }: OpenKey & { type: CollectionType }) {
   const [{ parts, hasMore, removals }, setFound] = useState({
     parts: [] as Part[],
     hasMore: false,
-    removals: [] as (Change | undefined)[],
+    removals: [] as Change[],
   })
   const columns = columnsOf(type)
   const size = entry.siblings[0]?.size ?? 0
@@ -38,8 +38,8 @@ export function Parts({ type, ...key }: OpenKey & { type: CollectionType }) {
         if (textsOf(one).some((text) => text.toLowerCase().includes(wanted))) found.push(one)
         if (found.length > limit) break
       }
-      const seen = { parts: found.slice(0, limit), hasMore: found.length > limit }
-      setFound({ ...seen, removals: removalsOf(type, name, { ...seen, isReverse }) })
+      const isCut = found.splice(limit).length > 0
+      setFound({ parts: found, hasMore: isCut, removals: removalsOf(type, name, found, isReverse) })
     }
     // A key that has just expired has no parts.
     read().catch(() => undefined)
@@ -98,7 +98,6 @@ export function Parts({ type, ...key }: OpenKey & { type: CollectionType }) {
           {parts.map((one, at) => {
             const [first, second] = columns
             const label = String(one[first!] ?? one[`${first!}Base64`])
-            const removal = removals[at]
             return (
               <tr key={type.name === undefined ? at : label}>
                 <th scope="row" class="mono">
@@ -114,18 +113,16 @@ export function Parts({ type, ...key }: OpenKey & { type: CollectionType }) {
                   </td>
                 )}
                 <td>
-                  {removal !== undefined && (
-                    <button
-                      type="button"
-                      class="plain writes"
-                      aria-label={`Remove ${label}`}
-                      title="Remove"
-                      disabled={editing.isRunning}
-                      onClick={() => editing.run(() => write(removal))}
-                    >
-                      ×
-                    </button>
-                  )}
+                  <button
+                    type="button"
+                    class="plain writes"
+                    aria-label={`Remove ${label}`}
+                    title="Remove"
+                    disabled={editing.isRunning}
+                    onClick={() => editing.run(() => write(removals[at]!))}
+                  >
+                    ×
+                  </button>
                 </td>
               </tr>
             )
@@ -212,21 +209,19 @@ export function addition(type: CollectionType, key: string, typed: Draft): Chang
 
 /**
  * For each part, the write that removes it, with the exact bytes in the form in which they came. A list removes by value,
- * from one of its ends, so an element between two equal ones has none.
+ * and skips the equal elements that are shown above.
  */
-function removalsOf(
-  { remove, name: named }: CollectionType,
-  key: string,
-  { parts, hasMore, isReverse }: { parts: Part[]; hasMore: boolean; isReverse: boolean },
-): (Change | undefined)[] {
-  const name = named ?? 'value'
-  const contents = parts.map((part) => part[name] ?? `\0${part[`${name}Base64`]}`)
-  return parts.map((part, at) => {
+function removalsOf(type: CollectionType, key: string, parts: Part[], isReverse: boolean) {
+  const { remove, name = 'value' } = type
+  const above = new Map<string, number>()
+  return parts.map((part): Change => {
     const form = part[name] === undefined ? (`${name}Base64` as const) : name
-    if (remove !== undefined) return { op: remove, key, [form]: part[form] }
-    const isFirst = contents.indexOf(contents[at]!) === at
-    if (!isFirst && (hasMore || contents.lastIndexOf(contents[at]!) !== at)) return undefined
-    return { op: 'lrem', key, [form]: part[form], count: isFirst === isReverse ? -1 : 1 }
+    const removal = { key, [form]: part[form] }
+    if (remove !== undefined) return { op: remove, ...removal }
+    const content = `${form} ${part[form]}`
+    const skip = above.get(content) ?? 0
+    above.set(content, skip + 1)
+    return { op: 'lrem', ...removal, count: isReverse ? -1 : 1, ...(skip > 0 && { skip }) }
   })
 }
 

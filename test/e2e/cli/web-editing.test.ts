@@ -99,7 +99,7 @@ describe('the keys in the web UI', () => {
     await box('New member').fill('ben')
     await box('New score').fill('1,5')
     await button('Add').click()
-    await shows(/Failed: .*score/)
+    await shows('Failed: "score" must be a number')
     assert.equal(await box('New score').inputValue(), '1,5')
     await fleet.hub.delete(bytes('z'))
     await shows('This key is not in the map.')
@@ -205,6 +205,10 @@ describe('the keys in the web UI', () => {
     await has('c', 'a', 'b', 'a')
     await button('Remove a').first().click()
     await has('c', 'b', 'a')
+    await fleet.hub.write(['b', 'd', 'b'].map(push))
+    await has('b', 'd', 'b', 'c', 'b', 'a')
+    await button('Remove b').nth(1).click()
+    await has('b', 'd', 'c', 'b', 'a')
   })
 
   it('follows a key that was created outside of the open folder', async () => {
@@ -311,6 +315,20 @@ describe('the keys in the web UI', () => {
     await row('long').click()
     await button('Show all 100,007 characters').click()
     await showsValue('the end')
+  })
+
+  it('shows a field and its buttons beside the first line of a long value', async () => {
+    await hset('h', 'notes', 'line\n'.repeat(200))
+    await open('#map//h')
+    const { height } = page.viewportSize()!
+    for (const one of [page.getByText('notes', { exact: true }), button('Remove notes')]) {
+      const top = await one.evaluate((element) => {
+        const range = element.ownerDocument.createRange()
+        range.selectNodeContents(element)
+        return range.getBoundingClientRect().top as number
+      })
+      assert.ok(top < height, `${top} is below the window`)
+    }
   })
 
   it('leads from the name of a leaf to its keys, and credits its writes to that name', async () => {

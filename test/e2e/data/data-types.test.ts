@@ -254,6 +254,21 @@ describe('counters, hashes and sets on real daemons', () => {
     assert.deepEqual(streamed, expected)
   })
 
+  it('spare the first equal elements of a list with skip, which must not be negative', async () => {
+    const [a] = (await fleet().embedMany(1)) as [TestDaemon]
+    const [key, value] = [bytes('l'), bytes('x')]
+    await ok(a, 'rpush', 'l', ...'x1x2x3x4x'.split(''))
+    const remove = async (count: number, skip: number): Promise<string> => {
+      await a.client.batch([{ op: 'lrem', key, value, count, skip }])
+      return (await ok(a, 'lrange', 'l')).replaceAll('\n', '')
+    }
+    await assert.rejects(remove(1, -1), /skip must not be negative/)
+    assert.equal(await remove(1, 5), 'x1x2x3x4x')
+    assert.equal(await remove(1, 1), 'x12x3x4x')
+    assert.equal(await remove(-1, 1), 'x12x34x')
+    assert.equal(await remove(0, 1), 'x1234')
+  })
+
   it('keep all concurrent values of a field in an export and in a backup', async () => {
     const { network, daemons } = await relayedSides(fleet())
     const [a, b] = daemons as [TestDaemon, TestDaemon]

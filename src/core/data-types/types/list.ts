@@ -28,7 +28,7 @@ import type { MergedValue } from '../read/reading.ts'
 import { createUnexpiredFilter } from '../incarnations/item-expiry.ts'
 import { checkKeyType, makeRemoveByRankCommand } from '../write/key-writes.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { checkValueSize } from '../write/refusals.ts'
+import { checkValueSize, RefusedWrite } from '../write/refusals.ts'
 import { removeItems, chooseKeyLifetime } from '../write/item-writes.ts'
 import type { CollectionModule, TypedWriteHandlers, TypedWriteResult } from './module.ts'
 
@@ -68,8 +68,10 @@ export const LIST_OPERATIONS: TypedWriteHandlers<
   lpop: (txn, key) => toPopResult(popElement(txn, key, 'left')),
   rpop: (txn, key) => toPopResult(popElement(txn, key, 'right')),
   ltrim: (_, key, { start, stop }) => withRemovedCount(makeTrimListCommand(key, start, stop)),
-  lrem: (_, key, { value, count = 0 }) =>
-    withRemovedCount(makeRemoveEqualCommand(key, value, count)),
+  lrem: (_, key, { value, count = 0, skip = 0 }) => {
+    if (skip < 0) throw new RefusedWrite('BAD_ARGUMENT', 'skip must not be negative')
+    return withRemovedCount(makeRemoveEqualCommand(key, value, count, skip))
+  },
 }
 
 function toPopResult(element: Uint8Array | undefined): TypedWriteResult {
@@ -223,21 +225,22 @@ export function makeTrimListCommand(key: string, start: number, stop: number): C
 
 /**
  * LREM: removes the first `count` elements equal to `value`; the last ones if `count` is negative,
- * all if it is 0. Returns the number removed.
+ * all if it is 0. It spares `skip` of them before it begins. Returns the number removed.
  */
 export function makeRemoveEqualCommand(
   key: string,
   value: Uint8Array,
   count: number,
+  skip = 0,
 ): Command<number> {
   return makeRemoveByRankCommand(key, 'list', (ranks, txn) => {
     const found: RankedElement[] = []
-    const wanted = Math.abs(count) || Infinity
+    const wanted = skip + (Math.abs(count) || Infinity)
     const isMatch = createListMatcher(txn, key, value, txn.wall)
     for (let at = 0; at < ranks.size && found.length < wanted; at++) {
       const element = ranks.at(count < 0 ? ranks.size - 1 - at : at)!
       if (isMatch(element)) found.push(element)
     }
-    return found
+    return found.slice(skip)
   })
 }
