@@ -294,10 +294,10 @@ export interface Candidates {
   isLast: boolean
 }
 
-/** The reads that a map and a view of it share. */
+/** The reads that a map and a view of it share. The published types lack `select`, so `Pick` alone would not compile there. */
 export type MapReader = Pick<
   DaemonMap,
-  'get' | 'scan' | 'select' | 'quickCount' | 'kinds' | 'completeness' | 'order'
+  keyof DaemonMap & ('get' | 'scan' | 'select' | 'quickCount' | 'kinds' | 'completeness' | 'order')
 >
 
 /**
