@@ -29,7 +29,7 @@ export async function textOfUpdate(
   result: unknown,
   read: Read,
 ): Promise<string> {
-  const plainText = formatOutput(result) ?? formatJson(result)
+  const plainText = formatJson(result)
   const check = async (text: string, patched?: JsonPatch): Promise<string> => {
     const { complete, output, unstableAt } = await addDefaults(text, result, read)
     const differsAt =

@@ -1,5 +1,6 @@
 /** Typed objects as hashes, with the JSON of one property in each field. So concurrent edits of different properties merge. */
 import { Readable } from 'node:stream'
+import { isDeepStrictEqual } from 'node:util'
 import type { ControlClient } from '../control/client/client.ts'
 import { isOutage } from '../control/client/reconnecting-watch.ts'
 import { retry } from '../control/client/retries.ts'
@@ -133,20 +134,16 @@ export class RecordClient<T, Input = T> {
     return this.#calls.update(name, options, read, async (stored) => {
       const kept = pick(stored, (field) => !removed.includes(field))
       const all = await this.#complete(key, { ...kept, ...changed })
+      await this.#requireKnown(key, all, Object.keys(changes))
+      const written = pick(all, (field) => Object.hasOwn(changed, field))
+      const deletes = removed.map((field): Write => ({ op: 'hdel', key, field }))
       // The sets come first: a hash that is empty for a moment would lose its TTL.
-      const writes = [
-        ...setFields(
-          key,
-          pick(all, (field) => Object.hasOwn(changed, field)),
-        ),
-        ...removed.map((field): Write => ({ op: 'hdel', key, field })),
-      ]
-      return prepare(key, writes, options)
+      return prepare(key, [...setFields(key, written), ...deletes], options)
     })
   }
 
   /**
-   * Adds to a number, or to 0 if the field is absent. Concurrent increments add up. Returns the sum as this machine
+   * Adds to a number, or to its default or 0 if the field is absent. Concurrent increments add up. Returns the sum as this machine
    * knows it, and writes nothing if the schema refuses that.
    */
   async incr(
@@ -160,11 +157,16 @@ export class RecordClient<T, Input = T> {
     encodeKey(field, 'the field')
     const read = (control: ControlClient) => readFields(control, name, {})
     const { value } = await this.#calls.update(name, options, read, async (stored) => {
-      const current = Number(partAt(stored, [field]) ?? 0)
+      const isAbsent = !Object.hasOwn(stored, field)
+      const defaults: Fields = isAbsent ? await this.#complete(key, stored).catch(() => ({})) : {}
+      // Machines that each store the default agree on it, whereas it would add up as a part of their increments.
+      const start = pick(defaults, (name) => name === field && Boolean(Number(defaults[name])))
+      const current = Number(partAt({ ...stored, ...start }, [field]) ?? 0)
       // The daemon refuses a field that is no number.
-      if (!Number.isNaN(current)) await this.#parse(key, { ...stored, [field]: `${current + by}` })
+      if (!Number.isNaN(current))
+        await this.#requireKnown(key, { ...stored, [field]: `${current + by}` }, [field])
       const op = Number.isInteger(current) && Number.isSafeInteger(by) ? 'hincr' : 'hincrfloat'
-      return prepare(key, [{ op, key, field, by }], options)
+      return prepare(key, [...setFields(key, start), { op, key, field, by }], options)
     })
     return Number(value)
   }
@@ -240,6 +242,18 @@ export class RecordClient<T, Input = T> {
 
   #parse(key: string, fields: Fields): Promise<T> {
     return validate(this.#schema, key, JSON.parse(joinFields(fields)))
+  }
+
+  /** Checks the fields. A schema lists no names, so one counts as unknown if even an invalid value for it has no effect. */
+  async #requireKnown(key: string, fields: Fields, names: string[]): Promise<void> {
+    const output = await this.#parse(key, fields)
+    for (const name of names.filter((one) => partAt(output, [one]) === undefined)) {
+      const json: unknown = { ...JSON.parse(joinFields(fields)), [name]: Symbol() }
+      if (!isDeepStrictEqual(await validate(this.#schema, key, json).catch(() => null), output))
+        continue
+      const message = `${key} was not written: the schema does not know the field ${name}`
+      throw new HearsayError('INVALID_VALUE', message)
+    }
   }
 
   /** Checks the fields, and adds the defaults of the schema. */

@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 
 import { HearsayError, wrongTypeError } from '../errors.ts'
+import { formatOutput } from './stored-json.ts'
 
 export type Value = string | Uint8Array
 
@@ -21,7 +22,7 @@ export function encodeKey(key: string, what = 'the key'): Uint8Array {
 }
 
 export function formatJson(value: unknown): string {
-  const text = JSON.stringify(value) as string | undefined
+  const text = formatOutput(value)
   if (text === undefined) throw wrongTypeError('the value', 'something that JSON has', value)
   return text
 }

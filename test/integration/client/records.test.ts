@@ -82,6 +82,38 @@ describeOneMap('Node client: records', (served) => {
     ])
   })
 
+  it('add to the default that a read shows', async () => {
+    const cards = map.record(Profile.extend({ credit: z.number().default(10) }))
+    await profiles.put('anna', { name: 'Anna' })
+    assert.equal(await cards.incr('anna', 'credit', 1), 11)
+    assert.equal(await cards.incr('anna', 'credit', 1), 12)
+  })
+
+  it('refuse to change a field that the schema does not know', async () => {
+    const stored = { name: '"Anna"', card: '7' }
+    await map.hset('anna', stored)
+    const unknown = { ...INVALID, message: /does not know the field card/ }
+    await assert.rejects(profiles.update('anna', { city: 'Bern', card: 8 } as object), unknown)
+    await assert.rejects(profiles.update('anna', { card: undefined } as object), unknown)
+    await assert.rejects(profiles.incr('anna', 'card' as never), unknown)
+    assert.deepEqual(await map.hgetall('anna'), stored)
+    const renamed = map.record(
+      z.object({ card: z.number() }).transform(({ card }) => ({ id: card })),
+    )
+    await renamed.update('anna', { card: 8 })
+    assert.deepEqual(await renamed.get('anna'), { id: 8 })
+  })
+
+  it('take a bigint, as typed values do', async () => {
+    const Card = z.object({ id: z.coerce.bigint() })
+    const id = 2n ** 62n + 1n
+    await map.json(Card).put('value', { id })
+    await map.record(Card).put('record', { id: 1n })
+    await map.record(Card).update('record', { id })
+    assert.deepEqual(await map.json(Card).get('value'), { id })
+    assert.deepEqual(await map.record(Card).get('record'), { id })
+  })
+
   it('are listed by any field, and another type of key is an error', async () => {
     await profiles.put('p/anna', { name: 'Anna', tags: ['sea'] })
     await profiles.put('p/ben', { name: 'Ben' })
