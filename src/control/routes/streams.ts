@@ -76,11 +76,11 @@ export function sendNdjson(
     .send(Readable.from(all, { objectMode: false, highWaterMark: READ_AHEAD_BYTES }))
 }
 
-/** In a session it first gives a short scan the time to end, so that its header has the exact token. */
+/** A lookup ends first, and so takes fewer writes. In a session a short scan does too, so that its header has the exact token. */
 function flushHeaders(reply: FastifyReply): void {
   const { raw } = reply
-  if (!isInSession(reply)) return raw.flushHeaders()
-  const timer = setTimeout(() => raw.headersSent || raw.flushHeaders(), SHORT_SCAN_MS)
+  const waitMs = isInSession(reply) ? SHORT_SCAN_MS : 0
+  const timer = setTimeout(() => raw.headersSent || raw.flushHeaders(), waitMs)
   raw.once('close', () => clearTimeout(timer))
 }
 

@@ -30,6 +30,9 @@ const SLOW_READER = {
   stalled: 'it has stopped reading, and this machine needs the memory of its buffers',
 }
 
+/** The default reason of an abort. One for each request would cost a short listing a twentieth of its time. */
+const REQUEST_ENDED: unknown = AbortSignal.abort().reason
+
 export class ControlContext {
   readonly daemon: Daemon
   /** The map of requests that name none. */
@@ -162,7 +165,7 @@ export class ControlContext {
     this.#streams.add(controller)
     onRequestEnd(reply, () => {
       this.#streams.delete(controller)
-      controller.abort()
+      controller.abort(REQUEST_ENDED)
     })
     return controller.signal
   }
