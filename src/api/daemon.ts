@@ -286,12 +286,16 @@ export type CountOptions = Omit<ScanOptions, 'limit'>
 export interface SelectOptions extends ScanOptions {
   /** Of keys that an index has chosen, so many are likely to be enough. */
   wanted: number
+  /** The keys that an index is built of are all candidates. */
+  judgesAll: boolean
 }
 
 export interface Candidates {
   /** There may be none, also before the last step. */
   entries: EntryView[]
   isLast: boolean
+  /** The keys that this step has read for an index, and that are no candidates. */
+  ruledOut?: number
 }
 
 /** The reads that a map and a view of it share. The published types lack `select`, so `Pick` alone would not compile there. */

@@ -59,7 +59,7 @@ export interface ListingSummary {
   count: number
   /** How many keys the daemon read for it. */
   scanned: number
-  /** Only if a filter found nothing: how many of the keys had the type that it is for. */
+  /** Only if a filter found nothing: 0 if none of those keys had the type that it is for. */
   candidates?: number
 }
 

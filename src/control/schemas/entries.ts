@@ -173,7 +173,7 @@ export const ListingSummary = z
     scanned: count.describe('how many keys were read for it'),
     candidates: count
       .describe(
-        'if a filter found nothing: how many were hashes, or with where-json hashes or JSON',
+        'if a filter found nothing: 0 if no key that was read is a hash, or with where-json a hash or JSON',
       )
       .exactOptional(),
   })

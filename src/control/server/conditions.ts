@@ -253,8 +253,9 @@ function jsonIndexOf(path: JsonPath): IndexDefinition {
     readsStrings: true,
     termsOf(bytes, isField) {
       const document = runAllSteps(parseDocument(bytes, isField ? path[0] : undefined))
-      const scalars = flatten(valuesAt(document, path)).flatMap((one) => toScalar(one) ?? [])
-      return [...scalars.flatMap(termsOfScalar), ...(scalars.length > 1 ? [SEVERAL] : [])]
+      const scalars = flatten(valuesAt(document, path)).map(toScalar)
+      const terms = scalars.filter((one) => one !== undefined).map(termsOfScalar)
+      return terms.length === 1 ? terms[0]! : [...terms.flat(), ...(terms[1] ? [SEVERAL] : [])]
     },
   }
 }
@@ -288,7 +289,8 @@ function parseJsonCondition(bytes: Uint8Array): JsonCondition {
   if (path === undefined) throw refused('a path such as size.width or tags[0]')
   const isEquality = operator.startsWith('=')
   if (operand === '' && !isEquality) throw refused(`a number or a text after ${operator}`)
-  const json = parseExactJson(operand)
+  // A failed parse is slow, and most operands are bare texts.
+  const json = /^[[{"]/.test(operand) ? parseExactJson(operand) : undefined
   if (/^[[{]/.test(operand) && json !== undefined) {
     throw refused('one value, which may be an element of an array')
   }

@@ -16,7 +16,7 @@ import type { Replica } from '../../core/map/replica.ts'
 import type { CacheBudget } from '../../memory/cache-budget.ts'
 import { sum } from '../../util/sum.ts'
 import { ALL, beyond, boundAfter, END, isEmpty, startOf } from './intervals.ts'
-import { TermIndex } from './term-index.ts'
+import { ANY, TermIndex } from './term-index.ts'
 import type { TermSource } from './term-index.ts'
 import { siblingSource, valueSource } from './term-sources.ts'
 
@@ -31,7 +31,7 @@ const STEP_KEYS = 1024
 interface Progress {
   /** The keys before these, in the order of the listing, were no candidates. */
   rest: Interval
-  /** The keys that this listing has added to indexes. It judges all of them, as a scan does. */
+  /** The keys that this listing has added to indexes. It judges all of them, for `judgesAll`. */
   scanned?: Interval
   backlog: number
 }
@@ -48,6 +48,7 @@ interface Plan {
   part: Interval
   seeks: ((keys: Interval) => string | undefined)[]
   isScan?: true
+  ruledOut?: number
 }
 
 export interface IndexHost {
@@ -88,9 +89,9 @@ export class MapIndexes {
     const range = intersect(intersect(asked, { from: prefix, before: prefix + END }), progress.rest)
     const entries: EntryView[] = []
     if (isEmpty(range)) return { entries, isLast: true }
-    const plan = this.#plan(replica, { prefix, ...range }, reverse, query, progress)
+    const plan = this.#plan(replica, { prefix, ...range }, options, query, progress)
     if (plan === undefined) return { entries, isLast: false }
-    const { part, seeks, isScan } = plan
+    const { part, seeks, isScan, ruledOut = 0 } = plan
     const limit = isScan ? options.limit : Math.min(options.limit, options.wanted)
     // A leapfrog join: each seek begins at the key that the previous one has found.
     let bound = startOf(part, reverse)
@@ -110,14 +111,14 @@ export class MapIndexes {
     const rest = beyond(range, bound, reverse)
     // Otherwise the listing says where to go on, because it may not use all entries.
     if (entries.length === 0) progress.rest = rest
-    return { entries, isLast: isEmpty(rest) }
+    return { entries, isLast: isEmpty(rest), ruledOut }
   }
 
   /** Undefined if the step was spent on marked keys. */
   #plan(
     replica: Replica,
     range: UserKeyRange,
-    isReverse: boolean,
+    { reverse: isReverse = false, judgesAll }: SelectOptions,
     query: IndexQuery,
     progress: Progress,
   ): Plan | undefined {
@@ -151,11 +152,11 @@ export class MapIndexes {
       seeks.push((keys) => index!.seek(terms, keys, isReverse))
       return false
     })
-    part = { from: part.from, before: part.before }
+    part = intersect(part, range)
     const missing = lacking.filter(({ definition }) => definition !== undefined)
     if (missing.length > 0 && hasManyKeys(replica, range.prefix) && this.#makeRoom(wanted)) {
-      progress.scanned = this.#extend(replica, missing, { ...range, ...part }, isReverse)
-      return scan(progress.scanned)
+      const plan = this.#extend(replica, missing, { ...range, ...part }, isReverse)
+      return judgesAll ? scan((progress.scanned = plan.part)) : plan
     }
     return seeks.length > 0 ? { part, seeks } : scan(part)
   }
@@ -182,25 +183,31 @@ export class MapIndexes {
     return sum(this.#indexesOf(wanted).map(({ backlog }) => backlog))
   }
 
-  /** Adds the first keys of a range to indexes, and returns their interval. */
-  #extend(replica: Replica, wanted: Wanted[], range: UserKeyRange, isReverse: boolean): Interval {
+  /** Adds the first keys of a range to indexes. Their terms tell the candidates, so the others are parsed only once. */
+  #extend(replica: Replica, wanted: Wanted[], range: UserKeyRange, isReverse: boolean): Plan {
     for (const { name, definition } of wanted)
       if (!this.#byName.has(name))
         this.#create(replica, name, valueSource(replica, definition!), [])
     const indexes = this.#indexesOf(wanted)
+    const slots = wanted.map(({ name }) => indexes.indexOf(this.#byName.get(name)!))
     const effort = { left: STEP_KEYS }
-    let done: Interval = range
+    const candidates: string[] = []
+    let part: Interval = { from: range.from, before: range.before }
+    let count = 0
     for (const key of storedKeysIn(replica, range, isReverse)) {
-      for (const index of indexes) index.read(key, effort)
+      const found = indexes.map((index) => index.read(key, effort))
+      if (wanted.every(({ terms }, at) => mayMeet(found[slots[at]!]!, terms))) candidates.push(key)
+      count++
       if (effort.left > 0) continue
-      done = beyond(range, boundAfter(key, isReverse), !isReverse)
+      part = beyond(part, boundAfter(key, isReverse), !isReverse)
       break
     }
     for (const index of indexes) {
-      index.covered.add(done)
+      index.covered.add(part)
       this.#host.budget.use(index)
     }
-    return { from: done.from, before: done.before }
+    const ruledOut = count - candidates.length
+    return { part, seeks: [() => candidates.shift()], isScan: true, ruledOut }
   }
 
   /** The replica knows where siblings can be, so this index needs no scan. */
@@ -239,6 +246,10 @@ export class MapIndexes {
  */
 function spaceOf(keyOrPrefix: string): string {
   return keyOrPrefix.startsWith(DATABASES_PREFIX) ? 'd' : '0'
+}
+
+function mayMeet(found: readonly string[], terms: Interval[]): boolean {
+  return found.some((one) => one === ANY || terms.some((it) => it.from <= one && one < it.before))
 }
 
 function hasManyKeys(replica: Replica, prefix: string): boolean {

@@ -142,7 +142,9 @@ export class TermBlock {
   }
 
   #rankOfKey(key: string): number {
-    return bisect(this.size, (at) => this.#compare(this.#keyOf(this.#byKey[at]!), key) < 0)
+    const isBelow = (at: number): boolean => this.#compare(this.#keyOf(this.#byKey[at]!), key) < 0
+    // A scan adds each key at the end.
+    return this.size === 0 || isBelow(this.size - 1) ? this.size : bisect(this.size, isBelow)
   }
 
   #rankOfEntry(term: string, entry: number): number {

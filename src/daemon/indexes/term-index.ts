@@ -86,8 +86,8 @@ export class TermIndex {
     }
   }
 
-  /** Takes the terms that a key has now. */
-  read(key: string, effort: Effort): void {
+  /** Takes the terms that a key has now, and returns them. */
+  read(key: string, effort: Effort): readonly string[] {
     const terms = this.#source.termsOf(key, effort)
     effort.left -= 1 + terms.length / 4
     let at = this.#blockOf(key)
@@ -105,6 +105,7 @@ export class TermIndex {
       effort.left -= block.size / 16
       this.#rewrite(at)
     }
+    return terms
   }
 
   /** The first key of an interval that has one of these terms. */

@@ -6,9 +6,11 @@ import { loadTemplate } from '../../../src/cli/act/template.ts'
 import { TrackedMapView } from '../../../src/cli/act/tracked-map-view.ts'
 import { connect } from '../../../src/client/index.ts'
 import type { Client, QueryOptions } from '../../../src/client/index.ts'
+import { EntryReader } from '../../../src/daemon/data/entry-reader.ts'
 import { blind, collect, utf8 } from '../../harness/control.ts'
 import { describeEachMap } from '../../harness/each-map.ts'
 import { lines, promptAtDaemon, said } from '../../harness/prompt.ts'
+import { useReplacements } from '../../harness/replacements.ts'
 
 const COUNT = 600
 
@@ -30,6 +32,7 @@ function product(n: number): Operation[] {
 
 describeEachMap('a filtered listing', (served) => {
   const { shows, type, file } = promptAtDaemon(served)
+  const replace = useReplacements()
   let map: Client
   beforeEach(async () => {
     map = await connect({ socket: served.socketPath })
@@ -58,6 +61,27 @@ describeEachMap('a filtered listing', (served) => {
       2,
     ])
     assert.deepEqual(await find({ where: 'price<3' }), ['1000 1002', 2])
+  })
+
+  it('parses most documents only once while it builds an index', async () => {
+    const more = Array.from({ length: 3 * COUNT }, (_, n): Operation => {
+      return { op: 'put', key: utf8(`p/${2000 + n}`), value: utf8(`{"serial":${n},"size":${n}}`) }
+    })
+    await served.map.write(more)
+    let judged = 0
+    const getEntry = Reflect.get(EntryReader.prototype, 'getEntry') as (
+      ...all: unknown[]
+    ) => unknown
+    replace(EntryReader.prototype, 'getEntry', function (this: EntryReader, ...all: unknown[]) {
+      judged++
+      return getEntry.apply(this, all)
+    })
+    assert.deepEqual(await find({ whereJson: 'serial=1300' }), ['3300', 4 * COUNT])
+    assert.deepEqual(await find({ whereJson: ['size>6', 'size<9'], reverse: true }), [
+      '2008 2007',
+      4 * COUNT,
+    ])
+    assert.ok(judged < 5 * COUNT, `${judged}`)
   })
 
   it('sees the writes since, also increments', async () => {
