@@ -184,23 +184,27 @@ export class JsonPatch {
     const copies = equals.map((old, at) =>
       old && !ambiguous.has(formatOutput(value[at])) ? old : undefined,
     )
-    if (value.some((one, at) => isMade(one) && !copies[at]) && lost.some(hasStrippedFields))
+    const hasNewObject = (one: unknown): boolean =>
+      isMade(one) && (!Array.isArray(one) || one.some(hasNewObject))
+    if (value.some((one, at) => hasNewObject(one) && !copies[at]) && lost.some(this.#losesFields))
       this.copiedAt ??= path
     return copies
+  }
+
+  /** Whether a part has stripped fields in an object that is not in the result. */
+  readonly #losesFields = ({ stored, seen, fields, elements = [] }: Origin): boolean => {
+    if (this.#returned.has(seen)) return false
+    if (fields === undefined) return elements.some(this.#losesFields)
+    const isStripped = (name: string): boolean => !fields.has(name.slice(1))
+    const parts = [...fields.values()]
+    return (
+      isRecord(stored) && (Object.keys(stored).some(isStripped) || parts.some(this.#losesFields))
+    )
   }
 }
 
 function isContainer(value: unknown): value is object {
   return Array.isArray(value) || isRecord(value)
-}
-
-function hasStrippedFields({ stored, fields, elements = [] }: Origin): boolean {
-  if (fields === undefined) return elements.some(hasStrippedFields)
-  if (!isRecord(stored)) return false
-  return (
-    Object.keys(stored).some((name) => !fields.has(name.slice(1))) ||
-    [...fields.values()].some(hasStrippedFields)
-  )
 }
 
 /** Whether the stored text of each field or element of this origin is known. */

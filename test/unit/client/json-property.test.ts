@@ -1,5 +1,6 @@
 /** The rule of a typed update, for drawn schemas, stored values and edits. */
 import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import * as z from 'zod'
 import { SCALE } from '../../harness/scale.ts'
@@ -65,7 +66,12 @@ const EDITS: Record<string, (node: Node, origins: Map<Node, number | undefined>)
   reverse: ({ rows }) => rows?.reverse()[0]?.reverse(),
   move: ({ rows }) => rows?.[1]?.push(...rows[0]!.splice(0, 1)),
   copyRows: (node) => node.rows && (node.rows = node.rows.map((row) => [...row])),
-  copyElement: ({ rows }) => rows?.[0]?.[0] && (rows[0][0] = { ...rows[0][0] }),
+  copyElement: ({ rows }, origins) => {
+    const old = rows?.[0]?.[0]
+    if (old === undefined) return
+    const copy = (rows![0]![0] = { ...old })
+    if (origins.has(old)) origins.set(copy, origins.get(old))
+  },
   dropChild: (node) => delete node.child,
   copyChild: (node, origins) => {
     if (node.child === undefined) return
@@ -93,9 +99,11 @@ describe('a typed update of any value', () => {
       for (const [at, [node, depth]] of before.entries())
         if (levels[depth]!.includes('strip')) node.hidden = at
       const origins = new Map<Node, number | undefined>()
+      const asRead = new Map<Node, Node>()
       let result!: Node
       const merge = ([seen]: Node[]): Node => {
         for (const [at, [node]] of walk(seen!).entries()) origins.set(node, before[at]![0].hidden)
+        for (const node of origins.keys()) asRead.set(node, structuredClone(node))
         for (const [name, at] of edits) EDITS[name]!(walk(seen!)[at]?.[0] ?? seen!, origins)
         return (result = seen!)
       }
@@ -104,6 +112,8 @@ describe('a typed update of any value', () => {
       try {
         text = await update(schema, [JSON.stringify(stored)], merge)
       } catch (error) {
+        const makesElements = edits.some(([name]) => /add|replace|copyElement/.test(name))
+        if (has('strip') && makesElements && /has new objects/.test(String(error))) return
         assert.ok(has('transform') && edits.length > 0, error as Error)
         return assert.match(
           (error as Error).message,
@@ -120,11 +130,15 @@ describe('a typed update of any value', () => {
 
       const hidden = walk(JSON.parse(text) as Node).map(([node]) => node.hidden)
       const isWhole = has('migrate') && hidden.every((one) => one === undefined)
-      if (!isWhole)
-        assert.deepEqual(
-          hidden,
-          returned.map(([node]) => origins.get(node)),
+      if (isWhole) return
+      for (const [at, [node]] of returned.entries()) {
+        // A new object that equals one that was read cannot be told from a copy of it.
+        const alike = [...asRead].filter(
+          ([, old]) => !asRead.has(node) && isDeepStrictEqual(old, node),
         )
+        const allowed = [node, ...alike.map(([one]) => one)].map((one) => origins.get(one))
+        assert.ok(allowed.includes(hidden[at]), `object ${at} has the hidden field ${hidden[at]}`)
+      }
     })
     await fc.assert(property, { numRuns: 300 * SCALE })
   })
