@@ -276,7 +276,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'The leaf {{ $labels.name }} has been silent for {{ $value | humanizeDuration }}'
-          description: 'Check the device. If it will not return: "hearsay remove --revoke {{ $labels.name }}".'
+          description: 'Check the device. If it will not return: "hearsay remove --revoke {{ $labels.name }}", with --keep-tickets if other devices need its ticket.'
 
       - alert: HearsayAppendProblem
         # For the journal of the machine that is scraped. For that of a leaf, its hubs raise HearsayLeafProblem.

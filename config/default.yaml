@@ -148,7 +148,8 @@ adopt: false
 # Default: every daemon with the key may connect. An empty list, []: none may, until "hearsay allow add".
 allow:
 
-# Name of this daemon in status and logs. Two daemons may have the same. Default: the host name.   Flag: --name NAME
+# Name of this daemon in status and logs. Set a different one on each machine: a new daemon replaces a silent one on which the
+# same name was set, and the fleet stops waiting for that. Default: the host name, which replaces nobody.   Flag: --name NAME
 name:
 
 # true: this is the first daemon of a new fleet. Set it on exactly one daemon (docs/operating/setup.md).

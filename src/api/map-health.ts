@@ -107,7 +107,10 @@ const RULES = {
   full: {
     detect: ({ memory }) => memory.nearlyFull && (memory.boundBy !== 'disk' || DISK_NEARLY_FULL),
   },
-  'garbage-waits': { detect: (health) => unlessEmpty(membersHoldingMuchGarbage(health)) },
+  'garbage-waits': {
+    detect: ({ garbage, memory }) =>
+      garbage.bytes >= GARBAGE_SHARE * memory.mapBytesMax && unlessEmpty(garbage.waitsFor),
+  },
   'journal-gap': { detect: ({ appenders }) => describeRecentGaps(appenders) },
   'append-stalled': {
     detect: ({ appenders = [] }) =>
@@ -178,13 +181,6 @@ export function detectInStatus<Kind extends MapProblemKind>(
   const rule = MAP_RULES[kind]
   if (status.upMs < (rule.forMs?.(status, 'doctor') ?? 0)) return undefined
   return (rule.detect?.(status, 'doctor', now) || undefined) as Evidence<Kind> | undefined
-}
-
-export function membersHoldingMuchGarbage({
-  garbage,
-  memory,
-}: Pick<MapHealth, 'garbage' | 'memory'>) {
-  return garbage.bytes >= GARBAGE_SHARE * memory.mapBytesMax ? garbage.waitsFor : []
 }
 
 /** Why the store does not work. */

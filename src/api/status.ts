@@ -336,6 +336,8 @@ export type MapsStatus = z.infer<typeof MapsStatus>
 
 export const Cluster = z.strictObject({ id: text, local: flag })
 
+const AwaitedPeer = NamedPeer.extend({ isLeaf: flag.exactOptional() })
+
 export const Status = z.strictObject({
   version: text,
   name: text,
@@ -378,7 +380,7 @@ export const Status = z.strictObject({
     )
     .exactOptional(),
   garbage: z
-    .strictObject({ items: count, bytes: count, waitsFor: z.array(NamedPeer) })
+    .strictObject({ items: count, bytes: count, waitsFor: z.array(AwaitedPeer) })
     .describe(
       'Expired data and unconfirmed tombstones that are not freed yet, and the absent members that they wait for.',
     ),

@@ -6,6 +6,7 @@ import type { Leaf, LeafProblem } from '../api/leaves.ts'
 import { ADVICE_ON_GAP, ADVICE_ON_STALL } from './appenders.ts'
 import { adviseOnReaderAhead, suggestForwarding } from './maps.ts'
 import { formatNumber, formatTimeSpan } from './quantities.ts'
+import { describeRemoval } from './roster.ts'
 
 /** A smaller clock offset is hard to tell from network delay. */
 const OFFSET_SHOWN_MS = 2_000
@@ -61,8 +62,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: Advice]>>
   'disk-low': ['its disk is full, or nearly so', 'Free some space on it.'],
   silent: [
     'no member has seen it for long',
-    (leaf) =>
-      `If ${leaf} will not return: "hearsay remove --revoke ${leaf}", with --keep-tickets if other devices need its ticket.`,
+    (leaf) => `If ${leaf} will not return: ${describeRemoval(leaf, true)}.`,
   ],
 }
 

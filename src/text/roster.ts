@@ -11,6 +11,7 @@ import type {
   RosterMember,
   RosterSummary,
 } from '../api/roster.ts'
+import type { Status } from '../api/status.ts'
 import { formatCount, formatNumber, formatTimeSpan } from './quantities.ts'
 import { formatTruncatedList } from './some-of.ts'
 
@@ -33,6 +34,18 @@ export function formatPeerArgument(
 ): string {
   const isShared = all.some((other) => other.name === name && other.peer !== peer)
   return NAME.test(name) && !name.startsWith('-') && !isShared ? name : peer
+}
+
+/** This daemon, its peers, and those that it misses. */
+export function peersInStatus(status: Status): Partial<NamedPeer>[] {
+  const { name, peerId, peers, members, garbage } = status
+  return [{ peer: peerId, name }, ...peers, ...members.named, ...garbage.waitsFor]
+}
+
+/** Revoking a leaf also ends the ticket of its batch, which a dead device rarely calls for. */
+export function describeRemoval(who: string, isLeaf = false): string {
+  if (!isLeaf) return `"hearsay remove ${who}"`
+  return `"hearsay remove --revoke ${who}", with --keep-tickets if other devices need its ticket`
 }
 
 export function describeTicket({ usesLeft, expiresAt, leaf }: Invitation, now: number): string {

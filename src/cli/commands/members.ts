@@ -26,7 +26,7 @@ it lacks itself, and since when.
   refused          it runs, but it refuses this daemon, or this daemon refuses
                    it
   never reached    no daemon has answered yet at this configured address
-  replaced         it is away, and a newer daemon has its name
+  replaced         it is away, and a newer daemon has the same setting name
 
 A daemon that has left is not listed. One that stays away is listed until
 "hearsay remove", or for members.forgetAfter if that is set.

@@ -10,6 +10,7 @@ import { createMemberNameLookup } from '../output/member-lines.ts'
 import { printJson, printLine, printToStderr } from '../../terminal/output.ts'
 import { warnIfSkippingValues } from '../output/skipped-values.ts'
 import { findPeer, isPeerIdText } from '../options/peer-argument.ts'
+import { describeRemoval } from '../../text/roster.ts'
 import { revoke } from './fleet.ts'
 
 interface Options extends GlobalOptions {
@@ -118,8 +119,7 @@ async function rejectLeaf(client: ControlClient, text: string): Promise<void> {
   // A leaf lists no leaves.
   const { leaves } = await client.leaves().catch(() => ({ leaves: [] }))
   if (!leaves.some(({ name, peer }) => name === text || peer === text)) return
-  const message = `${text} is a leaf, not a member: "hearsay remove --revoke ${text}" removes it`
-  throw new HearsayError('UNKNOWN_PEER', message)
+  throw new HearsayError('UNKNOWN_PEER', `${text} is a leaf: run ${describeRemoval(text, true)}`)
 }
 
 async function forgetAbsentMembers(options: Options): Promise<void> {

@@ -1,17 +1,19 @@
 /** Checks of expired data that waits for absent members. */
 import type { Status } from '../../api/daemon.ts'
-import { detectInStatus } from '../../api/map-health.ts'
 import { formatByteSize, formatCount } from '../../text/quantities.ts'
-import { formatPeerArgument } from '../../text/roster.ts'
+import { describeRemoval, formatPeerArgument, peersInStatus } from '../../text/roster.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import { byRule } from './check.ts'
 import type { Check } from './check.ts'
-import { formatTruncatedNames, peersInStatus } from '../output/names.ts'
+import { displayNamesFromStatus, joinFirstFew } from '../output/names.ts'
 
-export function describeGarbage({ garbage }: Status): string | undefined {
-  if (garbage.waitsFor.length === 0) return undefined
-  return `${formatByteSize(garbage.bytes)} wait for ${formatTruncatedNames(garbage.waitsFor)}`
+const formatAwaited = (status: Status): string =>
+  joinFirstFew(status.garbage.waitsFor.map(displayNamesFromStatus(status)))
+
+export function describeGarbage(status: Status): string | undefined {
+  if (status.garbage.waitsFor.length === 0) return undefined
+  return `${formatByteSize(status.garbage.bytes)} wait for ${formatAwaited(status)}`
 }
 
 export function describeTombstones({ tombstones }: Status): string | undefined {
@@ -21,18 +23,14 @@ export function describeTombstones({ tombstones }: Status): string | undefined {
 
 export const expired: Check = {
   name: 'expired data',
-  problem(status, now) {
-    const { garbage, leaf } = status
-    if (detectInStatus('garbage-waits', status, now) === undefined) return undefined
-    const absent = formatPeerArgument(garbage.waitsFor[0]!, peersInStatus(status))
-    const gone = leaf
-      ? ''
-      : ` Remove each that is gone for good: "hearsay remove ${absent}", for a leaf with --revoke.`
+  problem: byRule('garbage-waits', ([first], status) => {
+    const who = formatPeerArgument(first!, peersInStatus(status))
+    const gone = ` If ${who} will not return: ${describeRemoval(who, first!.isLeaf)}.`
     return (
-      `${formatByteSize(garbage.bytes)} of expired or deleted keys cannot be freed without ${formatTruncatedNames(garbage.waitsFor)}, ` +
-      `which may have changed them. Bring them back.${gone}`
+      `${formatByteSize(status.garbage.bytes)} of expired or deleted keys cannot be freed without ${formatAwaited(status)}, ` +
+      `which may have changed them. Bring each back.${status.leaf ? '' : gone}`
     )
-  },
+  }),
   note: byRule('extensions-lost', (extensionsLost) => {
     return `${formatCount(extensionsLost, 'key')} whose TTL was extended had been deleted elsewhere. The log names them under EXTENSION_LOST.`
   }),
@@ -40,12 +38,10 @@ export const expired: Check = {
 }
 
 function describeValuesExpiredOnArrival(countsByWriter: Status['expiredOnArrival'] = []): string {
-  return formatTruncatedList(
-    countsByWriter.map(
-      (one) =>
-        `${formatCount(one.count, 'value')} of ${sanitizeForTerminal(one.name ?? one.writer)}`,
-    ),
+  const each = countsByWriter.map(
+    (one) => `${formatCount(one.count, 'value')} of ${sanitizeForTerminal(one.name ?? one.writer)}`,
   )
+  return formatTruncatedList(each)
 }
 
 /** Only if some value has arrived expired. */

@@ -5,11 +5,11 @@ import { OLDEST_PEER_RELEASE, UPGRADE_STEP } from '../../api/releases.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
 import type { Check } from './check.ts'
 import { formatAbsence, createMemberNameLookup } from '../output/member-lines.ts'
-import { joinFirstFew, peersInStatus } from '../output/names.ts'
+import { joinFirstFew } from '../output/names.ts'
 import { formatShellWord } from '../output/shell-words.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { formatPeerArgument } from '../../text/roster.ts'
+import { formatPeerArgument, peersInStatus } from '../../text/roster.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 
 /** Most restarts of a daemon or its machine take less time. */
@@ -26,7 +26,7 @@ const networkKey: Check = {
   problem(status) {
     const others = membersWithOtherNetworkKey(status)
     if (others.length === 0) return undefined
-    const who = formatNames(others, status.members.named)
+    const who = formatNames(others, status)
     const [hold, them] = others.length === 1 ? ['holds', 'it'] : ['hold', 'them']
     if (status.cluster.local) {
       return (
@@ -58,7 +58,7 @@ export const members: Check = {
   name: 'members',
   problem(status, now) {
     const missing = status.members.named.filter(({ cause }) => cause !== 'network-key')
-    const nameOf = createMemberNameLookup(status.members.named)
+    const nameOf = createMemberNameLookup(peersInStatus(status))
     const refused = missing.filter(({ state }) => state === 'refused')
     const texts = refused
       .slice(0, NAMED_MAX)
@@ -112,7 +112,7 @@ function describePartition(status: Status): string | undefined {
   const why =
     silent.length === 0
       ? 'the data is from the backup of a fleet'
-      : `${formatNames(silent, silent)} fell silent`
+      : `${formatNames(silent, status)} fell silent`
   // Off the member list alone, it would still have to confirm every removal from the roster.
   const revoke =
     status.roster === undefined || silent.length === 0
@@ -129,7 +129,7 @@ const versions: Check = {
   problem(status) {
     const old = status.members.tooOld ?? []
     if (old.length === 0) return undefined
-    return `${formatNames(old, old)} last ran a release older than ${OLDEST_PEER_RELEASE}. ${UPGRADE_STEP}.`
+    return `${formatNames(old, status)} last ran a release older than ${OLDEST_PEER_RELEASE}. ${UPGRADE_STEP}.`
   },
   fine: () => 'every known member is new enough',
 }
@@ -146,7 +146,7 @@ function describeConnectedPeers(peers: readonly PeerStatus[]): string {
 
 /** `c has been away for 3h, d for 2m. No daemon has answered yet at ADDRESS.` */
 function describeAbsences(missing: readonly Member[], status: Status, now: number): string {
-  const nameOf = createMemberNameLookup(status.members.named)
+  const nameOf = createMemberNameLookup(peersInStatus(status))
   const away = missing.filter(({ state }) => state === 'away')
   const unreached = missing.filter(({ state }) => state === 'unreached')
   const total = status.members.missing
@@ -164,7 +164,7 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
       ),
     ...(unreached.length === 0
       ? []
-      : [`No daemon has answered yet at ${formatNames(unreached, status.members.named)}.`]),
+      : [`No daemon has answered yet at ${formatNames(unreached, status)}.`]),
     // A status names only so many.
     ...(total > status.members.named.length
       ? [`In all, ${formatCount(total, 'member')} are missing.`]
@@ -172,9 +172,9 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
   ].join(' ')
 }
 
-/** The names of `some`, unambiguous among `all`. */
-function formatNames(some: readonly Member[], all: readonly Member[]): string {
-  return joinFirstFew(some.map(createMemberNameLookup(all)))
+/** The names of `some`, unambiguous in the status. */
+function formatNames(some: readonly Member[], status: Status): string {
+  return joinFirstFew(some.map(createMemberNameLookup([...some, ...peersInStatus(status)])))
 }
 
 export const memberChecks: readonly Check[] = [networkKey, members, versions]

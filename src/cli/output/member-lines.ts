@@ -55,7 +55,7 @@ function formatLag({ state, behind, behindMs }: Member, members: readonly Member
 export type MemberNameLookup = (member: Member) => string
 
 /** Names of members. A member of which only the address is known is called by its address. */
-export function createMemberNameLookup(members: readonly Member[]): MemberNameLookup {
+export function createMemberNameLookup(members: readonly Partial<Member>[]): MemberNameLookup {
   const nameOf = createDisplayNameLookup(members)
   return (member) => nameOf(member) ?? member.addresses[0] ?? '?'
 }

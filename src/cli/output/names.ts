@@ -5,6 +5,7 @@
 import type { Status } from '../../api/daemon.ts'
 import type { PeerId } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
+import { peersInStatus } from '../../text/roster.ts'
 import { formatTruncatedList } from '../../text/some-of.ts'
 
 /** A daemon as an answer describes it. Its name is absent or empty while it is unknown. */
@@ -43,12 +44,6 @@ export function createDisplayNameLookup(
 /** Names for all daemons in a status. */
 export function displayNamesFromStatus(status: Status): DisplayNameLookup {
   return createDisplayNameLookup(peersInStatus(status))
-}
-
-/** This daemon, its peers and the missing members. */
-export function peersInStatus(status: Status): Partial<PeerWithName>[] {
-  const { name, peerId, peers } = status
-  return [{ peer: peerId, name }, ...peers, ...status.members.named]
 }
 
 /** The first few texts, and how many more there are. */

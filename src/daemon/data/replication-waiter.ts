@@ -17,7 +17,7 @@ import type {
 import { HearsayError } from '../../errors.ts'
 import type { Member } from '../../api/membership.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { describeJoinStep, formatPeerArgument } from '../../text/roster.ts'
+import { describeJoinStep, describeRemoval, formatPeerArgument } from '../../text/roster.ts'
 import {
   toFleetConvergenceReport,
   toLeafConvergenceReport,
@@ -200,10 +200,7 @@ export class ReplicationWaiter {
     if (absent !== undefined) {
       const isLeaf = this.#host.leaves?.().some(({ peer }) => peer === absent.peer) === true
       const who = formatPeerArgument(absent, this.#host.members())
-      refuse(
-        [...stale, ...away],
-        `; if ${who} will not return: "hearsay remove ${isLeaf ? '--revoke ' : ''}${who}"`,
-      )
+      refuse([...stale, ...away], `; if ${who} will not return: ${describeRemoval(who, isLeaf)}`)
     }
     if (stale.length > 0) refuse(stale)
     if (peers.length === 0 && this.#host.expectsPeers())

@@ -1,6 +1,7 @@
 /** The gauges of the daemon and of its peers. */
-import { membersHoldingMuchGarbage } from '../../api/map-health.ts'
+import { detectInStatus } from '../../api/map-health.ts'
 import type { PeerStatus } from '../../api/daemon.ts'
+import { formatPeerArgument, peersInStatus } from '../../text/roster.ts'
 import { SECOND_MS, gauges } from './metric.ts'
 import type { Metric } from './metric.ts'
 
@@ -38,14 +39,10 @@ export const GAUGES = gauges([
     help: 'Exists for each absent member, up to ten, while garbage that waits takes a tenth of the room for the map.',
     labels: { member: 'laptop' },
     read: (s) =>
-      membersHoldingMuchGarbage(s)
-        .slice(0, 10)
-        .map(({ peer, name }, _, all) => ({
-          labels: {
-            member: all.filter((one) => one.name === name).length > 1 ? peer : name || peer,
-          },
-          value: 1,
-        })),
+      (detectInStatus('garbage-waits', s, Date.now()) ?? []).slice(0, 10).map((one) => ({
+        labels: { member: formatPeerArgument(one, peersInStatus(s)) },
+        value: 1,
+      })),
   },
   {
     name: 'hearsay_tombstones',

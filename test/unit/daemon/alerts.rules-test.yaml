@@ -229,7 +229,7 @@ tests:
           - exp_labels: { severity: ticket, job: h, name: pump-1, peer: p }
             exp_annotations:
               summary: The leaf pump-1 has been silent for 1d 1h 0m 0s
-              description: 'Check the device. If it will not return: "hearsay remove --revoke pump-1".'
+              description: 'Check the device. If it will not return: "hearsay remove --revoke pump-1", with --keep-tickets if other devices need its ticket.'
 
   - name: a long backlog of a forwarder alerts, and a short outage does not
     interval: 1m

@@ -42,6 +42,18 @@ describe('the Prometheus exporter', () => {
     assert.match(text, /^hearsay_build_info\{version="1\.2\.3"\} 1$/m)
   })
 
+  it('labels who holds up garbage so that "hearsay remove" takes the label', async () => {
+    const waitsFor = [
+      { peer: 'twin', name: peer.name! },
+      { peer: 'odd', name: 'my laptop' },
+      { peer: 'plain', name: 'laptop' },
+    ]
+    const garbage = { items: 1, bytes: status.memory.mapBytesMax, waitsFor }
+    const text = await new Metrics().render({ ...status, garbage })
+    const labels = text.match(/(?<=^hearsay_garbage_held_by\{member=")[^"]+/gm)
+    assert.deepEqual(labels, ['twin', 'odd', 'laptop'])
+  })
+
   it('documents every counter of the transport and of the core', () => {
     const transport = Object.keys(createTransportCounters()).filter(
       (name) => !DOCUMENTED_SOURCES.has(`transport.${name}`),

@@ -5,6 +5,7 @@ import type { Daemon } from '../../../../src/index.ts'
 import { utf8 } from '../../../harness/control.ts'
 import { MapFleet, sees } from '../../../harness/map-fleet.ts'
 import { typingAt } from '../../../harness/typing.ts'
+import { until } from '../../../harness/waits.ts'
 
 describe('on a member with a connected leaf', () => {
   const fleet = new MapFleet()
@@ -32,9 +33,21 @@ describe('on a member with a connected leaf', () => {
     assert.match(err, new RegExp(`would disconnect ${pump.peerId}`))
   })
 
+  it('"doctor" gives the command for a leaf, if expired keys wait for one', async () => {
+    await pump.map('own').put(utf8('large'), new Uint8Array(200_000))
+    await until('the value', () => fleet.hub.map('pump').get(utf8('large')) !== undefined)
+    await pump.stop()
+    assert.equal((await hearsay('--map pump expire large 1ms')).code, 0)
+    const advice = /!! +expired data .*"hearsay remove --revoke pump", with --keep-tickets/
+    await until('the advice', async () => advice.test((await hearsay('--map pump doctor')).out))
+  })
+
   it('"remove" says that the leaf needs --revoke', async () => {
     const { code, err } = await hearsay('remove pump')
     assert.equal(code, 1)
-    assert.match(err, /pump is a leaf.*"hearsay remove --revoke pump".*\(UNKNOWN_PEER\)/)
+    assert.match(
+      err,
+      /pump is a leaf.*"hearsay remove --revoke pump", with --keep-tickets.*\(UNKNOWN_PEER\)/,
+    )
   })
 })

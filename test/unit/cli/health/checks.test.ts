@@ -26,6 +26,9 @@ const member = (name: string, changes: Partial<Member>): Member => ({
 const away = (name: string, ms: number) => member(name, { lastSeen: NOW - ms })
 const memberWithWrongKey = (name: string) =>
   member(name, { state: 'refused', cause: 'network-key' })
+const garbageFor = (...waitsFor: Status['garbage']['waitsFor']): Changes => ({
+  garbage: { items: 1, bytes: status.memory.mapBytesMax, waitsFor },
+})
 const nobody: Member = { state: 'unreached', addresses: ['/dns/db1'] }
 
 function stalled(stalls: number, stalledMs: number): Changes {
@@ -215,7 +218,17 @@ describe('the health checks report', () => {
     [
       'an absent member by its peer id, if a connected one has its name',
       missing({ ...away(peer.name!, 5 * MINUTE_MS), peer: '12D3KooWOld' }),
-      /"hearsay remove 12D3KooWOld"\.$/,
+      /^! \S+ …3KooWOld has been away .*"hearsay remove 12D3KooWOld"\.$/,
+    ],
+    [
+      'garbage that waits for the namesake of a connected member',
+      garbageFor({ peer: '12D3KooWOld', name: peer.name! }),
+      /^! .* without \S+ …3KooWOld, .*"hearsay remove 12D3KooWOld"\.$/,
+    ],
+    [
+      'garbage that waits for a leaf, with the command for a leaf',
+      garbageFor({ peer: 'id', name: 'till', isLeaf: true }),
+      /^! .* without till, .*"hearsay remove --revoke till", with --keep-tickets if/,
     ],
     [
       'the member to remove if a fleet that exists does not answer',
