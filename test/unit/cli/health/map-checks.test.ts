@@ -36,7 +36,7 @@ describe('the advice of doctor', () => {
   it('names the map that a leaf reports, if that is safe to type', () => {
     const advice = (detail: string) => adviseOnLeafProblem('pump-1', { kind: 'diverged', detail })
     assert.match(advice('map prices, stock'), /"hearsay map resync prices"/)
-    assert.doesNotMatch(advice('map a;reboot'), /reboot|hearsay/)
+    assert.match(advice('map a;reboot'), /^(?!.*reboot).*"hearsay map resync MAP"/)
   })
 
   it('is one alarm for a full outbox, but two findings for scripts', () => {
