@@ -92,7 +92,7 @@ export class GcMembers {
     const { options, completeness } = this.#engine
     const ids = this.memberIds()
     const isUnknown =
-      !completeness.hasFinishedInitialSync || (ids.size === 1 && this.mayHaveUnknownMembers())
+      !completeness.hasFinishedInitialSync || (ids.size === 1 && this.#expectsUnknownMembers)
     if (isUnknown || options.peerHashOf === undefined) return () => false
     const hashes = new Set(Array.from(ids, (peer) => toBinaryString(options.peerHashOf!(peer))))
     return (peerHash) => !hashes.has(peerHash)
@@ -135,7 +135,10 @@ export class GcMembers {
     absent.delete(self.peer)
     if (others.some(({ reachable }) => reachable === undefined))
       keeper.assumeContactWith([EVERYBODY])
-    if (absent.size === 0 && this.mayHaveUnknownMembers())
+    if (
+      absent.size === 0 &&
+      (self.isFull ? this.#expectsUnknownMembers : this.#mayHaveUnknownMembers())
+    )
       witnesses.push(this.#witness(ANY_NEIGHBOUR))
     for (const one of others) {
       // A fast clock could confirm an expiry too early and then be set back. The key would be live
@@ -161,12 +164,18 @@ export class GcMembers {
     )
   }
 
+  /** If only the store tells of a fleet, no member can be named or removed, so nothing waits for one for ever. */
+  get #expectsUnknownMembers(): boolean {
+    const { members, hasPeers } = this.#engine.options
+    return this.#mayHaveUnknownMembers() && (hasPeers || (members?.silent().length ?? 0) > 0)
+  }
+
   /**
    * Whether other members may exist although the member list has no other active member. This
    * happens if unreachable members were dropped from the list, or after a restore from a backup,
    * which has no member list.
    */
-  mayHaveUnknownMembers(): boolean {
+  #mayHaveUnknownMembers(): boolean {
     const { members, hasPeers } = this.#engine.options
     if (members === undefined) return this.#history.hadFleet || hasPeers
     const others = [...members.entries()].filter((entry) => entry !== members.self)
