@@ -51,7 +51,6 @@ const ELSEWHERE: Record<string, string> = {
   'connections.metered': 'test/integration/daemon/changing-fleets.slow.test.ts',
   'connections.compression': 'test/e2e/network/compression.test.ts',
   'order.wait': 'test/unit/core/order/order.test.ts',
-  'expiry.evict': 'test/unit/core/expiry/collector.test.ts',
   drainTimeout: 'test/e2e/daemon/leave.test.ts',
   bootstrapExpect: 'test/integration/daemon/changing-fleets.slow.test.ts',
   'members.leaveOnStop': 'test/integration/daemon/changing-fleets.slow.test.ts',

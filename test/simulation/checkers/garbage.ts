@@ -61,6 +61,8 @@ export class GarbageChecker {
     const total = (): number =>
       replica.context.dots + [...replica.fromKey('')].filter(({ expiry }) => expiry === 0).length
     const before = total()
+    const { all: mutations } = this.#fleet.mutations
+    const from = mutations.length
     // A node notices with its next event that its clock was set.
     for (const node of this.#fleet.running) this.#fleet.dispatch(node, { type: 'tick' })
     const isQuiet =
@@ -72,7 +74,13 @@ export class GarbageChecker {
     commands.watchers.isQuiet = isQuiet
     this.#freed('expired items', (node) => this.#expired(node))
     commands.watchers.isQuiet = false
-    check(!isQuiet || total() >= before, 'dots', () => 'items went without a dot')
+    // A write, such as that of a shared deadline, may replace several siblings with one dot.
+    const writes = mutations.slice(from).filter(({ item }) => item !== undefined)
+    const merged = writes.reduce(
+      (sum, { supersedes }) => sum + Math.max(0, supersedes.length - 2),
+      0,
+    )
+    check(!isQuiet || total() + merged >= before, 'dots', () => 'items went without a dot')
   }
 
   checkDeleted(): void {
