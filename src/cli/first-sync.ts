@@ -1,11 +1,14 @@
 /** Commands whose request the daemon refuses during its first sync wait for the end of that. */
 import { retry } from '../control/client/retries.ts'
 import { HearsayError } from '../errors.ts'
+import { parseDurationFlag } from '../terminal/durations.ts'
 import { printToStderr } from '../terminal/output.ts'
 import { formatTimeSpan } from '../text/quantities.ts'
 import { once } from '../util/once.ts'
 
-export const FIRST_SYNC_WAIT_MS = 60_000
+export function parseFirstSyncTimeout(timeout: string | undefined): number {
+  return parseDurationFlag('--timeout', timeout ?? '1m', { like: '90s' })
+}
 
 const isNotReady = (error: unknown): error is HearsayError =>
   error instanceof HearsayError && error.code === 'NOT_READY'
@@ -13,7 +16,7 @@ const isNotReady = (error: unknown): error is HearsayError =>
 /** Repeats `ask` while it throws NOT_READY. Throws NOT_HERE_YET after the timeout. */
 export async function afterFirstSync<T>(
   ask: () => Promise<T>,
-  timeoutMs = FIRST_SYNC_WAIT_MS,
+  timeoutMs = parseFirstSyncTimeout(undefined),
 ): Promise<T> {
   const say = once(() => printToStderr('waiting for the daemon to finish syncing'))
   const isRepeatable = (error: unknown): boolean => {

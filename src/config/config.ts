@@ -188,7 +188,6 @@ export const KEYSPACE_EVENTS = {
   pattern: /^[Ag$lshzxeKEtmdn]*$/,
   expected: 'letters of Ag$lshzxeKEtmdn, such as KEA',
 }
-export const FORGET_AFTER_MS = 14 * 24 * HOUR_MS
 export const LEAVES_MAX = 2_000
 export const PING_AFTER_MS = 15 * SECOND_MS
 

@@ -3,7 +3,7 @@
  * to the ranges of the settings file. A value of another type is read as that file would read it.
  */
 import { HearsayError } from '../errors.ts'
-import { defaultConfig, FORGET_AFTER_MS, processEnvironment } from './config.ts'
+import { defaultConfig, processEnvironment } from './config.ts'
 import type { DaemonConfig } from './config.ts'
 import { isSection, mergeSettings, suggestSetting } from './resolve.ts'
 import { settingsSchema } from './schema.ts'
@@ -13,7 +13,7 @@ import type { SchemaNode } from './schema.ts'
 const WITHOUT_DEFAULT = {
   allow: [],
   bootstrapExpect: 1,
-  members: { forgetAfter: FORGET_AFTER_MS },
+  members: { forgetAfter: 1 },
   limits: { memory: 1 },
 }
 

@@ -34,7 +34,7 @@ export async function assembleTransport(
   handlers: TransportHandlers,
 ): Promise<Running> {
   const { self, options, tuning, counters, gate, own, log } = host
-  const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)
+  const book = await AddressBook.open(options.addressBookFile, log)
   const names = new KnownNames(options.namesFile, log)
   await names.load()
   const { privateKey, listen, announce = [], topic, tls } = options

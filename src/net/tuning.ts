@@ -1,5 +1,4 @@
 /** Times and limits of the libp2p transport, with the values that a daemon uses. */
-import { FORGET_AFTER_MS } from './address/address-book.ts'
 import type { LinksTuning } from './link/links.ts'
 import type { NodeTuning } from './node.ts'
 import type { PolicyTuning } from './policy/dial-policy.ts'
@@ -26,8 +25,6 @@ export interface Libp2pTransportTuning
   watchdogIntervalMs: number
   /** How often peers that are gone are removed from the store of libp2p, and old ones from the address book. */
   sweepIntervalMs: number
-  /** How long the address book keeps a peer that was not seen. */
-  forgetAfterMs: number
   /** Above this number of leaves, a member refuses new ones. */
   leavesMax: number
   /** How much may wait for a leaf in each lane. More than the window of a pull. */
@@ -60,7 +57,6 @@ export const TUNING_DEFAULTS: Libp2pTransportTuning = {
   discoveryIntervalMs: 10_000,
   watchdogIntervalMs: 2_000,
   sweepIntervalMs: 60_000,
-  forgetAfterMs: FORGET_AFTER_MS,
   leavesMax: 2_000,
   leafBacklogBytes: 2 * 1024 * 1024,
   moveAfterMs: 24 * 60 * 60_000,

@@ -8,8 +8,7 @@ import { ADMIN_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../../config/rost
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { afterFirstSync } from '../first-sync.ts'
-import { parseDurationFlag } from '../../terminal/durations.ts'
+import { afterFirstSync, parseFirstSyncTimeout } from '../first-sync.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { formatCount } from '../../text/quantities.ts'
@@ -57,7 +56,7 @@ that flag, keep copies of both files.`,
 }
 
 async function runBackup(dir: string, options: Options): Promise<void> {
-  const timeoutMs = parseDurationFlag('--timeout', options.timeout ?? '1m', { like: '90s' })
+  const timeoutMs = parseFirstSyncTimeout(options.timeout)
   // Loaded only here: no other command opens a store.
   const { writeBackup } = await import('../../store/backup-writer.ts')
   const { toManifestJson, mapNameOf, summarizeManifests } = await import('../restore/manifests.ts')

@@ -10,8 +10,7 @@ import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { afterFirstSync } from '../first-sync.ts'
-import { parseDurationFlag } from '../../terminal/durations.ts'
+import { afterFirstSync, parseFirstSyncTimeout } from '../first-sync.ts'
 import { print, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import type { Write } from '../output/output-file.ts'
@@ -34,7 +33,7 @@ export function exportCommand(): Command {
     .action(async (file: string, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
       const range = { ...parseKeyRange(options, 'text'), allowIncomplete: options.allowIncomplete }
-      const timeoutMs = parseDurationFlag('--timeout', options.timeout ?? '1m', { like: '90s' })
+      const timeoutMs = parseFirstSyncTimeout(options.timeout)
       const open: Open = (client) => afterFirstSync(() => client.exportBytes(range), timeoutMs)
       const chosen = { ...options, takesPattern: true }
       const { map } = daemonAddress(chosen)

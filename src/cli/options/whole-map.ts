@@ -5,8 +5,7 @@
 import type { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import { SyncedMapReader } from '../act/synced-map-reader.ts'
-import { FIRST_SYNC_WAIT_MS } from '../first-sync.ts'
-import { parseDurationFlag } from '../../terminal/durations.ts'
+import { parseFirstSyncTimeout } from '../first-sync.ts'
 
 export interface WholeMapOptions {
   timeout?: string
@@ -24,10 +23,7 @@ export function createInitialSyncWaiter({
   timeout,
   force,
 }: WholeMapOptions): (client: ControlClient) => Promise<void> {
-  const timeoutMs =
-    timeout === undefined
-      ? FIRST_SYNC_WAIT_MS
-      : parseDurationFlag('--timeout', timeout, { like: '90s' })
+  const timeoutMs = parseFirstSyncTimeout(timeout)
   return async (client) => {
     if (force !== true)
       await new SyncedMapReader(client, timeoutMs).readWhenSynced(() => Promise.resolve())

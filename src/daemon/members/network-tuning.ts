@@ -1,5 +1,5 @@
 /** What the settings say about the network, as the transport takes it. */
-import { FORGET_AFTER_MS, LEAVES_MAX, PING_AFTER_MS } from '../../config/config.ts'
+import { LEAVES_MAX, PING_AFTER_MS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { daemonCaps } from '../../core/memory/memory-shares.ts'
 import type { Libp2pTransportTuning } from '../../net/tuning.ts'
@@ -26,14 +26,12 @@ type Settable =
   | 'isMetered'
   | 'pingAfterMs'
   | 'compression'
-  | 'forgetAfterMs'
   | 'leavesMax'
   | 'leafBacklogBytes'
 
 export function networkTuning({
   gossip,
   limits,
-  members,
   repair,
   connections: {
     max,
@@ -44,7 +42,7 @@ export function networkTuning({
     compression = true,
     metered = false,
   },
-}: Pick<DaemonConfig, 'gossip' | 'limits' | 'members' | 'connections' | 'repair'>): Pick<
+}: Pick<DaemonConfig, 'gossip' | 'limits' | 'connections' | 'repair'>): Pick<
   Libp2pTransportTuning,
   Settable
 > {
@@ -62,7 +60,5 @@ export function networkTuning({
     isMetered: metered,
     pingAfterMs: pingAfter,
     compression,
-    // The member list removes addresses earlier, if the setting says so.
-    forgetAfterMs: Math.max(members?.forgetAfter ?? 0, FORGET_AFTER_MS),
   }
 }

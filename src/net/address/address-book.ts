@@ -76,26 +76,20 @@ interface PeerAddressRecord {
 
 export class AddressBook {
   readonly #file: CacheFile<BookFile> | undefined
-  readonly #forgetAfterMs: number
   /** In the order in which they were last seen, the oldest first. */
   readonly #entries = new Map<PeerId, PeerAddressRecord>()
   readonly #ports = new Map<string, number>()
   #saveTimer: NodeJS.Timeout | undefined
 
-  private constructor(file: CacheFile<BookFile> | undefined, forgetAfterMs: number) {
-    this.#forgetAfterMs = forgetAfterMs
+  private constructor(file: CacheFile<BookFile> | undefined) {
     this.#file = file
   }
 
   /** Reads the file if it exists. Never fails. */
-  static async open(
-    path: string | undefined,
-    log: Log,
-    forgetAfterMs = FORGET_AFTER_MS,
-  ): Promise<AddressBook> {
+  static async open(path: string | undefined, log: Log): Promise<AddressBook> {
     const file =
       path === undefined ? undefined : new CacheFile(path, 'the address book', FORMAT, log)
-    const book = new AddressBook(file, forgetAfterMs)
+    const book = new AddressBook(file)
     const stored = await file?.load()
     if (stored !== undefined) book.#restore(stored)
     return book
@@ -171,7 +165,7 @@ export class AddressBook {
     if (addresses.every((address) => old.has(address))) return false
     // A peer that was never met is forgotten after half the time.
     const { seenAt, offMs } = known ?? {
-      seenAt: performance.now() - this.#forgetAfterMs / 2,
+      seenAt: performance.now() - FORGET_AFTER_MS / 2,
       offMs: 0,
     }
     this.#entries.set(peer, { peer, ...this.#mergeAddresses(peer, [], addresses), seenAt, offMs })
@@ -229,8 +223,7 @@ export class AddressBook {
     // A copy, because a peer that is seen again moves to the end.
     for (const known of Array.from(this.#entries.values())) {
       if (!isPresent(known.peer)) {
-        if (known.seenAt < now - this.#forgetAfterMs && !isExpected(known.peer))
-          this.forget(known.peer)
+        if (known.seenAt < now - FORGET_AFTER_MS && !isExpected(known.peer)) this.forget(known.peer)
       } else if (known.seenAt < now - SEEN_EVERY_MS) {
         this.#putAndEvictOldest({ ...known, seenAt: now, offMs: 0 })
         this.#saveSoon()

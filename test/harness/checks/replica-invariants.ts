@@ -4,7 +4,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { isSummaryExact } from '../../../src/core/data-types/hooks/item-rules.ts'
+import { isSummaryExact } from './exact-summary.ts'
 import { invariant } from '../../../src/core/base/invariant.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'

@@ -7,14 +7,7 @@ import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '
 import type { Item } from '../../items/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem, isTombstone, peersOfItem } from '../counter/item-state.ts'
-import {
-  counterFloatPart,
-  counterValue,
-  hasLiveIncrements,
-  includesAllIncrements,
-  mergeCounterStates,
-  resetsAffecting,
-} from '../counter/shards.ts'
+import { includesAllIncrements, mergeCounterStates, resetsAffecting } from '../counter/shards.ts'
 import type { CounterState } from '../counter/shards.ts'
 
 export { isTombstone }
@@ -125,17 +118,6 @@ function dependsOnTombstones(siblings: readonly Item[]): boolean {
   return liveItems
     .map(counterStateOfItem)
     .some(({ plus, minus }) => !includesAllIncrements(minus, resetsAffecting(plus, cancelled)))
-}
-
-/** Whether a counter's condensed siblings have the same value as its items, whichever incarnation has expired. */
-export function isSummaryExact(condensed: readonly Item[], items: readonly Item[]): boolean {
-  const valueWithout = (siblings: readonly Item[], expired: string | undefined): string => {
-    const unexpired = siblings.filter(({ incarnation }) => (incarnation ?? '') !== expired)
-    const state = mergeCounterStates(unexpired.map(counterStateOfItem))
-    return [hasLiveIncrements(state), counterValue(state), counterFloatPart(state)].join()
-  }
-  const cases = new Set([undefined, ...items.map(({ incarnation }) => incarnation)])
-  return [...cases].every((id) => valueWithout(condensed, id) === valueWithout(items, id))
 }
 
 function isIncrement(item: Item): boolean {

@@ -43,7 +43,6 @@ import {
 } from './deletion-rules.ts'
 import type { Witness } from './deletion-rules.ts'
 import { GarbageEvictor } from './eviction.ts'
-import type { EvictionScope } from './eviction.ts'
 import { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
 import { GcMembers } from './gc-members.ts'
 import { LedgerKeeper } from './ledger-keeper.ts'
@@ -156,7 +155,7 @@ export class GarbageCollector {
     this.#forcedGcMark = new ForcedGcHighWaterMark(engine, history)
     this.#evictor = new GarbageEvictor(engine, writes, {
       isAwaitingPeerClockCheck: () => this.isAwaitingPeerClockCheck,
-      createHasLeftTest: () => this.#members.createHasLeftTest(),
+      members: this.#members,
     })
     this.#memberWatcher = options.members && new MemberWatcher(options.members)
     this.#reconnectRound = new ReconnectRound(engine)
@@ -227,8 +226,7 @@ export class GarbageCollector {
     if (type === 'roundReport') this.#rounds.handleParticipantReport(peer, body)
     else if (type === 'gcLedger') this.ledgerKeeper.onMessage(peer, body)
     else if (type !== 'roundHistory') return 'unknown'
-    else if (Number.isSafeInteger(body.forcedAt))
-      this.#forcedGcMark.raiseAndBroadcast(body.forcedAt, peer)
+    else if (Number.isSafeInteger(body.forcedAt)) this.#forcedGcMark.raiseTo(body.forcedAt, peer)
     else return 'malformed'
     return 'done'
   }
@@ -238,7 +236,7 @@ export class GarbageCollector {
    * is applied.
    */
   detectLostTtlExtensions(change: Change): void {
-    this.#lostExtensions.logLostTtlExtensions(change, this.#forcedGcMark.coversWritesUpToMs)
+    this.#lostExtensions.logLostTtlExtensions(change, this.history.forcedAt)
   }
 
   /**
@@ -420,18 +418,8 @@ export class GarbageCollector {
 
   /** Evicts if local writes wait for memory, or if values from peers do not fit. */
   #evictIfMemoryIsShort(): void {
-    if (this.#evictor.hasWaitingWrites)
-      this.#evictor.evictThenResumeWrites(this.#allowedEvictionScope())
-    else if (this.#engine.replica.memory.isSkippingItems)
-      this.#evictor.makeRoomForPeerItems(this.#allowedEvictionScope())
-  }
-
-  #allowedEvictionScope(): EvictionScope {
-    const { clock, peers } = this.#engine
-    // A fast clock makes live values look expired. So none is evicted if linked peers could confirm
-    // the clock and have not done so.
-    if (peers.size > 0 && !clock.isConfirmedByPeers) return 'none'
-    return this.#members.memberIds().size === 1 ? 'all' : 'own'
+    if (this.#evictor.hasWaitingWrites) this.#evictor.evictThenResumeWrites()
+    else if (this.#engine.replica.memory.isSkippingItems) this.#evictor.makeRoomForPeerItems()
   }
 
   /** Backs off because another daemon is running GC rounds. This daemon takes over if they stop. */
@@ -598,6 +586,6 @@ export class GarbageCollector {
         ? Math.max(purgeInterval, 2 * ROUND_PAUSE_MS)
         : pauseMs)
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
-      this.#evictor.evictThenResumeWrites(this.#allowedEvictionScope(), deleted)
+      this.#evictor.evictThenResumeWrites(deleted)
   }
 }

@@ -7,6 +7,7 @@
 import type { EngineContext } from '../../context/engine-context.ts'
 import { makeEvictTombstonesCommand } from '../../data-types/counter/tombstone-commands.ts'
 import type { LocalWrites } from '../../writes/local-writes.ts'
+import type { GcMembers } from './gc-members.ts'
 
 /**
  * Counter tombstones may use this fraction of the map's capacity. Above that, a daemon evicts the
@@ -22,7 +23,7 @@ const LOG_EVERY_MS = 60 * 60_000
 export class TombstoneEvictor {
   readonly #engine: EngineContext
   readonly #writes: LocalWrites
-  readonly #createHasLeftTest: () => (peerHash: string) => boolean
+  readonly #members: GcMembers
   #isEvicting = false
   /**
    * The total size of the tombstones after the last eviction. The next eviction waits until the
@@ -31,12 +32,8 @@ export class TombstoneEvictor {
   #bytesAfterLastEviction = 0
   #loggedAt = { own: -Infinity, confirmed: -Infinity }
 
-  constructor(
-    engine: EngineContext,
-    writes: LocalWrites,
-    createHasLeftTest: () => (peerHash: string) => boolean,
-  ) {
-    this.#createHasLeftTest = createHasLeftTest
+  constructor(engine: EngineContext, writes: LocalWrites, members: GcMembers) {
+    this.#members = members
     this.#engine = engine
     this.#writes = writes
   }
@@ -74,7 +71,7 @@ export class TombstoneEvictor {
     const lacksMemory = replica.memory.isSkippingItems && !replica.memory.isBoundByDisk
     const mayEvict = this.#engine.completeness.hasFinishedInitialSync || lacksMemory
     if (replica.tombstones.items === 0 || !mayEvict) return done(0)
-    const command = makeEvictTombstonesCommand(bytes, whose, this.#createHasLeftTest())
+    const command = makeEvictTombstonesCommand(bytes, whose, this.#members.createHasLeftTest())
     this.#writes.submitMaintenanceWrite(command, (count = 0) => {
       if (count > 0) this.#countAndLogEviction(count, whose)
       done(count)

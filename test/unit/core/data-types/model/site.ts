@@ -18,7 +18,7 @@ import { compareDots, decodeItem, dotToLookupKey } from '../../../../../src/core
 import type { Item } from '../../../../../src/core/items/item.ts'
 import { Replica } from '../../../../../src/core/map/replica.ts'
 import type { WriterState } from '../../../../../src/core/dots/writer.ts'
-import { isSummaryExact } from '../../../../../src/core/data-types/hooks/item-rules.ts'
+import { isSummaryExact } from '../../../../harness/checks/exact-summary.ts'
 import type { MapView } from '../../../../../src/core/data-types/keys/map-view.ts'
 import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
 import { quickHash } from '../../../../harness/quick-hash.ts'
