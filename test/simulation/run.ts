@@ -1,6 +1,7 @@
 /** Runs a scenario. The checkers watch safety at every event; `recovery.ts` then demands liveness. */
 import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import { Change } from '../../src/core/map/change.ts'
+import { EMPTY_HISTORY } from '../../src/core/map/records/record-layout.ts'
 import { encodeBatch } from '../../src/core/map/records/records.ts'
 import { Replica } from '../../src/core/map/replica.ts'
 import type { AuditCounts } from '../harness/checks/audit.ts'
@@ -128,7 +129,14 @@ export class Run extends Simulation {
         Object.assign(this.checks.facts.add(item), { item, acknowledged: true }),
       )
     }
-    const batch = encodeBatch(change, { completeAsOf: 1, clock: 0, lossAt: 0 }, quickHash)
+    // A store of data format 1 cannot tell a lone member that the other writers have left.
+    const meta = {
+      completeAsOf: 1,
+      clock: 0,
+      lossAt: 0,
+      ...(this.scenario.world.nodes === 1 && { history: EMPTY_HISTORY }),
+    }
+    const batch = encodeBatch(change, meta, quickHash)
     for (const node of nodes) {
       node.disk.write(batch)
       node.disk.sync()

@@ -61,6 +61,8 @@ const ROUND_PAUSE_ALONE_MS = 50
 const TAKEOVER_INTERVALS = 2
 /** The GC rounds in which a member that has returned gets to confirm. The first can come before it has caught up. */
 const ATTEMPTS = 3
+/** How long GC rounds pause while the same garbage waits for the same members. */
+const STALEMATE_MS = 10 * 60_000
 /** A map counts as full at this fraction of its capacity. */
 const FULL_FRACTION = 0.95
 /**
@@ -104,6 +106,8 @@ export class GarbageCollector {
    * the `witnesses` are the same.
    */
   #judged = { witnesses: '', clock: -Infinity }
+  /** After a GC round in which everything waited for unreachable members: its garbage, and when to ask again anyway. */
+  #stalemate = { garbage: '', until: -Infinity }
   /**
    * When to check next whether a periodic GC round is needed; undefined while there is no garbage
    * and no key has a TTL. This and the following times are monotonic.
@@ -342,8 +346,13 @@ export class GarbageCollector {
     this.#wantsOnDemandRound = false
     this.#periodicRoundAt = mono + interval
     // After a membership change a GC round runs even without garbage, so that the horizons spread.
+    const isStalemate =
+      mono < this.#stalemate.until &&
+      this.#stalemate.garbage === this.#garbageMark &&
+      !this.#evictor.hasWaitingWrites
     const isDue =
-      this.#hasOwnGarbage(wall) || this.#memberListRevision !== options.members?.revision
+      (!isStalemate && this.#hasOwnGarbage(wall)) ||
+      this.#memberListRevision !== options.members?.revision
     // Otherwise each commit would ask again, and scan the garbage that must stay for now.
     if (!isDue) this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
     const mayRun = options.members !== undefined || this.#members.memberIds().size === 1
@@ -355,6 +364,12 @@ export class GarbageCollector {
     )
       this.#startGcRound(!isScheduled)
     else this.#evictIfMemoryIsShort()
+  }
+
+  /** It changes when a key expires, or when a key with a TTL is written. */
+  get #garbageMark(): string {
+    const { incarnations } = this.#engine.replica
+    return `${incarnations.version} ${incarnations.garbageSize(this.#engine.now().wall).items}`
   }
 
   #hasOwnGarbage(wall: number): boolean {
@@ -388,6 +403,7 @@ export class GarbageCollector {
   #handleMemberChanges(): void {
     const changes = this.#memberWatcher?.takeChanges()
     if (changes === undefined) return
+    this.#stalemate = { garbage: '', until: -Infinity }
     const { replica, options, peers } = this.#engine
     const { mono, wall } = this.#engine.now()
     for (const one of changes.removed) this.ledgerKeeper.onMemberGone(one.shortId, one.firstSeen)
@@ -477,9 +493,12 @@ export class GarbageCollector {
     const id = this.#engine.newRequestId(ECHO_ID_BYTES)
     const { version } = replica.incarnations
     const { jumpCount: jumps } = clock
+    const began = this.#engine.now()
+    const garbageItems = replica.incarnations.garbageSize(began.wall).items
     this.#isRoundRunning = true
     this.#memberListRevision = options.members?.revision ?? -1
-    this.ledgerKeeper.earliestRecordMs = Infinity
+    this.ledgerKeeper.onRoundBegun()
+    this.#stalemate = { garbage: this.#garbageMark, until: -Infinity }
     const finish = (reported: Participant[]): void => {
       const participants = [...new Map(reported.map((one) => [one.peer, one])).values()]
       const { skew } = options.settings.expiry
@@ -498,6 +517,16 @@ export class GarbageCollector {
         present,
         this.#members.recordRound(present, version),
       )
+      const isComplete = this.#members.absent().every(({ isReachable }) => !isReachable)
+      const areAllJudged =
+        replica.incarnations.garbageSize(this.#judged.clock).items >= garbageItems
+      if (
+        selected.length === 0 &&
+        isComplete &&
+        areAllJudged &&
+        this.#members.isAnyMemberUnreachable()
+      )
+        this.#stalemate.until = began.mono + STALEMATE_MS
       // The records of others go along with other garbage, because their writers run no round while
       // this daemon does.
       if (!selected.some(this.#createOwnGarbageFilter())) return this.#finishGcRound(0, idleMs)

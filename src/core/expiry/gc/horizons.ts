@@ -34,7 +34,7 @@ export const MAY_KNOW_ALL: Horizon = { ms: Number.MAX_SAFE_INTEGER, heads: NO_HE
 
 /** The horizon of a member that has all of this replica. */
 export function horizonOf(replica: Replica, wall: number, skewMs: number): Horizon {
-  let ms = Math.max(0, Math.floor(wall))
+  let ms = Math.max(0, Math.floor(wall) - 1)
   let newest = ms
   const heads = new Map<ActorId, number>()
   for (const item of replica.fromBound(rangeBoundAtTime(0, ms + 1))) {

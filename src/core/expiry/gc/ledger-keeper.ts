@@ -26,8 +26,9 @@ export class LedgerKeeper {
   readonly ledger = new MemberLedger()
   readonly freeze: UpdateFreeze
   readonly sureTime: SureTime
-  /** The earliest time of an expiry record that was added since the collector last reset this. */
+  /** The earliest time of an expiry record that was added during the current round, and in the latest batch. */
   earliestRecordMs = Infinity
+  #batchRecordMs = Infinity
   readonly #engine: EngineContext
   #isStored: boolean
   #memberListRevision: number | undefined = -1
@@ -87,7 +88,8 @@ export class LedgerKeeper {
 
   /** A new member inherits the ledger, which thus outlives any daemon. A leaf gets what it needs in its rounds. */
   onPeerHello(peer: Peer): void {
-    if (this.#isStored && !peer.isLeaf) this.#send(peer, false, this.ledger.marks)
+    const marks = this.#engine.policy.isWritingLeaf ? [] : this.ledger.marks
+    if (this.#isStored && !peer.isLeaf) this.#send(peer, false, marks)
   }
 
   onMessage(peer: Peer, { horizons, marks }: GcLedger): void {
@@ -99,6 +101,11 @@ export class LedgerKeeper {
     // A false horizon only delays, but a false mark could free a key early.
     if (!peer.isLeaf) ledger.mergeMarks(marks, this.#latestMs)
     this.#isStored = true
+  }
+
+  /** The participants may pull before the commit in progress ends. */
+  onRoundBegun(): void {
+    this.earliestRecordMs = this.#engine.commits.isIdle ? Infinity : this.#batchRecordMs
   }
 
   /** Precedes the request to join a round, so that each member has the horizons when it takes over. */
@@ -212,6 +219,7 @@ export class LedgerKeeper {
     }
     if (recordMs < Infinity) ledger.unsettleFrom(recordMs)
     this.earliestRecordMs = Math.min(this.earliestRecordMs, recordMs)
+    this.#batchRecordMs = recordMs
     if (this.sureTime.update()) ledger.isDirty = true
     if (!this.#isStored || !ledger.isDirty) return
     ledger.isDirty = false

@@ -414,7 +414,11 @@ describe('garbage collection', () => {
     it('does not pull for each round while it skips TTLs, and takes them with room', () => {
       const world = new ExpiryFixture(3)
       const [a, b, dead] = world.nodes
-      world.do(a, ...KEYS.map((key) => `SET ${key} v`), 'SET brief v EX 20')
+      world.do(
+        a,
+        ...KEYS.map((key) => `SET ${key} v`),
+        ...KEYS.map((key, at) => `SET brief-${key} v EX ${20 + 8 * at}`),
+      )
       world.fleet.crash(dead)
       fill(b)
       for (const key of KEYS) world.do(a, `EXPIRE ${key} 86400`)
@@ -430,7 +434,7 @@ describe('garbage collection', () => {
       assert.ok(received.includes('roundAsk') && !received.includes('pullOpen'), received.join())
       b.live.replica.memory.set(UNLIMITED)
       world.fleet.pass(ROUNDS_MS)
-      assert.equal(b.live.replica.size, 2 * KEYS.length + 1)
+      assert.equal(b.live.replica.size, 3 * KEYS.length)
     })
   })
 

@@ -85,6 +85,16 @@ describe('a member that is silent', () => {
     assert.deepEqual([successor.live.replica.size, world.waitsFor(successor)], [1, [dead.id]])
   })
 
+  it('causes few rounds while the same keys wait for it', () => {
+    const world = new ExpiryFixture(3)
+    const [a, b, dead] = world.nodes
+    world.do(a, 'SET known v EX 100')
+    world.fleet.crash(dead)
+    world.fleet.pass(HOUR_MS)
+    const rounds = [a, b].map(({ live }) => live.counters()['collectionRounds'] ?? 0)
+    assert.ok(rounds[0]! + rounds[1]! < 20, rounds.join())
+  })
+
   it('frees its own readings while it is offline, also those of earlier runs', () => {
     const world = new ExpiryFixture(2)
     const [hub, device] = world.nodes
