@@ -110,7 +110,10 @@ export class MemoryMonitor {
     this.#limit = memoryLimit(host.limit, memory)
     this.#requestsHeapMin = REQUESTS_MIN.heapShare * memory.heapLimit()
     this.#endObserving = memory.onCollections((collections) => {
+      const hadRoom = this.#bounds.writes > host.mapBytes()
       if (collections.includes('full')) this.#measure(true)
+      // The measurement includes the garbage that was made meanwhile, as by building an index. That must refuse no write.
+      if (hadRoom && this.#bounds.writes <= host.mapBytes()) this.collectGarbageIfDue()
       if (collections.includes('young')) this.#busyAt = performance.now()
     })
     this.#stopPolling = runEverySecond(() => {

@@ -126,6 +126,14 @@ describe('the memory monitor', () => {
     assert.equal(budget.caches.makeRoom([]), false)
   })
 
+  it('collects again if the garbage that a collection has left would refuse writes', () => {
+    start()
+    const bound = boundOf('writes')
+    memory.garbage = bound
+    memory.report?.(['full'])
+    assert.deepEqual([boundOf('writes'), memory.collections], [bound, 1])
+  })
+
   it('drops caches before it refuses a request for the memory of the machine', () => {
     start()
     const dropped: number[] = []
