@@ -271,16 +271,8 @@ async function startMemberDaemon(
     log: options.log,
   })
   const fleet: MemberFleet = new MemberFleet({ config, transport, membership, maps, tracker })
-  const daemon = new RunningDaemon({
-    config,
-    options,
-    cluster,
-    fleet,
-    servers: SERVERS,
-    tls,
-    memory,
-    valueFile: spillPlan?.disk,
-  })
+  const resources = { servers: SERVERS, tls, memory, valueFile: spillPlan?.disk }
+  const daemon = new RunningDaemon({ config, options, cluster, fleet, ...resources })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log: options.log }
   await daemon.start({ ...map, transport: transport.transportOf(DEFAULT_MAP), membership })
   return daemon
@@ -320,16 +312,8 @@ async function startLeafDaemon(
   await maps.prepareStoreForRole(data, DEFAULT_MAP, 'reader')
   const loaded = await loadEngine(data, engineOptions, log, spillPlan)
   const fleet = new LeafNodeFleet({ ...parts, maps })
-  const daemon = new RunningDaemon({
-    config,
-    options,
-    cluster,
-    fleet,
-    servers: SERVERS,
-    tls,
-    memory,
-    valueFile: spillPlan?.disk,
-  })
+  const resources = { servers: SERVERS, tls, memory, valueFile: spillPlan?.disk }
+  const daemon = new RunningDaemon({ config, options, cluster, fleet, ...resources })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log }
   await daemon.start({
     ...map,

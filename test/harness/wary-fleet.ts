@@ -1,5 +1,5 @@
 /** Simulated fleets that believe no removal without proof, and items of a writer that is none of their nodes. */
-import { makeRegister } from '../../src/core/items/item.ts'
+import { makeRegister } from './registers.ts'
 import type { Item } from '../../src/core/items/item.ts'
 import { SIZES } from '../../src/core/contract/repair-sizes.ts'
 import { binary, SimCluster, hash, SETTINGS } from './fleet.ts'

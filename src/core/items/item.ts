@@ -307,10 +307,6 @@ export interface NewItem extends Dot, Stamp {
   isFixed?: boolean | undefined
 }
 
-export function makeRegister(item: NewItem, hash: Hash): Item {
-  return makeItem(KIND_REGISTER, item, hash)
-}
-
 export function makeItem(kind: number, item: NewItem, hash: Hash): Item {
   const { actor, counter, key, ms, tick, expiry, value, tallies, lifetime } = item
   const encodedItem = encodeItem({

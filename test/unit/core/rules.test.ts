@@ -1,7 +1,7 @@
 /** Protocol rules (docs/internals/protocol.md) that each need a dedicated scenario. */
 import assert from 'node:assert/strict'
 import type { Dot } from '../../../src/core/items/item.ts'
-import { makeRegister } from '../../../src/core/items/item.ts'
+import { makeRegister } from '../../harness/registers.ts'
 import { isSameItem } from '../../../src/core/items/item-identity.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'

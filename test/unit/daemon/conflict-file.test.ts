@@ -3,7 +3,7 @@ import { mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { toHex } from '../../../src/core/dots/bytes.ts'
-import { makeRegister } from '../../../src/core/items/item.ts'
+import { makeRegister } from '../../harness/registers.ts'
 import type { Item } from '../../../src/core/items/item.ts'
 import { ConflictFile } from '../../../src/daemon/engine/conflict-file.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'

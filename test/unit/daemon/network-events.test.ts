@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { Post } from '../../../src/core/wire/messages.ts'
 import { encodeGossip } from '../../../src/core/gossip/codec.ts'
-import { makeRegister } from '../../../src/core/items/item.ts'
+import { makeRegister } from '../../harness/registers.ts'
 import type { CoreEvent } from '../../../src/core/contract/events.ts'
 import { createTransportHandlers } from '../../../src/daemon/engine/network-events.ts'
 import type { NetworkEventsHost } from '../../../src/daemon/engine/network-events.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { storedKeysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { ITEM_RECORD, MAP_ID_RECORD } from '../../../src/core/map/records/record-layout.ts'
-import { makeRegister } from '../../../src/core/items/item.ts'
+import { makeRegister } from '../../harness/registers.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'

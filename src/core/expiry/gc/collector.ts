@@ -74,10 +74,7 @@ const HOT_KEY_EXPIRED_VALUES = 8
 const HOT_KEY_EXPIRED_ELEMENTS = 1_000
 
 export interface GarbageState extends GarbageSize {
-  /**
-   * The absent members whose confirmation is still missing for the oldest expired key. Empty if
-   * there is no garbage.
-   */
+  /** The absent members that hold up the oldest expired key, or the oldest tombstone. */
   waitsFor: { peer: string; name: string }[]
 }
 
@@ -223,7 +220,6 @@ export class GarbageCollector {
     if (!this.#engine.policy.isNamedMap) this.#members.setHadOtherMembers(false)
   }
 
-  /** Dispatches a message. Returns `unknown` if its type does not belong to garbage collection. */
   onMessage(peer: Peer, { type, body }: LinkMessage): DispatchOutcome {
     if (type === 'roundAsk')
       return this.#rounds.handleJoinRequest(peer, body) ? 'done' : 'malformed'
@@ -235,10 +231,7 @@ export class GarbageCollector {
     return 'done'
   }
 
-  /**
-   * Logs the keys that `change` removes although their TTL was extended. Call it before the change
-   * is applied.
-   */
+  /** Call it before the change is applied. */
   detectLostTtlExtensions(change: Change): void {
     this.#lostExtensions.logLostTtlExtensions(change, this.history.forcedAt)
   }

@@ -1,6 +1,7 @@
 /** How range reconciliation compares item lists when one side has far more items than the other. */
 import assert from 'node:assert/strict'
-import { hashPrefix, makeRegister } from '../../../../src/core/items/item.ts'
+import { hashPrefix } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import type { Item } from '../../../../src/core/items/item.ts'
 import {
   respondToRanges,

@@ -1,7 +1,8 @@
 /** Repair sessions: interrupted at every message, on maps that change, and in situations that have their own code path. */
 import assert from 'node:assert/strict'
 import { covers } from '../../../../src/core/dots/intervals.ts'
-import { Item, KEY_BYTES_MAX, makeRegister } from '../../../../src/core/items/item.ts'
+import { Item, KEY_BYTES_MAX } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import type { NewItem } from '../../../../src/core/items/item.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { bucketOf } from '../../../../src/core/dots/context.ts'
-import { makeRegister } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import type { Item } from '../../../../src/core/items/item.ts'
 import { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { PullInitiator } from '../../../../src/core/anti-entropy/pull/pull-initiator.ts'

@@ -1,6 +1,7 @@
 /** Encoding of the items in a chunk that have no siblings. */
 import assert from 'node:assert/strict'
-import { dotToLookupKey, makeRegister } from '../../../../src/core/items/item.ts'
+import { dotToLookupKey } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import type { Item } from '../../../../src/core/items/item.ts'
 import {
   unpackSingleValueKeys,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { encodeSubkey, readMergedValue } from '../../../../src/core/data-types/index.ts'
 import { createCommittedView } from '../../../../src/core/data-types/keys/map-view.ts'
-import { makeRegister } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { MemoryRedis } from '../../../harness/redis-memory.ts'

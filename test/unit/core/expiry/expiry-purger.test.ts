@@ -1,7 +1,7 @@
 /** Purging in isolation, when some expired items must be retained. */
 import assert from 'node:assert/strict'
 import { Change } from '../../../../src/core/map/change.ts'
-import { makeRegister } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import { ExpiryPurger } from '../../../../src/core/expiry/expiry-purger.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import type { Now } from '../../../../src/core/base/now.ts'

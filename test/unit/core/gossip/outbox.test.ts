@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { GossipOutbox } from '../../../../src/core/gossip/outbox.ts'
-import { makeRegister } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import { decodeGossip } from '../../../../src/core/gossip/codec.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
 import { SimCluster, hash } from '../../../harness/fleet.ts'

@@ -6,7 +6,7 @@ import {
   isChangeLogRecord,
   decodeWatermarksRecord,
 } from '../../../../src/core/map/change-log/change-log.ts'
-import { makeRegister } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import {
   encodeReplica,
   encodeBatch,

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { decodeItemHeader } from '../../../../src/core/items/item-header.ts'
-import { decodeItem, makeRegister } from '../../../../src/core/items/item.ts'
+import { decodeItem } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 
 const hash = (): Uint8Array => new Uint8Array(16)

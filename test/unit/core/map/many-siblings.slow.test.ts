@@ -1,6 +1,6 @@
 /** A key with more concurrent values than one delta supersedes, or than one key state carries. */
 import assert from 'node:assert/strict'
-import { makeRegister } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import type { FleetShape } from '../../../harness/redis-fleet.ts'
 import { hash } from '../../../harness/fleet.ts'

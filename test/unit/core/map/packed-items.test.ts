@@ -5,10 +5,10 @@ import {
   compareDots,
   decodeItem,
   makeItem,
-  makeRegister,
   NEVER,
   newKeyLifetime,
 } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import type { Item } from '../../../../src/core/items/item.ts'
 import { ItemMap, ItemSet, isSameItem } from '../../../../src/core/items/item-identity.ts'
 import {

@@ -7,7 +7,7 @@ import fc from 'fast-check'
 import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { fromRanges } from '../../../../src/core/dots/intervals.ts'
-import { makeRegister } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import type { Hash } from '../../../../src/core/items/item.ts'
 import {
   encodeReplica,

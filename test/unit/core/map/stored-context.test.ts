@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { Change } from '../../../../src/core/map/change.ts'
-import { makeRegister } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
 import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
 import { CONTEXT_RECORD, EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'

@@ -9,9 +9,9 @@ import {
   decodeItem,
   FIELD_BYTES_MAX,
   KEY_BYTES_MAX,
-  makeRegister,
   VALUE_BYTES_MAX,
 } from '../../../../src/core/items/item.ts'
+import { makeRegister } from '../../../harness/registers.ts'
 import { decodeGossip, encodeGossip } from '../../../../src/core/gossip/codec.ts'
 import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LinkType } from '../../../../src/core/wire/link.ts'
