@@ -66,7 +66,10 @@ export interface MapHealth extends Pick<
 > {
   order: Pick<Status['order'], 'state' | 'forMs'>
   context: Pick<Status['context'], 'dotsLost'>
-  memory: Pick<Status['memory'], 'nearlyFull' | 'boundBy' | 'mapBytesMax'>
+  memory: Pick<
+    Status['memory'],
+    'nearlyFull' | 'boundBy' | 'mapBytes' | 'mapBytesMax' | 'valuesOnDisk'
+  >
   store: Omit<Status['store'], 'sizeBytes' | 'freeBytes'>
 }
 
@@ -108,8 +111,11 @@ const RULES = {
     detect: ({ memory }) => memory.nearlyFull && (memory.boundBy !== 'disk' || DISK_NEARLY_FULL),
   },
   'garbage-waits': {
-    detect: ({ garbage, memory }) =>
-      garbage.bytes >= GARBAGE_SHARE * memory.mapBytesMax && unlessEmpty(garbage.waitsFor),
+    detect({ garbage, memory: { nearlyFull, mapBytes, mapBytesMax, valuesOnDisk } }) {
+      // Beside large values on the disk, small keys can fill the memory with a small share of the map.
+      const room = nearlyFull ? mapBytes - (valuesOnDisk?.bytes ?? 0) : mapBytesMax
+      return garbage.bytes >= GARBAGE_SHARE * room && unlessEmpty(garbage.waitsFor)
+    },
   },
   'journal-gap': { detect: ({ appenders }) => describeRecentGaps(appenders) },
   'append-stalled': {

@@ -465,7 +465,7 @@ export class MemoryLimiter {
     const absent = this.membersBlockingGc().slice(0, LISTED_MEMBERS_MAX)
     if (absent.length === 0) return { code, message }
     const remove = `hearsay remove ${absent.find((name) => NAME.test(name)) ?? 'NAME'}`
-    const advice = `Expired or deleted keys cannot be freed without ${absent.join(', ')}: bring them back, or remove each that will not return ("${remove}", for a leaf with --revoke)`
+    const advice = `Expired or deleted keys cannot be freed without ${absent.join(', ')}: bring them back, or remove each that will not return ("${remove}", for a leaf with --revoke --keep-tickets)`
     return { code, message: `${message}. ${advice}` }
   }
 

@@ -2,7 +2,7 @@
  * One health model: the daemon detects in every map the problems that `doctor` detects in a status.
  */
 import assert from 'node:assert/strict'
-import { LASTING_MS, MAP_RULES } from '../../../src/api/map-health.ts'
+import { detectInStatus, LASTING_MS, MAP_RULES } from '../../../src/api/map-health.ts'
 import { MAP_PROBLEMS } from '../../../src/api/problems.ts'
 import type { MapProblemKind } from '../../../src/api/problems.ts'
 import { evaluateChecks } from '../../../src/cli/health/checks.ts'
@@ -123,6 +123,15 @@ describe('health monitoring', () => {
       CASES.map(([kind]) => kind),
       detected,
     )
+  })
+
+  it('names the garbage that fills the memory beside large values on the disk', () => {
+    const garbage = { items: 9, bytes: 500, waitsFor: [{ peer: 'p', name: 'laptop' }] }
+    const valuesOnDisk = { bytes: 1e9, fileBytes: 1e9, roomBytes: 1e9 }
+    const memory = { ...well.memory, mapBytes: 1e9 + 1_000, mapBytesMax: 2e9, valuesOnDisk }
+    const detect = (nearlyFull: boolean) =>
+      detectInStatus('garbage-waits', { ...well, garbage, memory: { ...memory, nearlyFull } }, NOW)
+    assert.deepEqual([detect(false), detect(true)], [undefined, garbage.waitsFor])
   })
 
   for (const [kind, description, changes] of CASES) {

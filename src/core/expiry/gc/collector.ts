@@ -146,7 +146,7 @@ export class GarbageCollector {
     // A refusal advises to remove them, which can lose writes, so that must be worth it.
     replica.memory.membersBlockingGc = () => {
       const { bytes, waitsFor } = this.garbageState(engine.now().wall)
-      if (bytes < FRACTION_TO_FREE * replica.bytes) return []
+      if (bytes < FRACTION_TO_FREE * (replica.bytes - replica.diskBytes)) return []
       return waitsFor.map(({ peer, name }) => name || peer)
     }
     this.ledgerKeeper = new LedgerKeeper(engine, latestCommitAt)
