@@ -97,7 +97,7 @@ export class LedgerKeeper {
     const { members, peerId } = this.#engine.options
     const self = this.idOf(peerId)
     ledger.merge(horizons, (id) => id !== self && (!peer.isLeaf || !!members?.byShortId(id)))
-    ledger.setHorizonTimes(this.#latestMs)
+    this.#correctFutureHorizons()
     // A false horizon only delays, but a false mark could free a key early.
     if (!peer.isLeaf) ledger.mergeMarks(marks, this.#latestMs)
     this.#isStored = true
@@ -128,13 +128,21 @@ export class LedgerKeeper {
 
   /** Brings the horizons up to date for a report, or for the decision of a round. */
   prepareForRound(): void {
-    const { ledger } = this
-    const [now, latestMs] = [this.#now, this.#latestMs]
+    const now = this.#now
     this.followMembers()
-    for (const peer of this.#engine.peers.keys()) ledger.raise(this.idOf(peer), now)
-    for (const entry of ledger.entries.values())
-      if (entry.horizon.ms > Math.max(latestMs, now.ms)) ledger.replace(entry, now)
-    ledger.setHorizonTimes(latestMs)
+    for (const peer of this.#engine.peers.keys()) this.ledger.raise(this.idOf(peer), now)
+    this.#correctFutureHorizons()
+  }
+
+  /** A horizon from a fast clock becomes the present. That happens on arrival too, or peers would hand it round for ever. */
+  #correctFutureHorizons(): void {
+    const latestMs = this.#latestMs
+    let now: Horizon | undefined
+    for (const entry of this.ledger.entries.values()) {
+      if (entry.horizon.ms > latestMs && entry.horizon.ms > (now ??= this.#now).ms)
+        this.ledger.replace(entry, now)
+    }
+    this.ledger.setHorizonTimes(latestMs)
   }
 
   /**

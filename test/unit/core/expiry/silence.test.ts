@@ -170,6 +170,24 @@ describe('a member that is silent', () => {
     assert.equal(world.shows(a, 'k'), 'v')
   })
 
+  it('holds up nothing new after a daemon has noted its horizon by a fast clock', () => {
+    const world = new ExpiryFixture(4)
+    const [a, , , dead] = world.nodes
+    world.do(a, 'SET other v EX 900000')
+    world.fleet.crash(dead)
+    world.fleet.split([a])
+    world.jumpClock(a, DAY_MS)
+    world.fleet.pass(5_000)
+    world.fleet.network.heal()
+    world.fleet.pass(5_000)
+    world.jumpClock(a, -DAY_MS)
+    for (const key of ['first', 'second', 'third']) {
+      world.do(a, `SET ${key} v EX 1`)
+      world.fleet.pass(ROUNDS_MS)
+    }
+    assert.deepEqual(a.live.replica.siblings('third'), [])
+  })
+
   describe('and has confirmed', () => {
     function visit(world: ExpiryFixture, device: SimNode): void {
       const [hub] = world.nodes
