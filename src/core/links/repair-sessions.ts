@@ -303,13 +303,6 @@ export class RepairSessions {
       onRangeReconciliationStart: () => peer.recordReconciliationStart(this.#engine.now().mono),
       countRejectedItems: (count) => this.#engine.count('itemsRefused', count),
       ...trust.createReportChecksForPeer(peer.id),
-      // During its initial sync, a read-only leaf accepts implausibly high counters, because it has
-      // no second peer to confirm them (R15 far-range). A wrong counter harms only this leaf, which
-      // later detects that it has diverged.
-      ...(this.#engine.policy.followsUpstream &&
-        !this.#engine.completeness.hasFinishedInitialSync && {
-          filterImplausibleRange: (range) => range,
-        }),
       onFinished: (receipt) => this.#onSessionEnded(peer, receipt),
     }
   }

@@ -359,23 +359,28 @@ describe('a writer that is far ahead of a peer (R15)', () => {
   const isInSync = ({ nodes: [a, b] }: RedisFleet): boolean =>
     a!.live.replica.context.dots === b!.live.replica.context.dots
 
-  it('is believed at once', () => {
-    const fleet = fleetWith(afterLongRun(), {}, 1)
-    fleet.form()
-    assert.ok(fleet.until(() => isInSync(fleet), 10_000))
-    assert.equal(fleet.nodes[1]!.live.counters()['rangesDoubted'], undefined)
-  })
+  for (const [who, shape] of [
+    ['a member', {}],
+    ['a read-only leaf', { nodes: 1, readers: 1 }],
+  ] as const) {
+    it(`is believed at once by ${who}`, () => {
+      const fleet = fleetWith(afterLongRun(), shape, 1)
+      fleet.form()
+      assert.ok(fleet.until(() => isInSync(fleet), 10_000))
+      assert.equal(fleet.nodes[1]!.live.counters()['rangesDoubted'], undefined)
+    })
 
-  it('is not believed if a bit of its counter has flipped in memory', () => {
-    const fleet = fleetWith(afterLongRun(), {}, 1)
-    const [source, joiner] = fleet.nodes as [SimNode, SimNode]
-    fleet.start(source)
-    const { context } = source.live.replica
-    const [actor] = [...context][0]!
-    context.hash()
-    ;(context.get(actor) as number[])[1]! += 2 ** 30
-    fleet.restart(joiner)
-    fleet.pass(60_000)
-    assert.deepEqual(joiner.live.replica.context.get(actor), [1, 1])
-  })
+    it(`is not believed by ${who} if a bit of its counter has flipped in memory`, () => {
+      const fleet = fleetWith(afterLongRun(), shape, 1)
+      const [source, joiner] = fleet.nodes as [SimNode, SimNode]
+      fleet.start(source)
+      const { context } = source.live.replica
+      const [actor] = [...context][0]!
+      context.hash()
+      ;(context.get(actor) as number[])[1]! += 2 ** 30
+      fleet.restart(joiner)
+      fleet.pass(60_000)
+      assert.deepEqual(joiner.live.replica.context.get(actor), [1, 1])
+    })
+  }
 })
