@@ -92,13 +92,14 @@ describe('read-only sockets', () => {
   })
 
   it('make the web UI read-only', async () => {
-    for (const [socket, readOnly] of Object.entries({ read: true, full: false })) {
+    const answers = { read: { readOnly: 'the socket or token allows no writes' }, full: {} }
+    for (const [socket, expected] of Object.entries(answers)) {
       const web = await startWeb({ socketPath: at(socket) }, 0)
       const { origin, searchParams } = new URL(web.link)
       const headers = { authorization: `Bearer ${searchParams.get('token')}` }
       const access = fetch(`${origin}/access`, { headers }).then((answer) => answer.json())
       try {
-        assert.deepEqual(await access, { readOnly })
+        assert.deepEqual(await access, expected)
       } finally {
         await web.close()
       }

@@ -61,7 +61,7 @@ describe('when all gossip is lost,', () => {
     assert.equal(world.shows(other, 'k'), 'v')
   })
 
-  it('members stop counting a leaf node as a replica once it has been offline for weeks', () => {
+  it('members still expect a leaf node that has been offline for weeks', () => {
     const { fleet } = world
     for (const node of world.nodes.slice(1)) fleet.crash(node)
     const [member] = world.nodes
@@ -70,6 +70,6 @@ describe('when all gossip is lost,', () => {
     fleet.pass(15 * 24 * HOUR_MS)
     fleet.restart(world.nodes[1])
     fleet.pass(5 * 60_000)
-    for (const node of fleet.running) assert.equal(fleet.roster.lists.of(node).expected().length, 1)
+    for (const node of fleet.running) assert.equal(fleet.roster.lists.of(node).expected().length, 3)
   })
 })
