@@ -7,12 +7,11 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { DaemonMap, EntryView, KeyRange } from '../../api/daemon.ts'
+import { EARLIEST_DATE } from '../../version.ts'
 
 const SUFFIX = /^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)-(\d{4})-[\da-f]{12}$/
 const COUNTERS = 10_000
 const RANDOM_BYTES = 6
-/** An earlier wall clock has not been set since the machine started. */
-const CLOCK_SET_MS = Date.UTC(2026, 0)
 /** A later year would have five digits, and sort first. */
 const LATEST_MS = Date.UTC(9999, 0)
 /** How many of the greatest keys are searched for an appended one. */
@@ -62,7 +61,7 @@ export function nextKeyTimestamp(
     const timestamp = parseKeyTimestamp(entry, prefix)
     if (timestamp === undefined) continue
     if (timestamp < byClock) break
-    if (now < CLOCK_SET_MS || entry.siblings[0]!.writer === localPeerId) return timestamp + 1n
+    if (now < EARLIEST_DATE || entry.siblings[0]!.writer === localPeerId) return timestamp + 1n
   }
   return byClock
 }
