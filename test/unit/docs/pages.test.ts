@@ -161,9 +161,12 @@ describe('documentation pages', () => {
     )
   })
 
-  it('list at most 40 changes for each release in the changelog', () => {
+  it('list the latest two releases in the changelog, with at most 40 changes each', () => {
     const releases = read('CHANGELOG.md').split(/^## /m).slice(1)
-    assert.equal(releases.length, new Set([...VERSIONS, VERSION]).size)
+    assert.deepEqual(
+      releases.map((text) => text.split(/\s/)[0]),
+      [...new Set([...VERSIONS, VERSION])].slice(-2).reverse(),
+    )
     const tooLong = releases.filter((text) => (text.match(/^- /gm) ?? []).length > 40)
     assert.deepEqual(
       tooLong.map((text) => text.split('\n')[0]),
