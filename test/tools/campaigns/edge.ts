@@ -3,7 +3,7 @@
  * hub restart, and the other hub is replaced. Then the readings stop and the turns go on, until both hubs have every reading
  * and have freed those that expired. Needs root.
  *
- *     npm run campaign -- edge --old DIR       every fourth device is from a checkout of 0.3.0 or later that is built
+ *     npm run campaign -- edge --old DIR       every fourth device is from a checkout of 0.9.0 or later that is built
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -133,7 +133,7 @@ const options = program(
   .option('--devices <n>', 'a third of them is online at a time', wholeNumber(SHIFTS), 10)
   .option('--kbit <n>', 'of each link, in each direction', wholeNumber(8), 64)
   .addOption(seedOption('--seed <n>', 'of the restarts'))
-  .option('--old <dir>', 'every fourth device is from this checkout of 0.3.0 or later')
+  .option('--old <dir>', 'every fourth device is from this checkout of 0.9.0 or later')
   .parse()
   .opts<Options>()
 
