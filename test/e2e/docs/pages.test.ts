@@ -13,7 +13,7 @@ const RUN = ['console', 'ts', 'python']
 /** Their commands need machines of their own, which `npm run campaign -- remote` has. */
 const RUN_ELSEWHERE = ['docs/guides/remote.md']
 /** Their reader has a PostgreSQL that `psql` reaches without arguments. */
-const WITH_POSTGRES = ['docs/guides/tutorial.md']
+const WITH_POSTGRES = ['docs/guides/tutorial.md', 'docs/guides/shops.md']
 /** These pages use the fleet that another page has started, so they run after it, in this order. */
 const CONTINUED_BY: Record<string, string[]> = {
   'docs/operating/setup.md': ['security', 'backup', 'monitoring'].map(
