@@ -127,6 +127,9 @@ class LargeFleet {
     const fleet = this.#fleet
     const [absent, ...others] = fleet.random.some(fleet.nodes, 1 + CHURN_ROUNDS + LEASE_HOLDERS)
     const holders = others.splice(CHURN_ROUNDS)
+    // A daemon stores horizons once its map has had a TTL. One that restarts without them assumes contact with all (E7).
+    fleet.command(absent!, runOf(['SET', `lease/${absent!.id}`, 'up', 'PX', String(DAY_MS)]))
+    fleet.pass(1_000)
     fleet.crash(absent!)
     fleet.pass(SETTLE_MS)
     for (const [round, victim] of others.entries()) {

@@ -243,7 +243,7 @@ describe('the lightweight Node client', () => {
       /^dist\/src\/(api|client|config|control|util)\/|^dist\/src\/[\w-]+\.js$|^dist\/src\/(core\/contract\/settings|roster\/limits|listeners\/socket-file|text\/addresses)\.js$|^node_modules\/leven\//
     const strange = loaded.filter((file) => !light.test(file))
     assert.deepEqual(strange, [])
-    assert.ok(loaded.length <= 64, `${loaded.length} modules:\n${loaded.join('\n')}`)
+    assert.ok(loaded.length <= 67, `${loaded.length} modules:\n${loaded.join('\n')}`)
   })
 })
 

@@ -61,7 +61,7 @@ describe('cluster members', () => {
     assert.ok(isAway())
   })
 
-  it('are forgotten after more than fourteen days of absence', async () => {
+  it('are still listed after more than fourteen days of absence', async () => {
     await (await start('a', [])).stop()
     const daysAgo = (days: number): number => Date.now() - days * 24 * 3600 * 1000
     const members = [15, 13, 0].map((days) => ({
@@ -73,6 +73,6 @@ describe('cluster members', () => {
     const file = embedded.path('a', 'members.json')
     await writeFile(file, JSON.stringify({ version: 1, members }))
     const names = others(await start('a', [])).map(({ name }) => name)
-    assert.deepEqual(new Set(names), new Set(['13 days', '0 days']))
+    assert.deepEqual(new Set(names), new Set(['15 days', '13 days', '0 days']))
   })
 })

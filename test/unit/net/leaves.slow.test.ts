@@ -283,9 +283,13 @@ describe('leaf node networking:', () => {
       const outbox = await Noted.start((await fleet().leaf(machine, [address])).network, 'photos')
       const photo = randomBytes(1_200_000)
       try {
-        for (let ups = 0; inbox.messages.length === 0; ups = outbox.ups) {
-          await until('a new link', () => outbox.ups > ups || inbox.messages.length > 0)
-          assert.ok(outbox.ups < 20, 'each link begins anew')
+        const hasArrived = (): boolean => inbox.messages.length > 0
+        for (let ups = 0; !hasArrived(); ups++) {
+          assert.ok(ups < 20, 'each link begins anew')
+          await until('a new link', () => Math.min(inbox.ups, outbox.ups) > ups || hasArrived())
+          // The receiver asks, as in a pull, so its offer of the kept part arrives first.
+          inbox.transport.send(machine.peer, 'bulk', Buffer.from('ask'))
+          await until('the request', () => outbox.messages.length > ups || hasArrived())
           outbox.transport.send(member.peer, 'bulk', photo)
         }
       } finally {

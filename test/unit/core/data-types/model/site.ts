@@ -12,6 +12,7 @@ import { compactInternalKey } from '../../../../../src/core/data-types/write/com
 import {
   makeEvictTombstonesCommand,
   makeRestoreTombstonesCommand,
+  makeSweepTombstonesCommand,
 } from '../../../../../src/core/data-types/counter/tombstone-commands.ts'
 import { Change } from '../../../../../src/core/map/change.ts'
 import { compareDots, decodeItem, dotToLookupKey } from '../../../../../src/core/items/item.ts'
@@ -201,7 +202,8 @@ export class Site {
     })
   }
 
-  tidy(): void {
+  tidy(sites: readonly Site[]): void {
+    this.write(makeSweepTombstonesCommand((peer) => sites.every((site) => site.peer !== peer)))
     this.write((txn) => {
       for (const name of this.names()) compactInternalKey(txn, name)
     })

@@ -148,7 +148,7 @@ export class ModelCluster implements Surroundings {
       const [asker, answerer] = random.some(this.#sites, 2) as [Site, Site]
       const steps = pull({ asker, answerer, random, mayBreak: true })
       this.#pulls.push({ a: asker, b: answerer, steps })
-    } else if (x < 0.6) random.pick(this.#sites).tidy()
+    } else if (x < 0.6) random.pick(this.#sites).tidy(this.#sites)
     else if (x < 0.62) random.pick(this.#sites).save()
     else if (x < 0.62 + this.#restless) this.#restart(random.pick(this.#sites))
     else if (this.#pulls.length > 0) {
@@ -216,7 +216,7 @@ export class ModelCluster implements Surroundings {
     this.now += pause
     for (const site of this.#sites) {
       site.purge()
-      site.tidy()
+      site.tidy(this.#sites)
     }
     this.#heal()
   }
