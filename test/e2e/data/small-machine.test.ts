@@ -1,4 +1,4 @@
-/** A daemon that is told that its container has 256 MiB. `npm run campaign -- vm` has a kernel enforce that. */
+/** A daemon that is told that its machine has 256 MiB. `npm run campaign -- vm` has a kernel enforce that. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { request } from 'node:http'
@@ -9,14 +9,18 @@ import { bytes, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 
 const MiB = 1024 * 1024
-const CONTAINER = `NODE_OPTIONS=--max-semi-space-size=1 --import=data:text/javascript,process.constrainedMemory=()=>${256 * MiB}`
+const PATCH = [
+  `process.getBuiltinModule('os').totalmem=()=>${256 * MiB}`,
+  `process.getBuiltinModule('module').syncBuiltinESMExports()`,
+].join(';')
+const MACHINE = `NODE_OPTIONS=--max-semi-space-size=1 --import=data:text/javascript,${PATCH}`
 
 describe('a daemon on a small machine', () => {
   const fleet = useFleet()
   let daemon: TestDaemon
   const opened: ClientRequest[] = []
 
-  beforeEach(async () => (daemon = await fleet().start({ wrap: ['env', CONTAINER] })))
+  beforeEach(async () => (daemon = await fleet().start({ wrap: ['env', MACHINE] })))
   afterEach(() => opened.splice(0).forEach((one) => one.destroy()))
 
   function open(method: string, route: string, headers = {}): ClientRequest {
