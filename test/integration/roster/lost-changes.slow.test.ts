@@ -319,8 +319,9 @@ describe('what was revoked stays revoked, and no device is locked out unreported
   })
 
   it('a factory ticket works at the replacement of one of two hubs, which says so while it lacks the admin key', async () => {
-    const second = await fleet.join({ name: 'second' }, await anyPort())
+    // A later ticket would name the second hub too, which could redeem it.
     const { ticket } = await fleet.admin.invite({ ...leaf('batch'), uses: 20 })
+    const second = await fleet.join({ name: 'second' }, await anyPort())
     await until('the ticket', () => rosterOf(second).view()!.invited.length === 1)
     const giveKey = (to: string): void =>
       copyFileSync(fleet.path('hub', 'admin.key'), fleet.path(to, 'admin.key'))
