@@ -27,7 +27,7 @@ socket:
   # The map of requests that name none, and of Redis clients (docs/concepts/maps.md). own: the own map of a leaf. Default: default.
   map:
 
-# More unix sockets, at most 16, for programs that may only read or are in another group (docs/operating/security.md). In a variable, use JSON.
+# More unix sockets, at most 16, for programs that may only read or are in another group (docs/operating/setup.md). In a variable, use JSON.
 #   - path: /run/hearsay/read.sock
 #     access: read       # or full
 #     protocol: http     # or redis. Default: http

@@ -1,4 +1,4 @@
-/** The roster: which daemons may connect, and how programs next to a running daemon change that. See docs/operating/roster.md. */
+/** The roster: which daemons may connect, and how programs next to a running daemon change that. See docs/operating/setup.md. */
 import * as z from 'zod'
 import { count, flag, text, texts, wallClock } from './fields.ts'
 import type {

@@ -154,7 +154,7 @@ export const TOPICS: Record<string, Topic> = {
   },
   roster: {
     about: 'signed membership: tickets and the admin key',
-    source: ['operating/roster.md', 'operating/admin-key.md'],
+    source: ['operating/setup.md', 'operating/backup.md'],
     seeAlso: ['fleet', 'join', 'membership', 'leaves'],
     words: ['ticket', 'tickets', 'invite', 'admin-key'],
   },
@@ -202,7 +202,7 @@ export const TOPICS: Record<string, Topic> = {
   },
   security: {
     about: 'who may join, read and write',
-    source: ['operating/security.md'],
+    source: ['operating/setup.md', 'operating/membership.md'],
     seeAlso: ['config', 'fleet', 'remove', 'network-key', 'allow'],
     words: ['secret', 'password', 'permissions', 'access', 'auth', 'encryption', 'tls'],
   },

@@ -16,7 +16,7 @@ const RUN_ELSEWHERE = ['docs/guides/remote.md']
 const WITH_POSTGRES = ['docs/guides/tutorial.md', 'docs/guides/shops.md']
 /** These pages use the fleet that another page has started, so they run after it, in this order. */
 const CONTINUED_BY: Record<string, string[]> = {
-  'docs/operating/setup.md': ['security', 'backup', 'monitoring'].map(
+  'docs/operating/setup.md': ['membership', 'backup', 'monitoring'].map(
     (name) => `docs/operating/${name}.md`,
   ),
 }

@@ -1,4 +1,4 @@
-/** Every procedure of backup.md and admin-key.md, typed into a shell as it is written. `pages.test.ts` has their `console` blocks. */
+/** Every procedure of backup.md, typed into a shell as it is written. `pages.test.ts` has their `console` blocks. */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
@@ -12,16 +12,16 @@ import { MapFleet, sees } from '../../harness/map-fleet.ts'
 import { blocksOf, textOf } from '../../harness/terminals.ts'
 import { typingAt } from '../../harness/typing.ts'
 
-const PAGES = ['docs/operating/backup.md', 'docs/operating/admin-key.md']
+const PAGE = 'docs/operating/backup.md'
 const LOOPBACK = { listen: ['/ip4/127.0.0.1/tcp/0'] }
 
 /** Each `sh` block by its text, and the commands of each row of the table of losses by its first cell. */
 function proceduresOfManual(): Map<string, string[]> {
   // A shell joins a line that ends in a backslash with the next.
-  const blocks = PAGES.flatMap(blocksOf)
+  const blocks = blocksOf(PAGE)
     .filter(({ language }) => language === 'sh')
     .map(({ lines }) => lines.join('\n').replaceAll(/\\\n */g, ''))
-  const table = /^\| you have .*\n.*\n((?:\|.*\n)+)/m.exec(textOf(PAGES[0]!))![1]!
+  const table = /^\| you have .*\n.*\n((?:\|.*\n)+)/m.exec(textOf(PAGE))![1]!
   const rows = table
     .trimEnd()
     .split('\n')

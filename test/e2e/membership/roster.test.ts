@@ -1,4 +1,4 @@
-/** The commands of docs/operating/setup.md and roster.md, on machines of their own: network namespaces, one of them behind NAT. */
+/** The commands of docs/operating/setup.md, on machines of their own: network namespaces, one of them behind NAT. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import type { ChildProcessWithoutNullStreams } from 'node:child_process'
