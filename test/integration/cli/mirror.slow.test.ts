@@ -357,15 +357,16 @@ describe('hearsay mirror', () => {
   })
 
   it("answers the guide's query, which joins profiles with forwarded sales", async () => {
+    const customers = await createMap('customers')
+    await customers.write([hset('profiles/7', 'name', 'Ann')])
     const shop = await createMap('shop-1')
     await shop.write([
-      hset('profiles/7', 'name', '"Ann"'),
       put('sales/1', '{"customer":7,"total":1.10}'),
       put('sales/2', '{"customer":7,"total":2.20}'),
     ])
     const atHub = typingAt(defaultConfig(fleet.path('hub')).socket.path)
     await atHub(['--map', 'shop-*', 'forward', 'sales/', '--once', '--to', postgres.url])
-    await copied('profiles/', '--map', 'shop-*')
+    await copied('profiles/', '--map', 'customers')
     const guide = readFileSync(path.join(PROJECT_ROOT, 'docs/guides/mirror.md'), 'utf8')
     assert.deepEqual(await postgres.query(/```sql\n([^]*?)```/.exec(guide)![1]!), [
       { shop: 'shop-1', name: 'Ann', spent: '3.30' },
