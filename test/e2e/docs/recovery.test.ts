@@ -189,6 +189,22 @@ describe('the procedures for backups and the admin key:', () => {
     await says('new', '--map pump get later', /^2/)
   })
 
+  const secondHub = procedure(/fleet invite hub2/)
+  it('both hubs are replaced with the backup of one, and a boxed device joins', async () => {
+    const hub2 = await fleet.join({ name: 'hub2' }, LOOPBACK)
+    const batch = await fleet.admin.invite({ ...leaf('batch'), uses: 5 })
+    await backUp(' --with-secrets')
+    await hub2.stop()
+    await loseHub()
+    await type(restore)
+    const [ticket] = /hearsay[12]-\S+/.exec(await type(secondHub))!
+    await fleet.restart('new2', { ...LOOPBACK, join: ticket })
+    await says('new2', '--map pump get later', /^2/)
+    await says('new2', '--map orders get o1', /^tea/)
+    await fleet.restart('box', { join: batch.ticket })
+    await says('new', 'fleet status', /^2 members/m)
+  })
+
   for (const hasRoster of [true, false]) {
     it(`the current admin key replaces the hub, with an older backup ${hasRoster ? 'with' : 'without'} a roster`, async () => {
       await backUp()
