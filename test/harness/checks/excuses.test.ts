@@ -6,7 +6,7 @@ import { EXCUSES } from './excuses.ts'
 describe('each excuse of a checker', () => {
   const entries = Object.entries(EXCUSES)
 
-  it('cites a heading of the known limits', () => {
+  it('cites a row of the known limits', () => {
     const anchors = anchorsOf('docs/reference/known-limits.md')
     assert.deepEqual(
       entries.filter(([, { limit }]) => !anchors.has(limit)),

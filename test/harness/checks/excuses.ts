@@ -31,7 +31,7 @@ interface Entry {
   checkers: readonly Checker[]
   /** Which nodes and items, and for how long. An incident ends when the fleet has healed (`simulation/causes.ts`). */
   covers: string
-  /** The anchor of its heading in docs/reference/known-limits.md. */
+  /** The anchor of its row in docs/reference/known-limits.md. */
   limit: string
   /** A mutant that breaks what lies next to the excuse, and still dies. */
   mutant: string

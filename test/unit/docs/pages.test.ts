@@ -152,11 +152,8 @@ describe('documentation pages', () => {
       (page) => !/CHANGELOG|upgrade\.md|internals|errors\.md|metrics\.md/.test(page),
     )
     assert.match(read('docs/operating/upgrade.md'), old)
-    // The known limits end with those of an upgrade.
-    const textOf = (page: string): string =>
-      page.endsWith('known-limits.md') ? read(page).split('\n## Upgrades\n')[0]! : read(page)
     assert.deepEqual(
-      manual.flatMap((page) => (textOf(page).match(old) ?? []).map((found) => `${page}: ${found}`)),
+      manual.flatMap((page) => (read(page).match(old) ?? []).map((found) => `${page}: ${found}`)),
       [],
     )
   })
