@@ -1,5 +1,6 @@
 /** The commands that admit and remove machines, on a member that serves a leaf. */
 import assert from 'node:assert/strict'
+import { Redis } from 'ioredis'
 import { defaultConfig } from '../../../../src/index.ts'
 import type { Daemon } from '../../../../src/index.ts'
 import { utf8 } from '../../../harness/control.ts'
@@ -13,7 +14,9 @@ describe('on a member with a connected leaf', () => {
   const hearsay = (line: string) => typingAt(defaultConfig(fleet.path('hub')).socket.path)(line)
 
   beforeEach(async () => {
-    await fleet.found()
+    await fleet.found({
+      extraSockets: [{ path: fleet.path('redis'), protocol: 'redis', access: 'full', map: 'pump' }],
+    })
     pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
     await pump.map('own').put(utf8('k'), utf8('before'))
     await sees(fleet.hub, 'pump', 'k', 'before')
@@ -37,7 +40,9 @@ describe('on a member with a connected leaf', () => {
     await pump.map('own').put(utf8('large'), new Uint8Array(200_000))
     await until('the value', () => fleet.hub.map('pump').get(utf8('large')) !== undefined)
     await pump.stop()
-    assert.equal((await hearsay('--map pump expire large 1ms')).code, 0)
+    // PEXPIRE counts from its commit. A deadline of HTTP may have passed by then, and so delete the key.
+    const redis = new Redis({ path: fleet.path('redis') })
+    assert.equal(await redis.pexpire('large', 1).finally(() => redis.disconnect()), 1)
     const advice = /!! +expired data .*"hearsay remove --revoke pump", with --keep-tickets/
     await until('the advice', async () => advice.test((await hearsay('--map pump doctor')).out))
   })
