@@ -111,7 +111,7 @@ export class Bench {
   }
 
   /** In each repetition every system has one turn. If the machine becomes slower, this affects all of them. */
-  async alternate<S extends System>(
+  async alternate<S extends Named>(
     setting: string,
     systems: readonly S[],
     work: (turn: Turn<S>) => Promise<void>,

@@ -50,6 +50,7 @@ import { withFigures } from './page.ts'
 import { pictureOf } from './pictures.ts'
 import { profileText } from './profile.ts'
 import { Screen } from './screen.ts'
+import { couchdb } from './systems/couchdb.ts'
 import { hearsay, otherBuild, profileInto } from './systems/hearsay.ts'
 import { mongodb } from './systems/mongodb.ts'
 import { installedRivals } from './systems/rivals.ts'
@@ -60,6 +61,7 @@ import { bulkWorkload } from './workloads/bulk.ts'
 import { repairWorkload } from './workloads/repair.ts'
 import { healingWorkload } from './workloads/healing.ts'
 import { sitesWorkload } from './workloads/sites.ts'
+import { shopWorkload } from './workloads/shop.ts'
 import { readsWorkload } from './workloads/reads.ts'
 import { idleWorkload } from './workloads/idle.ts'
 import { overwritesWorkload } from './workloads/overwrites.ts'
@@ -94,6 +96,7 @@ const WORKLOADS: readonly Workload[] = [
   expiryWorkload,
   latencyWorkload,
   sitesWorkload,
+  shopWorkload,
   healingWorkload,
   startWorkload,
   redisWorkload,
@@ -126,7 +129,7 @@ function optionsOf(): Options {
   const ids = WORKLOADS.map(({ id }) => id)
   return program(
     'npm run bench --',
-    'Real daemons against goals, and against redis, etcd, NATS, Serf and MongoDB where they are installed.',
+    'Real daemons against goals, and against redis, etcd, NATS, Serf, MongoDB and CouchDB where they are installed.',
   )
     .option('--quick', 'small counts, hearsay alone, not pinned', false)
     .option('--only <names>', 'of the workloads', choicesOf(ids), ids)
@@ -247,11 +250,14 @@ async function main(): Promise<void> {
   }
   const hasSites = workloads.includes(sitesWorkload) || workloads.includes(healingWorkload)
   const ofSites = !alone && hasSites ? mongodb() : []
-  const systems = [hearsay, ...rivals, ...ofSites].map(({ name, version, durability }) => ({
-    name,
-    version,
-    durability,
-  }))
+  const ofShop = !alone && workloads.includes(shopWorkload) ? couchdb() : []
+  const systems = [hearsay, ...rivals, ...ofSites, ...ofShop].map(
+    ({ name, version, durability }) => ({
+      name,
+      version,
+      durability,
+    }),
+  )
   json('machine', { ...machine, limits, systems, settings })
   print(headText(machine, limits, systems, settings))
 

@@ -62,13 +62,13 @@ export class Server {
     })
   }
 
-  async stop(): Promise<void> {
+  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     const child = this.#child
     if (child === undefined) return
     const closed = new Promise((resolve) => child.once('close', resolve))
-    child.kill('SIGTERM')
+    child.kill(signal)
     // redis ignores the signal while it writes its first log.
-    const again = setInterval(() => child.kill('SIGTERM'), STOP_AGAIN_MS)
+    const again = setInterval(() => child.kill(signal), STOP_AGAIN_MS)
     await closed
     clearInterval(again)
   }
