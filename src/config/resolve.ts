@@ -91,6 +91,7 @@ function parseAssignments(
   dir: string,
   home: string,
 ): Settings {
+  if (assignments.length === 0) return {}
   const raw: Record<string, unknown> = {}
   for (const { path: keys, value } of assignments) {
     let section = raw

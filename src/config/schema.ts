@@ -444,6 +444,9 @@ export interface SchemaNode extends Pick<z.ZodType, 'safeParse'> {
 /** Copies of an earlier `default.yaml` have these, so they are accepted. They do nothing. */
 const RETIRED = new Set(['upgrade.format', 'expiry.hold', 'expiry.evict'])
 
+/** A start needs the paths four times, and a schema takes milliseconds to build. */
+let anySchema: unknown
+
 /** Every setting that has an effect, as the path of its keys. */
 export function settingPaths(withRetired = false): string[][] {
   const walk = (node: SchemaNode, at: string[]): string[][] => {
@@ -451,5 +454,5 @@ export function settingPaths(withRetired = false): string[][] {
     if (shape === undefined) return withRetired || !RETIRED.has(at.join('.')) ? [at] : []
     return Object.entries(shape).flatMap(([key, child]) => walk(child, [...at, key]))
   }
-  return walk(settingsSchema({ dir: '/', home: '/' }) as unknown as SchemaNode, [])
+  return walk((anySchema ??= settingsSchema({ dir: '/', home: '/' })) as SchemaNode, [])
 }
