@@ -159,8 +159,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E6 doubt',
     what: 'a daemon without links believes a clock that has jumped',
-    file: 'expiry/gc/collector.js',
-    find: `distrustsClock ? this.ledgerKeeper.sureTime.now : Infinity`,
+    file: 'expiry/gc/garbage-selector.js',
+    find: `distrustsClock ? this.#keeper.sureTime.now : Infinity`,
     replace: `Infinity`,
   },
   {

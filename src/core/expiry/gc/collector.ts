@@ -1,7 +1,7 @@
 /**
  * Garbage collection of expired keys. Any member may have extended a key's TTL, so the collector
  * first has the members confirm the expiry, in a GC round (`round.ts`). This module schedules the
- * rounds, and deletes what a round allows (`deletion-rules.ts`). `gc-members.ts` determines who
+ * rounds, and deletes what a round allows (`garbage-selector.ts`). `gc-members.ts` determines who
  * must take part.
  *
  * Expired values are hidden at once, so none of this changes what clients read. Any member can be
@@ -12,7 +12,6 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Now } from '../../base/now.ts'
-import { peersOfItem, WAITING_TOMBSTONES_FROM } from '../../data-types/counter/item-state.ts'
 import type { EngineContext } from '../../context/engine-context.ts'
 import type { DispatchOutcome } from '../../context/life-cycle.ts'
 import { gcIntervalMs } from '../../contract/pacing.ts'
@@ -20,10 +19,8 @@ import type { CatchUpChecks } from '../../convergence/catch-up-checks.ts'
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import type { GarbageSize } from '../../data-types/incarnations/key-incarnation-index.ts'
 import type { KeyIncarnation } from '../../data-types/incarnations/key-incarnation-entry.ts'
-import { keyIncarnationIdToDot } from '../../data-types/incarnations/key-incarnation.ts'
 import { userKeyOf } from '../../data-types/keys/subkeys.ts'
 import { toBinaryString } from '../../dots/bytes.ts'
-import type { Dot } from '../../dots/dot.ts'
 import type { Change } from '../../map/change.ts'
 import type { GcHistory } from '../../map/records/record-layout.ts'
 import { rangeBoundAtTime } from '../../items/range-bound.ts'
@@ -32,18 +29,16 @@ import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { LocalWrites } from '../../writes/local-writes.ts'
 import {
-  createHoldsUpTest,
   GARBAGE_HIGH_FRACTION,
   medianClockOf,
   withoutSlowClocks,
-  earliestClockOf,
   FRACTION_TO_FREE,
   findGarbage,
   isLeftToWriters,
 } from './deletion-rules.ts'
-import type { Witness } from './deletion-rules.ts'
 import { GarbageEvictor } from './eviction.ts'
 import { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
+import { GarbageSelector } from './garbage-selector.ts'
 import { GcMembers } from './gc-members.ts'
 import { LedgerKeeper } from './ledger-keeper.ts'
 import { LostTtlExtensionDetector } from './lost-ttl-extensions.ts'
@@ -89,6 +84,7 @@ export class GarbageCollector {
   readonly #forcedGcMark: ForcedGcHighWaterMark
   readonly #evictor: GarbageEvictor
   readonly #members: GcMembers
+  readonly #selector: GarbageSelector
   readonly #memberWatcher: MemberWatcher | undefined
   readonly #reconnectRound: ReconnectRound
   #isRoundRunning = false
@@ -98,13 +94,8 @@ export class GarbageCollector {
   #majorityClock: number | undefined
   /** How many GC rounds may still free nothing before this daemon leaves them to another. */
   #attemptsLeft = 0
-  /**
-   * What expired by `clock` had to wait in the last GC round, and need not be judged again while
-   * the `witnesses` are the same.
-   */
-  #judged = { witnesses: '', clock: -Infinity }
   /** After a GC round in which everything waited for unreachable members: its garbage, and when to ask again anyway. */
-  #stalemate = { garbage: '', until: -Infinity }
+  #stalemate: { version: number; items: number; until: number } | undefined
   /**
    * When to check next whether a periodic GC round is needed; undefined while there is no garbage
    * and no key has a TTL. This and the following times are monotonic.
@@ -112,21 +103,12 @@ export class GarbageCollector {
   #periodicRoundAt: number | undefined
   /** The earliest time at which a GC round may start ahead of schedule. */
   #pauseUntil = -Infinity
-  /**
-   * Before this time, a GC round starts ahead of schedule only if writes are waiting for memory.
-   */
+  /** Before this time, a GC round starts ahead of schedule only if writes are waiting for memory. */
   #onDemandBackoffUntil = -Infinity
   #wantsOnDemandRound = false
-  /**
-   * The state at the last GC round: the bytes of garbage left, and the revision of the member list.
-   */
+  /** The state at the last GC round: the bytes of garbage left, and the revision of the member list. */
   #garbageLeftBytes = 0
   #memberListRevision = -1
-  /**
-   * The number of clock jumps so far, and the last dot that this daemon wrote before the latest
-   * jump. Writes with later dots got their deadlines from the current clock.
-   */
-  #lastClockJump: { jumps: number; last: Dot | undefined } = { jumps: 0, last: undefined }
 
   constructor(
     engine: EngineContext,
@@ -151,6 +133,7 @@ export class GarbageCollector {
     }
     this.ledgerKeeper = new LedgerKeeper(engine, latestCommitAt)
     this.#members = new GcMembers(engine, history, this.ledgerKeeper)
+    this.#selector = new GarbageSelector(engine, writes, this.ledgerKeeper)
     this.#waitingTombstones = new WaitingTombstones(engine, writes, this.#members)
     this.#lostExtensions = new LostTtlExtensionDetector(engine)
     this.#forcedGcMark = new ForcedGcHighWaterMark(engine, history)
@@ -169,19 +152,12 @@ export class GarbageCollector {
   }
 
   garbageState(wall: number): GarbageState {
-    const { replica, options } = this.#engine
+    const { replica } = this.#engine
     const oldest = replica.incarnations.iterateGarbage(wall).next().value
-    const absent = new Set(oldest && this.#members.holdingUp(oldest))
-    const [tombstone] = replica.fromBound(rangeBoundAtTime(1, WAITING_TOMBSTONES_FROM))
-    const [owner] = tombstone === undefined ? [] : peersOfItem(tombstone)
-    for (const one of owner === undefined ? [] : this.#members.absent()) {
-      const peerHash = options.peerHashOf?.(one.record.peer)
-      if (peerHash !== undefined && toBinaryString(peerHash) === owner) absent.add(one)
-    }
-    const [expired, tombstones] = [
-      replica.incarnations.garbageSize(wall),
-      replica.waitingTombstones,
-    ]
+    const forKey = oldest === undefined ? [] : this.#members.holdingUp(oldest)
+    const absent = new Set([...forKey, ...this.#waitingTombstones.holdingUpOldest()])
+    const expired = replica.incarnations.garbageSize(wall)
+    const tombstones = replica.waitingTombstones
     return {
       items: expired.items + tombstones.items,
       bytes: expired.bytes + tombstones.bytes,
@@ -308,11 +284,10 @@ export class GarbageCollector {
 
   /** Starts a GC round if one is due, and otherwise evicts if memory is short. */
   afterEvents(): void {
-    const { replica, clock, options } = this.#engine
+    const { replica, options } = this.#engine
     const { mono, wall } = this.#engine.now()
     this.#rounds.onTick()
-    if (clock.jumpCount !== this.#lastClockJump.jumps)
-      this.#lastClockJump = { jumps: clock.jumpCount, last: this.#writes.lastDot }
+    this.#selector.afterEvents()
     this.#handleMemberChanges()
     this.ledgerKeeper.afterEvents()
     this.#waitingTombstones.afterEvents(this.#engine.now())
@@ -339,12 +314,8 @@ export class GarbageCollector {
     this.#wantsOnDemandRound = false
     this.#periodicRoundAt = mono + interval
     // After a membership change a GC round runs even without garbage, so that the horizons spread.
-    const isStalemate =
-      mono < this.#stalemate.until &&
-      this.#stalemate.garbage === this.#garbageMark &&
-      !this.#evictor.hasWaitingWrites
     const isDue =
-      (!isStalemate && this.#hasOwnGarbage(wall)) ||
+      (!this.#isStalemate() && this.#hasOwnGarbage(wall)) ||
       this.#memberListRevision !== options.members?.revision
     // Otherwise each commit would ask again, and scan the garbage that must stay for now.
     if (!isDue) this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
@@ -359,10 +330,13 @@ export class GarbageCollector {
     else this.#evictIfMemoryIsShort()
   }
 
-  /** It changes when a key expires, or when a key with a TTL is written. */
-  get #garbageMark(): string {
-    const { incarnations } = this.#engine.replica
-    return `${incarnations.version} ${incarnations.garbageSize(this.#engine.now().wall).items}`
+  /** A stalemate ends when a key expires, or when a key with a TTL is written. */
+  #isStalemate(): boolean {
+    const [{ incarnations }, { mono, wall }] = [this.#engine.replica, this.#engine.now()]
+    if (this.#stalemate === undefined || this.#evictor.hasWaitingWrites) return false
+    const { version, items, until } = this.#stalemate
+    const isUnchanged = version === incarnations.version
+    return mono < until && isUnchanged && items === incarnations.garbageSize(wall).items
   }
 
   #hasOwnGarbage(wall: number): boolean {
@@ -396,7 +370,7 @@ export class GarbageCollector {
   #handleMemberChanges(): void {
     const changes = this.#memberWatcher?.takeChanges()
     if (changes === undefined) return
-    this.#stalemate = { garbage: '', until: -Infinity }
+    this.#stalemate = undefined
     const { replica, options, peers } = this.#engine
     const { mono, wall } = this.#engine.now()
     for (const one of changes.removed) this.ledgerKeeper.onMemberGone(one.shortId, one.firstSeen)
@@ -487,11 +461,11 @@ export class GarbageCollector {
     const { version } = replica.incarnations
     const { jumpCount: jumps } = clock
     const began = this.#engine.now()
-    const garbageItems = replica.incarnations.garbageSize(began.wall).items
+    const { items } = replica.incarnations.garbageSize(began.wall)
     this.#isRoundRunning = true
     this.#memberListRevision = options.members?.revision ?? -1
     this.ledgerKeeper.onRoundBegun()
-    this.#stalemate = { garbage: this.#garbageMark, until: -Infinity }
+    const stalemate = (this.#stalemate = { version, items, until: -Infinity })
     const finish = (reported: Participant[]): void => {
       const participants = [...new Map(reported.map((one) => [one.peer, one])).values()]
       const { skew } = options.settings.expiry
@@ -505,21 +479,14 @@ export class GarbageCollector {
       const present = withoutSlowClocks(participants, skew)
       this.#handleMemberChanges()
       this.ledgerKeeper.prepareForRound()
-      const selected = this.#selectGarbage(
-        version,
-        present,
-        this.#members.recordRound(present, version),
-      )
+      const witnesses = this.#members.recordRound(present, version)
+      const { isOtherMemberSkipping } = this.#members
+      const selected = this.#selector.select(version, present, witnesses, isOtherMemberSkipping)
       const isComplete = this.#members.absent().every(({ isReachable }) => !isReachable)
-      const areAllJudged =
-        replica.incarnations.garbageSize(this.#judged.clock).items >= garbageItems
-      if (
-        selected.length === 0 &&
-        isComplete &&
-        areAllJudged &&
-        this.#members.isAnyMemberUnreachable()
-      )
-        this.#stalemate.until = began.mono + STALEMATE_MS
+      const judged = replica.incarnations.garbageSize(this.#selector.judgedUntil)
+      const mustAllWait = selected.length === 0 && judged.items >= items
+      if (mustAllWait && isComplete && this.#members.isAnyMemberUnreachable())
+        stalemate.until = began.mono + STALEMATE_MS
       // The records of others go along with other garbage, because their writers run no round while
       // this daemon does.
       if (!selected.some(this.#createOwnGarbageFilter())) return this.#finishGcRound(0, idleMs)
@@ -530,54 +497,6 @@ export class GarbageCollector {
     }
     const majorityClock = this.#majorityClock
     this.#rounds.startRound({ id, sparesMetered: maySkipMeteredLinks, majorityClock, finish })
-  }
-
-  /**
-   * The garbage that this GC round may delete, by the clocks of all participants. A key that was
-   * written after the round began is left out, because they may not have seen that write.
-   */
-  #selectGarbage(
-    indexVersion: number,
-    present: readonly Participant[],
-    witnesses: readonly Witness[],
-  ): KeyIncarnation[] {
-    const { replica, clock } = this.#engine
-    const { creationTimes } = this.ledgerKeeper.ledger
-    // A wrong clock can make live keys look expired. So if the clock is in doubt and no peer can
-    // check it, only keys go that have surely expired, or that this daemon created after the last
-    // clock jump. Their deadlines came from the same clock, so the clock's error cancels out.
-    const distrustsClock =
-      present.length === 1 && clock.state(this.#engine.now()).doubt && !present[0]!.isFull
-    const wall = earliestClockOf(present)
-    const summary = JSON.stringify(
-      witnesses.map(({ confirmation, horizon }) => [confirmation?.confirmedAt, horizon.ms]),
-    )
-    const earliestChange = replica.incarnations.takeEarliestChangedDeadline()
-    const isSame = summary === this.#judged.witnesses
-    const from = isSame ? Math.min(this.#judged.clock, earliestChange - 1, wall) : -Infinity
-    this.#judged = { witnesses: summary, clock: wall }
-    const sureTime = distrustsClock ? this.ledgerKeeper.sureTime.now : Infinity
-    const selected: KeyIncarnation[] = []
-    for (const one of findGarbage(replica, wall, this.#members.isOtherMemberSkipping, from)) {
-      const hasValues = one.valueCount > 0
-      const mayBeLive =
-        hasValues &&
-        one.deadline > sureTime &&
-        !this.#wasWrittenAfterClockJump(keyIncarnationIdToDot(one.id))
-      const isForLater = mayBeLive || one.changedInVersion > indexVersion
-      if (!isForLater && witnesses.some(createHoldsUpTest(replica, creationTimes, one))) continue
-      if (!isForLater) selected.push(one)
-      // A write can still keep a selected key from being deleted, without changing it.
-      if (hasValues) this.#judged.clock = Math.min(this.#judged.clock, one.deadline - 1)
-    }
-    return selected
-  }
-
-  #wasWrittenAfterClockJump({ actor, counter }: Dot): boolean {
-    const { last } = this.#lastClockJump
-    return (
-      actor === this.#writes.lastDot?.actor && (actor !== last?.actor || counter > last.counter)
-    )
   }
 
   #finishGcRound(deleted: number, idleMs: number, isClockSlow = false): void {

@@ -7,12 +7,18 @@
  */
 import type { Now } from '../../base/now.ts'
 import type { EngineContext } from '../../context/engine-context.ts'
-import { isWaitingTombstone } from '../../data-types/counter/item-state.ts'
+import {
+  isWaitingTombstone,
+  peersOfItem,
+  WAITING_TOMBSTONES_FROM,
+} from '../../data-types/counter/item-state.ts'
 import {
   makeConfirmTombstonesCommand,
   makeSweepTombstonesCommand,
 } from '../../data-types/counter/tombstone-commands.ts'
 import { hasOnlyCounterShardsOf } from '../../data-types/keys/subkey-items.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
+import { rangeBoundAtTime } from '../../items/range-bound.ts'
 import type { Change } from '../../map/change.ts'
 import type { LocalWrites } from '../../writes/local-writes.ts'
 import type { GcMembers } from './gc-members.ts'
@@ -38,6 +44,16 @@ export class WaitingTombstones {
     this.#writes = writes
     this.#members = members
     this.#sweepAt = engine.now().mono + CONFIRM_DELAY_MS
+  }
+
+  /** The absent member, if any, for which the oldest tombstone waits. */
+  holdingUpOldest(): ReturnType<GcMembers['absent']> {
+    const { replica, options } = this.#engine
+    const [oldest] = replica.fromBound(rangeBoundAtTime(1, WAITING_TOMBSTONES_FROM))
+    if (oldest === undefined || options.peerHashOf === undefined) return []
+    const [owner] = peersOfItem(oldest)
+    const hashOf = (peer: string): string => toBinaryString(options.peerHashOf!(peer))
+    return this.#members.absent().filter(({ record }) => hashOf(record.peer) === owner)
   }
 
   nextWakeupAt(): number {
