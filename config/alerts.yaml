@@ -205,7 +205,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Expired keys on {{ $labels.instance }} wait for {{ $labels.member }}'
-          description: They take a tenth of the room for the map. Bring that member back, or run "hearsay remove {{ $labels.member }}" if it is gone for good.
+          description: They take a tenth of the room for a map. Bring that member back, or run "hearsay remove {{ $labels.member }}" if it is gone for good, with --revoke for a leaf.
 
       - alert: HearsayNoGossip
         expr: hearsay_peers_without_gossip > 0
@@ -240,7 +240,7 @@ groups:
           description: '"hearsay doctor" there names them.'
 
       - alert: HearsayMapsNeedAttention
-        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|ahead|readers-diverged|full|garbage-waits|stuck|changes-lost|writers-doubted|differs|incomplete|behind|clock-in-doubt"} > 0
+        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|ahead|readers-diverged|full|stuck|changes-lost|writers-doubted|differs|incomplete|behind|clock-in-doubt"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:

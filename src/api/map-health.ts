@@ -27,6 +27,8 @@ const DIFFERS_BUSY_MS = 60 * MINUTE_MS
 export const RECENT_MS = 24 * 60 * MINUTE_MS
 /** Garbage that waits for absent members needs a person if it takes this share of what the map may take. */
 const GARBAGE_SHARE = 0.1
+/** A metric names at most this many of those members. */
+export const AWAITED_MAX = 10
 
 /** The reason of a map that is `full`, if the disk is its limit. */
 export const DISK_NEARLY_FULL = 'the disk is nearly full'

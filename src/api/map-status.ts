@@ -69,5 +69,6 @@ export const MapProblem = z.strictObject({
   count: count.describe('How many maps have it.'),
   names: texts.describe('The first few of them.'),
   reason: text.describe('Of the first one.').exactOptional(),
+  members: texts.describe('Up to ten members or leaves for which garbage waits.').exactOptional(),
 })
 export type MapProblem = z.infer<typeof MapProblem>

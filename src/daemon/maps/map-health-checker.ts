@@ -1,7 +1,7 @@
 /** Applies the health model to all maps of a daemon. Its summary does not grow with their number. */
 import { existsSync } from 'node:fs'
 import type { HeldMap, MapProblem, MapsStatus } from '../../api/daemon.ts'
-import { MAP_RULES } from '../../api/map-health.ts'
+import { AWAITED_MAX, MAP_RULES } from '../../api/map-health.ts'
 import { MAP_PROBLEMS } from '../../api/problems.ts'
 import type { MapHealth } from '../../api/map-health.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
@@ -9,6 +9,7 @@ import type { Now } from '../../core/base/now.ts'
 import type { HearsayError } from '../../errors.ts'
 import type { MemberImpairment } from '../../net/channels/messages.ts'
 import { FILES_RESERVED, openFilesLimit } from '../../store/open-files.ts'
+import { formatPeerArgument } from '../../text/roster.ts'
 import { FAILURE_LINGERS_MS } from './hosted-map.ts'
 import type { HostedMap } from './hosted-map.ts'
 import type { HostedMaps } from './hosted-maps.ts'
@@ -31,6 +32,7 @@ interface MapFindings {
   isFarBehind: boolean
   /** It lacks values of peers, for which it had no room. */
   isSkipping?: boolean
+  waitsFor?: MapHealth['garbage']['waitsFor']
 }
 
 export class MapHealthChecker {
@@ -134,9 +136,9 @@ export class MapHealthChecker {
       const isFarBehind = health.peers.some(
         ({ role, behindMs = 0 }) => !role && behindMs >= FAR_BEHIND_MS,
       )
-      const isSkipping = map.isSkippingValues
+      const [isSkipping, { waitsFor }] = [map.isSkippingValues, health.garbage]
       if (problems.size > 0 || isFarBehind || isSkipping)
-        findings.set(map.name, { problems, isFarBehind, isSkipping })
+        findings.set(map.name, { problems, isFarBehind, isSkipping, waitsFor })
     }
     this.#findings = findings
     this.#latest = { at: now.mono, held: held.length, problems: summariseMapProblems(findings) }
@@ -175,7 +177,11 @@ function summariseMapProblems(findings: ReadonlyMap<string, MapFindings>): MapPr
     const reason = all[0]?.[1].problems.get(kind)
     if (reason === undefined) return []
     const names = all.slice(0, NAMED_MAX).map(([name]) => name)
-    return [{ kind, count: all.length, names, ...(reason !== true && { reason }) }]
+    const problem = { kind, count: all.length, names, ...(reason !== true && { reason }) }
+    if (kind !== 'garbage-waits') return [problem]
+    const awaited = all.flatMap(([, { waitsFor = [] }]) => waitsFor)
+    const members = new Set(awaited.map((one) => formatPeerArgument(one)))
+    return [{ ...problem, members: [...members].slice(0, AWAITED_MAX) }]
   })
 }
 

@@ -1,5 +1,5 @@
 /** The gauges of the daemon and of its peers. */
-import { detectInStatus } from '../../api/map-health.ts'
+import { AWAITED_MAX, detectInStatus } from '../../api/map-health.ts'
 import type { PeerStatus } from '../../api/daemon.ts'
 import { formatPeerArgument, peersInStatus } from '../../text/roster.ts'
 import { SECOND_MS, gauges } from './metric.ts'
@@ -36,13 +36,15 @@ export const GAUGES = gauges([
   },
   {
     name: 'hearsay_garbage_held_by',
-    help: 'Exists for each absent member, up to ten, while garbage that waits takes a tenth of the room for the map.',
+    help: 'Exists for each absent member, up to ten, while garbage that waits takes a tenth of the room for any map.',
     labels: { member: 'laptop' },
-    read: (s) =>
-      (detectInStatus('garbage-waits', s, Date.now()) ?? []).slice(0, 10).map((one) => ({
-        labels: { member: formatPeerArgument(one, peersInStatus(s)) },
-        value: 1,
-      })),
+    read(s) {
+      const awaited = detectInStatus('garbage-waits', s, Date.now()) ?? []
+      const members = s.maps?.problems.find(({ kind }) => kind === 'garbage-waits')?.members
+      return (members ?? awaited.map((one) => formatPeerArgument(one, peersInStatus(s))))
+        .slice(0, AWAITED_MAX)
+        .map((member) => ({ labels: { member }, value: 1 }))
+    },
   },
   {
     name: 'hearsay_tombstones',

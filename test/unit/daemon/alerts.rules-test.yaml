@@ -338,4 +338,4 @@ tests:
           - exp_labels: { severity: ticket, instance: hub, job: h, member: laptop }
             exp_annotations:
               summary: Expired keys on hub wait for laptop
-              description: They take a tenth of the room for the map. Bring that member back, or run "hearsay remove laptop" if it is gone for good.
+              description: They take a tenth of the room for a map. Bring that member back, or run "hearsay remove laptop" if it is gone for good, with --revoke for a leaf.

@@ -45,6 +45,9 @@ describe('on a member with a connected leaf', () => {
     assert.equal(await redis.pexpire('large', 1).finally(() => redis.disconnect()), 1)
     const advice = /!! +expired data .*"hearsay remove --revoke pump", with --keep-tickets/
     await until('the advice', async () => advice.test((await hearsay('--map pump doctor')).out))
+    await until('the metric of its alert', async () =>
+      (await fleet.client('hub').metrics()).includes('hearsay_garbage_held_by{member="pump"} 1'),
+    )
   })
 
   it('"remove" says that the leaf needs --revoke', async () => {
