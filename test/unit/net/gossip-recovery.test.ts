@@ -97,6 +97,18 @@ describe('gossip: recovery of missed payloads', () => {
     assert.deepEqual(kept, [8, 9, 10])
   })
 
+  it('keeps no more of a shared buffer than the payload that lies in it', async () => {
+    const raw = await net.rawPeer(await generateKeyPair('Ed25519'), undefined, {
+      heartbeatIntervalMs: 60_000,
+    })
+    const gossip = new Gossip(raw.node.services.pubsub, TOPIC, createTransportCounters())
+    await gossip.publish(new Uint8Array(65_536).fill(7).subarray(100, 400))
+    const [kept] = Array.from(internalsOf(raw).mcache.msgs.values(), ({ message }) => message)
+    assert.deepEqual(kept!.data, new Uint8Array(300).fill(7))
+    for (const field of Object.values(kept!))
+      if (field instanceof Uint8Array) assert.equal(field.buffer.byteLength, field.length)
+  })
+
   it('keeps a payload in the seen cache longer than peers can announce it, even at the maximum heartbeat interval', async () => {
     const heartbeat = settingsSchema({ dir: '/', home: '/' }).parse({ gossip: { heartbeat: '1m' } })
       ?.gossip?.heartbeat

@@ -10,6 +10,15 @@ interface MessageCache {
   remove(id: string): unknown
 }
 
+/** A field is usually a small view of a pool or of a read from a socket, and would keep all of that alive. */
+function withOwnBytes<T extends object>(fields: T): T {
+  const copy = { ...fields } as Record<string, unknown>
+  for (const [name, value] of Object.entries(copy))
+    if (value instanceof Uint8Array && value.buffer.byteLength > 2 * value.length)
+      copy[name] = new Uint8Array(value)
+  return copy as T
+}
+
 /** Makes the message cache of a gossipsub service evict its oldest payloads above `bytesMax`. */
 export function limitMessageCache(service: object, bytesMax: number): void {
   assertHasProperties('@libp2p/gossipsub', service, {
@@ -32,6 +41,6 @@ export function limitMessageCache(service: object, bytesMax: number): void {
     }
     if (!sizes.has(id.msgIdStr)) bytes += size
     sizes.set(id.msgIdStr, size)
-    return put(id, message, isValidated)
+    return put(withOwnBytes(id), withOwnBytes(message), isValidated)
   }
 }
