@@ -46,45 +46,9 @@ import type { Codec } from 'protons-runtime'
 import { reader, writer } from 'protons-runtime'
 import * as messages from './messages.ts'
 
-export interface LinkBodies {
-  hello: messages.Hello
-  refused: messages.Refused
-  neighbours: messages.Neighbours
-  digestAsk: messages.Digest
-  digestAnswer: messages.Digest
-  pullRequest: messages.PullRequest
-  pullBuckets: messages.PullBuckets
-  pullOpen: messages.PullOpen
-  chunk: messages.Chunk
-  credit: messages.Credit
-  pullEnd: messages.PullEnd
-  sessionEnd: messages.SessionEnd
-  rangesAsk: messages.Ranges
-  rangesAnswer: messages.Ranges
-  resolve: messages.Resolve
-  resolved: messages.Resolved
-  convergeAsk: messages.ConvergeAsk
-  convergeAnswer: messages.ConvergeAnswer
-  coverAsk: messages.CoverAsk
-  coverAnswer: messages.CoverAnswer
-  sessionAsk: messages.SessionAsk
-  sessionAnswer: messages.SessionAnswer
-  tourAsk: messages.TourAsk
-  tourSpread: messages.TourSpread
-  tourReport: messages.TourReport
-  tourWant: messages.TourWant
-  tourTaken: messages.TourTaken
-  tourOutcome: messages.TourOutcome
-  stopping: messages.Stopping
-  memberDigest: messages.MemberDigest
-  memberUpdates: messages.MemberUpdates
-  roundAsk: messages.RoundAsk
-  roundReport: messages.RoundReport
-  gcLedger: messages.GcLedger
-  roundHistory: messages.RoundHistory
-}
-
-export type LinkType = keyof LinkBodies
+export type LinkBodies = { [T in LinkType]: BodyOf<(typeof TYPES)[T]['codec']> }
+type BodyOf<C> = C extends Codec<infer Body> ? Body : never
+export type LinkType = keyof typeof TYPES
 export type LinkMessage = { [T in LinkType]: { type: T; body: LinkBodies[T] } }[LinkType]
 
 /** The maximum number of entries in a repeated field. Real messages have a few thousand at most. */
@@ -92,7 +56,7 @@ const ENTRIES_MAX = 65_536
 /** Twice the records of pulls that a replica keeps. */
 const KEY_CONTEXTS_MAX = 1024
 
-const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } } = {
+const TYPES = {
   hello: { byte: 1, codec: messages.Hello.codec() },
   refused: { byte: 2, codec: messages.Refused.codec() },
   digestAsk: { byte: 3, codec: messages.Digest.codec() },
@@ -130,6 +94,7 @@ const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } }
   sessionAnswer: { byte: 35, codec: messages.SessionAnswer.codec() },
   gcLedger: { byte: 40, codec: messages.GcLedger.codec() },
 }
+const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } } = TYPES
 
 const TYPE_OF_BYTE = new Map(
   (Object.keys(CODECS) as LinkType[]).map((type) => [CODECS[type].byte, type]),
