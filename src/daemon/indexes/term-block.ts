@@ -94,10 +94,9 @@ export class TermBlock {
     const matches: number[] = []
     for (const { from, before, hash } of terms) {
       if (hash !== undefined && (~this.#filter[hash % FILTER_WORDS]! & bitsOf(hash)) !== 0) continue
-      for (let at = from === '' ? 0 : this.#rankOfEntry(from, 0); at < this.size; at++) {
-        if (this.#compare(this.#byTerm[at]!, before) >= 0) break
-        if (matches.push(this.#byTerm[at]!) > SPARSE_MAX) return this.#walk(terms, bound, isReverse)
-      }
+      const [start, end] = [this.#rankOfEntry(from, 0), this.#rankOfEntry(before, 0)]
+      if (matches.length + end - start > SPARSE_MAX) return this.#walk(terms, bound, isReverse)
+      for (let at = start; at < end; at++) matches.push(this.#byTerm[at]!)
     }
     let first: string | undefined
     for (const entry of matches) {
