@@ -11,8 +11,8 @@ export function suggestForwarding(map: string | undefined): string {
 /** A reader sends nothing, so after a restore of all members it may have the only copy of the latest values. */
 export function adviseOnReaderAhead(map = 'MAP'): string {
   return (
-    `If a member is away, bring it back. If the members were restored from a backup, run "hearsay map resync ${map}" on the leaf: ` +
-    `it moves the newer values into a file, and "hearsay --map ${map} import FILE" on a member gives them to the fleet.`
+    `If a member is away, bring it back. If the members were restored from a backup, run "hearsay map resync ${map}" on the leaf, or on a member for all: ` +
+    `it moves the newer values into a file on the leaf, and "hearsay --map ${map} import FILE" on a member gives them to the fleet.`
   )
 }
 

@@ -95,7 +95,7 @@ peer must confirm it ("hearsay removals"). If all disks were lost, restore every
 backup, each into its own data directory: the daemons merge them.
 If the network key is lost, too, start a new fleet and use --revive.
 
-TAKE OVER: after the only hub was lost. The data directory also gets the roster,
+TAKE OVER: after every hub was lost. The data directory also gets the roster,
 the network key and admin.key of a backup that was made --with-secrets. The new
 daemon is listed under the name of the old one, and redeems its tickets. The old
 one is removed for good. Start the daemon at the address of the old one.
@@ -306,7 +306,7 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
     return printToStderr([kept, ...takeOver.notes].join('\n'))
   }
   if (takeOver !== undefined) {
-    const then = `${start} at the address of ${takeOver.name}. The other machines connect by themselves, and bring what was written since`
+    const then = `${start} at the address of ${takeOver.name}. The other machines connect by themselves, and bring what they wrote since. A map that they only read stays as in the backup: see "hearsay doctor"`
     return printToStderr([`${restored}, and the roster. ${then}`, ...takeOver.notes].join('\n'))
   }
   printToStderr(

@@ -21,7 +21,8 @@ const REASONS: Record<NonNullable<Converged['reason']>, string> = {
 const STANDINGS: Record<string, string> = {
   behind: 'changes are still arriving',
   'held-removals': 'removals are held back, see "hearsay removals"',
-  unsettled: 'different values were found, and one comparison could not repair them',
+  unsettled:
+    'different values were found, and one comparison could not repair them; see "hearsay doctor"',
   late: 'no comparison finished in time',
   'link-lost': 'the connection was lost',
   'linked-meanwhile': 'a peer connected in the meantime',
