@@ -25,6 +25,8 @@ export interface GlobalOptions extends UrlOptions, MapOptions {
   session?: string
   /** Set by the commands that can show several maps. */
   takesPattern?: boolean
+  /** Set by `withSyncedClient`. */
+  refusesSyncing?: boolean
 }
 
 /** The daemon that the global options or the environment name. */
@@ -80,11 +82,13 @@ export async function withClient<T>(
 }
 
 /** A client that tells the user, once, if a write reaches no other daemon. */
-export function createClient(address: DaemonAddress, { session }: GlobalOptions): ControlClient {
+export function createClient(address: DaemonAddress, options: GlobalOptions): ControlClient {
+  const { session, refusesSyncing = false } = options
   const onRemoved = once(() => printToStderr(`warning: ${REMOVED_FROM_FLEET} (REMOVED_FROM_FLEET)`))
   return new ControlClient({
     ...address,
     onRemoved,
+    refusesSyncing,
     ...(session !== undefined && { session: sessionInFile(session) }),
   })
 }

@@ -14,8 +14,9 @@ import {
   withEncodingOptions,
 } from '../../terminal/bytes.ts'
 import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
-import { withClient, withExamples, withOptions } from '../command.ts'
+import { withExamples, withOptions } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
+import { ALLOW_INCOMPLETE, withSyncedClient } from '../first-sync.ts'
 import { print, printLine, printToStderr, warnIfNotFullySynced } from '../../terminal/output.ts'
 import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { shellQuote } from '../output/shell-words.ts'
@@ -51,6 +52,7 @@ export function getCommand(): Command {
       '--timeout <duration>',
       'how long to wait for other daemons (10s); exit code 5 after that',
     )
+    .option(...ALLOW_INCOMPLETE)
     .action(withOptions(get))
     .addHelpText(
       'after',
@@ -79,7 +81,7 @@ async function get(text: string, options: Options): Promise<void> {
 }
 
 async function printLatestValue(key: Uint8Array, form: Encoding, options: Options): Promise<void> {
-  const found = await withClient(
+  const found = await withSyncedClient(
     options,
     (client) => blameFlagForBadToken('--after', client.get(key, parseReadOptions(options))),
     describeAwaitedCondition(options),
@@ -121,7 +123,7 @@ async function getAll(key: Uint8Array, form: Encoding, options: Options): Promis
     await printElementsWithSiblings(client, entry, form)
     await printLine(`token    ${entry.token}`)
   }
-  await withClient(options, print, describeAwaitedCondition(options))
+  await withSyncedClient(options, print, describeAwaitedCondition(options))
 }
 
 /** A writer may be a leaf, which only the roster names. There may be no roster, or this client may not read it. */

@@ -2,7 +2,7 @@
 import { formatFieldJson } from '../../control/format/collection-json.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { withClient } from '../command.ts'
+import { withSyncedClient } from '../first-sync.ts'
 import {
   countAdded,
   countChanged,
@@ -80,7 +80,7 @@ export const HASH_COMMANDS = [
 
 async function printField({ key, args: [name], form, options }: CommandInput): Promise<void> {
   const field = parseKey(name!, form, 'FIELD')
-  const found = await withClient(options, (client) => client.kinds.field(key, field))
+  const found = await withSyncedClient(options, (client) => client.kinds.field(key, field))
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)
   warnIfNotFullySynced(found.completeness)
   if (options.json === true) return printLine(formatFieldJson({ ...found, field }))

@@ -2,7 +2,7 @@
 import type { KeyMetadata } from '../../control/client/collections-client.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
-import { withClient } from '../command.ts'
+import { withSyncedClient } from '../first-sync.ts'
 import { defineReadCommand, defineWriteCommand } from '../key-command.ts'
 import type { CommandInput } from '../key-command.ts'
 import { parseDurationFlag } from '../../terminal/durations.ts'
@@ -72,7 +72,7 @@ async function readMetadata({
   key,
   options,
 }: CommandInput): Promise<KeyMetadata & { found: true }> {
-  const about = await withClient(options, (client) => client.kinds.about(key))
+  const about = await withSyncedClient(options, (client) => client.kinds.about(key))
   warnIfNotFullySynced(about.completeness)
   if (!about.found) throw new HearsayError('NOT_FOUND', about.message)
   return about

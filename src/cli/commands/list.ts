@@ -23,9 +23,10 @@ import {
 import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
 import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
-import { withClient, withExamples, withOptions } from '../command.ts'
+import { withExamples, withOptions } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
+import { ALLOW_INCOMPLETE, withSyncedClient } from '../first-sync.ts'
 import {
   LineWriter,
   printJson,
@@ -93,6 +94,7 @@ export function listCommand(): Command {
     .option('--fields', 'with each FIELD=VALUE of a hash, after a tab')
     .addOption(new Option('--count', 'print only how many').conflicts(['values', 'fields']))
     .option('--database <n>', 'keys that Redis clients wrote after SELECT n')
+    .option(...ALLOW_INCOMPLETE)
     .action(withOptions(list))
     .addHelpText('after', `\n${JSON_CONDITIONS}\n\n${PIPED_VALUES}`)
   return withExamples(withEncodingOptions(command), [
@@ -131,7 +133,7 @@ async function list(prefix = '', options: Options): Promise<void> {
     fields,
   }
   for (const hint of typoHints(where)) printToStderr(hint)
-  await withClient({ ...options, takesPattern: true }, async (client) => {
+  await withSyncedClient({ ...options, takesPattern: true }, async (client) => {
     if (options.count === true) return printCount(client, query, options)
     const listing = await client.list(query)
     warnIfNotFullySynced(listing.completeness)

@@ -1,6 +1,6 @@
 /** The commands for sets. */
 import { formatCount } from '../../text/quantities.ts'
-import { withClient } from '../command.ts'
+import { withSyncedClient } from '../first-sync.ts'
 import { EXIT } from '../../terminal/exit.ts'
 import { countAdded, countChanged, defineReadCommand, defineWriteCommand } from '../key-command.ts'
 import type { CommandInput } from '../key-command.ts'
@@ -68,7 +68,7 @@ async function printIsMember({
   options,
 }: CommandInput): Promise<void> {
   const member = piped(name!) ?? parseKey(name!, form, 'MEMBER')
-  const { isMember, completeness } = await withClient(options, (client) =>
+  const { isMember, completeness } = await withSyncedClient(options, (client) =>
     client.kinds.has(key, member),
   )
   if (!isMember) {

@@ -2,7 +2,7 @@
 import { formatScore } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { withClient } from '../command.ts'
+import { withSyncedClient } from '../first-sync.ts'
 import {
   countAdded,
   countChanged,
@@ -111,7 +111,7 @@ async function printScore({
   options,
 }: CommandInput): Promise<void> {
   const member = piped(name!) ?? parseKey(name!, form, 'MEMBER')
-  const found = await withClient(options, (client) => client.kinds.score(key, member))
+  const found = await withSyncedClient(options, (client) => client.kinds.score(key, member))
   warnIfNotFullySynced(found.completeness)
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)
   const { score, rank } = found

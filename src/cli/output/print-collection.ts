@@ -6,7 +6,7 @@ import type { JsonObject } from '../../control/format/json.ts'
 import { parseFieldSiblings, parseElementJson } from '../../control/format/collection-json.ts'
 import { COLLECTION_TYPES, COLLECTIONS, columnsOf, formatScore } from '../../api/data-types.ts'
 import type { Collection, CollectionType } from '../../api/data-types.ts'
-import { withClient } from '../command.ts'
+import { withSyncedClient } from '../first-sync.ts'
 import type { GlobalOptions } from '../command.ts'
 import { formatKey, encodingOf } from '../../terminal/bytes.ts'
 import type { Encoding, EncodingOptions } from '../../terminal/bytes.ts'
@@ -22,7 +22,7 @@ export async function printCollection(
 ): Promise<void> {
   const form = encodingOf(options)
   const type = COLLECTIONS[kind]
-  await withClient(options, async (client) => {
+  await withSyncedClient(options, async (client) => {
     const lines = new LineWriter()
     const elements = await client.kinds.lines(key, type, range)
     warnIfNotFullySynced(elements.completeness)

@@ -86,18 +86,13 @@ describe('CLI status commands:', function () {
 
     after(() => syncing.close())
 
-    it('warns on every read that missing keys may still arrive', async () => {
-      const get = await syncing.hearsay('get', 'k')
+    it('warns on every read that does not wait that missing keys may still arrive', async () => {
+      const get = await syncing.hearsay('get', 'k', '--allow-incomplete')
       assert.equal(get.code, 3)
       assert.match(get.err, /syncing|not arrived/)
       await syncing.ok('put', 'k', 'v')
-      for (const args of [
-        ['get', 'k'],
-        ['get', 'k', '--all'],
-        ['list'],
-        ['export', '--allow-incomplete'],
-      ]) {
-        const { code, err } = await syncing.hearsay(...args)
+      for (const args of [['get', 'k'], ['get', 'k', '--all'], ['list'], ['export']]) {
+        const { code, err } = await syncing.hearsay(...args, '--allow-incomplete')
         assert.match(err, /still syncing: missing keys may arrive soon/)
         assert.equal(code, 0)
       }

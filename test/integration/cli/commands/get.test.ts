@@ -142,34 +142,40 @@ describeEachMap('read commands', (served) => {
   }
 
   describe('during the initial sync:', () => {
-    beforeEach(() => replace(daemon(), 'completeness', () => ({ state: 'syncing' })))
+    /** The key arrives, and the sync ends, after the command has been told twice that the daemon is syncing. */
+    function arrivesLater(held: Operation[]): void {
+      let [asked, isSynced] = [0, false]
+      replace(daemon(), 'completeness', () => {
+        if (++asked === 2) void holds(held).then(() => (isSynced = true))
+        return { state: isSynced ? 'complete' : 'syncing' }
+      })
+    }
 
     const reads: [line: string, held: Operation[], out: RegExp][] = [
       ['get k', strings('v'), /^v$/],
       ['get k --all', strings('v'), /^value +v\nwritten .*\ndot .*\n\ntoken .*\n$/],
+      ['list k', strings('v'), /^k\n$/],
+      ['list k --count', strings('v'), /^1\n$/],
+      ['type k', strings('v'), /^string\n$/],
       ['hget k city', cities('Bern'), /^Bern$/],
       ['hgetall k', cities('Bern'), /^city\tBern\n$/],
       ['smembers k', [member('anna')], /^anna\n$/],
+      ['sismember k anna', [member('anna')], /^yes\n$/],
     ]
     for (const [line, held, expected] of reads) {
-      it(`"hearsay ${line}" warns that its output may be incomplete`, async () => {
-        await holds(held)
+      it(`"hearsay ${line}" waits for what is yet to arrive`, async () => {
+        arrivesLater(held)
         const { out, ...rest } = await type(line)
         assert.match(out, expected)
-        assert.deepEqual(rest, { code: 0, err: said(SYNCING) })
+        assert.deepEqual(rest, { code: 0, err: said('waiting for the daemon to finish syncing') })
       })
     }
 
-    it('"hearsay sismember" warns of incomplete data only when it answers "no"', async () => {
-      await holds([member('ben')])
-      await shows('sismember k anna', { code: 3, out: 'no\n', err: said(SYNCING) })
-      await shows('sismember k ben', { out: 'yes\n' })
-    })
-
-    it('"hearsay type" and "hearsay ttl" warn that a missing key may still arrive', async () => {
-      const missing = { code: 3, err: said(SYNCING, 'the key is not there (NOT_FOUND)') }
-      await shows('type k', missing)
-      await shows('ttl k', missing)
+    it('--allow-incomplete answers at once, with a warning', async () => {
+      await holds(strings('v'))
+      replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
+      await shows('get k --allow-incomplete', { out: 'v', err: said(SYNCING) })
+      await shows('list k --allow-incomplete', { out: 'k\n', err: said(SYNCING) })
     })
   })
 })
