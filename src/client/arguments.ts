@@ -4,7 +4,6 @@
  * pass one.
  */
 import { EXPIRY_MS_MAX, PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../api/limits.ts'
-import { refuseUnknownFields } from '../control/format/json.ts'
 import { HearsayError, wrongTypeError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
 import type { ConfirmOptions, SessionOptions } from './options.ts'
@@ -17,10 +16,6 @@ export interface Signature {
   /** How many arguments come before the options. */
   before: number
   options?: Readonly<Record<string, Reader>>
-  /** Unknown options are refused. */
-  isStrict?: true
-  /** Options of other calls that are refused if this one lacks them: without their effect, the result would be wrong. */
-  refuses?: readonly string[]
   /** If this is set, the second argument must be a plain object, and this text names it in the error message. */
   record?: string
   /** The method is an async generator, so a wrong argument throws at the first iteration. */
@@ -116,24 +111,11 @@ const TTL = { ttlMs, fixed: parseBooleanOption }
 const ANY_READ = { allowBehind: parseBooleanOption, ...CALL }
 const AWAITED = { after: text, staleMs: orUnbounded(integer(0)), timeoutMs }
 const READ = { ...AWAITED, ...ANY_READ }
-const READ_GUARANTEES = ['after', 'staleMs']
 
-/**
- * The signature of a write that may create a key and cannot set a TTL. It refuses the TTL options, because ignoring
- * them would keep the key for ever.
- */
-function adding(before: number): Signature {
-  return { before, options: CONFIRM, refuses: ['token', 'ttlMs', 'fixed'] }
-}
-
-/** The signature of a write that stores no new value. A TTL would have no effect, so it only causes a warning. */
-function removing(before: number): Signature {
-  return { before, options: CONFIRM, refuses: ['token'] }
-}
-
+const writing = (before: number): Signature => ({ before, options: CONFIRM })
 const GET: Signature = { before: 1, options: { ...AS, ...READ } }
-const POP: Signature = { ...removing(1), options: { ...AS, ...CONFIRM } }
-const STREAM: Signature = { before: 1, refuses: READ_GUARANTEES, streams: true }
+const POP: Signature = { ...writing(1), options: { ...AS, ...CONFIRM } }
+const STREAM: Signature = { before: 1, streams: true }
 const RANGE: Signature = {
   before: 1,
   options: {
@@ -146,7 +128,6 @@ const RANGE: Signature = {
     before: anyNumber,
     cursor,
   },
-  isStrict: true,
 }
 const QUERY = {
   from: text,
@@ -187,7 +168,6 @@ export const SESSION: Signature = {
     allowBehind: parseBooleanOption,
     allowWriteBehind: parseBooleanOption,
   },
-  isStrict: true,
 }
 
 /**
@@ -211,13 +191,12 @@ export const METHODS = {
   syncState: { before: 0, options: CALL },
   get: GET,
   getAll: GET,
-  getMany: { before: 1, options: { ...AS, ...ANY_READ }, refuses: READ_GUARANTEES },
-  put: { before: 2, options: { ...CONFIRM, ...TTL, token: text }, isStrict: true },
-  update: { before: 2, options: { ...AS, ...AWAITED, ...CONFIRM, ...TTL }, isStrict: true },
+  getMany: { before: 1, options: { ...AS, ...ANY_READ } },
+  put: { before: 2, options: { ...CONFIRM, ...TTL, token: text } },
+  update: { before: 2, options: { ...AS, ...AWAITED, ...CONFIRM, ...TTL } },
   append: {
     before: 2,
     options: { ...CONFIRM, ...TTL, whenFull: parseWhenFullOption, onWait: listener },
-    isStrict: true,
   },
   lease: {
     before: 2,
@@ -229,51 +208,49 @@ export const METHODS = {
       toleratedFailures: unchecked,
       onStatus: listener,
     },
-    isStrict: true,
   },
   delete: { before: 1, options: { ...CONFIRM, token: text } },
   list: { ...STREAM, options: { ...AS, ...QUERY, fields: parseBooleanOption } },
-  count: { before: 1, options: QUERY, refuses: READ_GUARANTEES },
+  count: { before: 1, options: QUERY },
   watch: { ...STREAM, options: { ...AS, changesOnly: parseBooleanOption, signal } },
   watchBatches: { ...STREAM, options: { ...AS, signal } },
-  batch: adding(1),
-  incr: adding(2),
-  expire: removing(2),
-  persist: removing(1),
-  hset: { ...adding(2), record: 'the fields' },
+  batch: writing(1),
+  incr: writing(2),
+  expire: writing(2),
+  persist: writing(1),
+  hset: { ...writing(2), record: 'the fields' },
   hget: { ...GET, before: 2 },
   hgetall: GET,
-  hdel: removing(2),
-  hincr: adding(3),
+  hdel: writing(2),
+  hincr: writing(3),
   sadd: VARIADIC,
   srem: VARIADIC,
   smembers: GET,
   sismember: { before: 2, options: READ },
-  incrFloat: adding(2),
-  hincrFloat: adding(3),
+  incrFloat: writing(2),
+  hincrFloat: writing(3),
   zadd: {
     before: 2,
     record: 'the scores',
     options: { ...CONFIRM, greater: parseBooleanOption, less: parseBooleanOption },
-    isStrict: true,
   },
-  zincr: adding(3),
+  zincr: writing(3),
   zrem: VARIADIC,
   zscore: { before: 2, options: READ },
   zrange: RANGE,
   lpush: VARIADIC,
   rpush: VARIADIC,
   lrange: RANGE,
-  ltrim: removing(3),
-  lrem: removing(3),
+  ltrim: writing(3),
+  lrem: writing(3),
   lpop: POP,
   rpop: POP,
 } satisfies Record<string, Signature>
 
-/** Derives the signature for a `JsonClient`, which rejects every unknown option. */
+/** Derives the signature for a `JsonClient`. */
 function ofJson({ options = {}, ...signature }: Signature, more = {}): Signature {
   const { as: _as, fields: _fields, delimiter: _delimiter, ...kept } = options
-  return { ...signature, options: { ...kept, ...more }, isStrict: true }
+  return { ...signature, options: { ...kept, ...more } }
 }
 
 export const JSON_METHODS = {
@@ -292,10 +269,10 @@ export const RECORD_METHODS = {
   get: JSON_METHODS.get,
   getMany: JSON_METHODS.getMany,
   conflicts: JSON_METHODS.get,
-  put: ofJson(adding(2), { ttlMs }),
-  update: ofJson({ ...adding(2), record: 'the fields' }, { ...AWAITED, ttlMs }),
-  incr: ofJson(adding(3)),
-  delete: ofJson(removing(1)),
+  put: ofJson(writing(2), { ttlMs }),
+  update: ofJson({ ...writing(2), record: 'the fields' }, { ...AWAITED, ttlMs }),
+  incr: ofJson(writing(3)),
+  delete: ofJson(writing(1)),
   list: JSON_METHODS.list,
   watch: JSON_METHODS.watch,
 }
@@ -316,7 +293,7 @@ export function splitVariadic(given: Variadic): [Value[], ConfirmOptions] {
   const last = given.at(-1)
   if (!isRecord(last) || Object.keys(last).some((name) => !Object.hasOwn(CONFIRM, name)))
     return [given as Value[], {}]
-  return [given.slice(0, -1) as Value[], validateOptions('a write', removing(0), last)]
+  return [given.slice(0, -1) as Value[], validateOptions('a write', writing(0), last)]
 }
 
 /** These patterns match the released formats of version tokens (`daemon/data/token.ts`). */
@@ -333,6 +310,8 @@ function hasShapeOfToken(text: string): boolean {
   return bytes.toString('base64url') === text && TOKEN.test(bytes.toString('latin1'))
 }
 
+let hasWarnedOfToken = false
+
 /**
  * In a listing, `after` is the last key of a page, but in `get` it is a version token to wait for. A token given to a
  * listing would silently be taken for a key, so this throws BAD_REQUEST. If the text begins with the prefix it may
@@ -343,7 +322,9 @@ export function rejectTokenAsPageKey(prefix: string, after: string | undefined):
   const message =
     'after looks like a token, but in list and count it is the last key of the previous page. To wait for a write, first read its key with { after: token }'
   if (!after.startsWith(prefix)) throw new HearsayError('BAD_REQUEST', message)
-  warnOnce(message)
+  if (!hasWarnedOfToken)
+    process.emitWarning(message, { type: 'HearsayWarning', code: 'HEARSAY_UNKNOWN_OPTION' })
+  hasWarnedOfToken = true
 }
 
 type Method = (this: unknown, ...args: unknown[]) => unknown
@@ -409,7 +390,7 @@ function validateOptions(
   signature: Signature,
   given: Record<string, unknown>,
 ): object {
-  const { options: known = {}, isStrict = false, refuses = [] } = signature
+  const { options: known = {} } = signature
   const options = { ...given }
   for (const [name, read] of Object.entries(known)) {
     const value = given[name]
@@ -428,13 +409,10 @@ function validateOptions(
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(known, name)) continue
-    if (isStrict) refuseUnknownFields({ [name]: value }, new Set(Object.keys(known)))
-    if (refuses.includes(name))
-      throw new HearsayError(
-        'BAD_REQUEST',
-        `${method} does not take ${name}; it takes ${Object.keys(known).join(', ')}`,
-      )
-    warnOfUnknownOption(method, name, Object.keys(known))
+    // Without its effect, as of a misspelt `token` or `map`, the call could lose or misplace a value.
+    const [names, meant] = [Object.keys(known), findClosestName(name, Object.keys(known))]
+    const hint = meant === undefined ? `it takes ${names.join(', ')}` : `did you mean "${meant}"?`
+    throw new HearsayError('BAD_REQUEST', `${method} does not take ${name}; ${hint}`)
   }
   return options
 }
@@ -442,20 +420,4 @@ function validateOptions(
 /** Whether it is a plain object. The entries of an array or a Map are no properties, and would be ignored. */
 function isRecord(value: unknown): value is Record<string, unknown> {
   return Object.prototype.toString.call(value) === '[object Object]'
-}
-
-const WARNINGS_MAX = 100
-const warned = new Set<string>()
-
-function warnOfUnknownOption(method: string, name: string, known: readonly string[]): void {
-  const meant = findClosestName(name, known)
-  warnOnce(
-    `${method} ignores the option ${name}${meant === undefined ? '' : `; did you mean ${meant}?`}`,
-  )
-}
-
-function warnOnce(message: string): void {
-  if (warned.has(message) || warned.size >= WARNINGS_MAX) return
-  warned.add(message)
-  process.emitWarning(message, { type: 'HearsayWarning', code: 'HEARSAY_UNKNOWN_OPTION' })
 }

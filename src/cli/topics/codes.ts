@@ -142,7 +142,7 @@ const MEANINGS: Record<ErrorCode, string> = {
 /** Codes that appear only in the log of a daemon, or in a warning of the Node client. */
 const LOGGED: Record<string, string> = {
   HEARSAY_UNKNOWN_OPTION:
-    'A program gave hearsay/client an option that this method does not have. The call went on without it.',
+    'A program gave createDaemon a setting that does not exist, or a listing an "after" that looks like a token.',
   NOT_DRAINED:
     'The daemon stopped before a peer had stored its last changes. Keep its data directory, and start it again to pass them on.',
   REMOVED_FROM_FLEET:

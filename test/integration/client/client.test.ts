@@ -3,14 +3,11 @@ import assert from 'node:assert/strict'
 import { connect, type Client } from '../../../src/client/index.ts'
 import { collect, utf8 } from '../../harness/control.ts'
 import { describeEachMap } from '../../harness/each-map.ts'
-import { useReplacements } from '../../harness/replacements.ts'
 
 /** The client warns once in a process, and this suite runs for each kind of map. */
-let hasWarned = false
 
 describeEachMap('Node client', (world) => {
   let map: Client
-  const replace = useReplacements()
   before(async () => {
     map = await connect({ socket: world.socketPath })
   })
@@ -103,19 +100,14 @@ describeEachMap('Node client', (world) => {
       ])
     })
 
-    it('warns once about an unknown option, and continues', async () => {
-      const warnings: string[] = []
-      replace(process, 'emitWarning', (message: unknown) => void warnings.push(String(message)))
-      for (const expected of [1, 2]) {
-        assert.equal(await loose().incr('warned', 1, { retries: 5 }), expected)
-        await loose().get('warned', { stalems: 5 })
-      }
-      const first = [
-        'incr ignores the option retries',
-        'get ignores the option stalems; did you mean staleMs?',
-      ]
-      assert.deepEqual(warnings, hasWarned ? [] : first)
-      hasWarned = true
+    it('refuses an unknown option, and changes nothing', async () => {
+      await map.put('kept', 'v')
+      await assert.rejects(loose().delete('kept', { versionToken: 'x' }), {
+        code: 'BAD_REQUEST',
+        message: /^delete does not take versionToken; /,
+      })
+      await assert.rejects(loose().get('kept', { stalems: 5 }), /did you mean "staleMs"\?/)
+      assert.equal(await map.get('kept'), 'v')
     })
   })
 
