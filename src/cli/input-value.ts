@@ -25,8 +25,8 @@ export async function readValue(form: Encoding): Promise<Uint8Array> {
 }
 
 /**
- * The value of the dash among `args`, if `--stdin` is given. Without the flag a dash stands for itself, because released
- * scripts may store one.
+ * The value of the dash among `args`, if `--stdin` is given. Without the flag a dash stands for itself,
+ * unless there is input that it could mean.
  */
 export async function readStdinArgument(
   args: readonly string[],
@@ -39,10 +39,10 @@ export async function readStdinArgument(
     const message = `--stdin needs exactly one "-" after the key, in the place of the value, but there are ${dashes}`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  if (dashes > 0 && isInputPiped())
-    printToStderr(
-      'warning: "-" is taken as a dash, and standard input is not read: add --stdin to read it',
-    )
+  if (dashes > 0 && isInputPiped()) {
+    const message = '"-" is ambiguous: add --stdin to read standard input, or </dev/null for a dash'
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
   return undefined
 }
 

@@ -65,7 +65,9 @@ export function installUsageErrorHandler(command: Command, isTopic?: IsTopic): v
   for (const part of command.commands) installUsageErrorHandler(part, isTopic)
 }
 
-/** Warns of an option that is given twice, because only the last value counts. It is no error: a script may override on purpose. */
+const RANGE_OPTIONS = ['--prefix', '--from', '--before']
+
+/** Only the last value of an option counts. A script may override on purpose, but a second range would leave out or delete keys. */
 export function warnOfRepeatedOptions(command: Command): void {
   for (const option of command.options) {
     if (!option.required || option.variadic || option.parseArg !== undefined) continue
@@ -73,6 +75,8 @@ export function warnOfRepeatedOptions(command: Command): void {
     command.on(`option:${option.name()}`, (value: string) => {
       const isSecond = values.size === 1 && !values.has(value)
       values.add(value)
+      if (isSecond && RANGE_OPTIONS.includes(option.long!))
+        command.error(`error: ${option.long} is given more than once; give it once`)
       if (isSecond)
         printToStderr(`warning: ${option.long} is given more than once; only the last one counts`)
     })

@@ -174,16 +174,16 @@ describe('append with real daemon processes', () => {
     assert.equal(await receiptsIn(daemon.client), 0)
   })
 
-  it('to a list (rpush "-") reads piped input only with --stdin, and warns if it ignores the input', async () => {
+  it('to a list (rpush "-") reads piped input only with --stdin, and refuses to ignore the input', async () => {
     const daemon = await fleet().start()
     const piped = async (...args: string[]) => {
       const { child, done } = spawn(daemon.socket, ...args)
       child.stdin.end('text')
       const { code, err } = await done
-      assert.equal(code, 0, err)
+      assert.equal(code, err === '' ? 0 : 2, err)
       return err
     }
-    assert.match(await piped('rpush', 'feed', '-'), /standard input is not read: add --stdin/)
+    assert.match(await piped('rpush', 'feed', '-'), /"-" is ambiguous: add --stdin/)
     assert.equal(await piped('rpush', 'feed', '-', '--stdin'), '')
     const args = [path.join(PROJECT_ROOT, 'bin/hearsay'), '--socket', daemon.socket, 'rpush']
     const unpiped = spawnSync(process.execPath, [...args, 'feed', '-'], {
@@ -192,6 +192,6 @@ describe('append with real daemon processes', () => {
     })
     assert.equal(String(unpiped.stderr), '')
     const map = await connect({ socket: daemon.socket })
-    assert.deepEqual(await map.lrange('feed'), ['-', 'text', '-'])
+    assert.deepEqual(await map.lrange('feed'), ['text', '-'])
   })
 })

@@ -28,6 +28,17 @@ describe('CLI usage errors:', () => {
     assert.deepEqual(await warnings('--check a --check a --timeout 1s'), [])
   })
 
+  it('refuses a second bound or prefix, which would replace the first', async () => {
+    for (const line of [
+      'export --prefix x/ --prefix y/',
+      'del --prefix t/ --before b --before z',
+    ]) {
+      const { code, err } = await type(line)
+      assert.match(err, /^hearsay: --\w+ is given more than once; give it once\n/)
+      assert.equal(code, 2)
+    }
+  })
+
   const cases: [line: string, hint?: string][] = [
     ['put k two words', 'a value with spaces needs quotes around it'],
     ['get two words'],
