@@ -67,9 +67,12 @@ export class DynamoDbReader {
           keys.push({ line, key: this.#readItemOfPage(item, at) })
       })
     }
-    const warning =
-      'the scan stopped before the end of the table, so items may be missing. Scan without --max-items, --limit and --no-paginate'
-    return { form: DYNAMODB, keys, ...(isTruncated(last) && { warning }) }
+    if (isTruncated(last))
+      this.#skipReport.addLive(
+        'part',
+        ' of the table, because the scan stopped before it. Scan without --max-items, --limit and --no-paginate',
+      )
+    return { form: DYNAMODB, keys }
   }
 
   #readItemOfPage(item: unknown, at: number): ImportedKey {

@@ -12,6 +12,8 @@ import { errorCodeOf } from '../store/durable-files.ts'
 import { DYNAMODB_DATA_FILES } from './dynamodb.ts'
 import { badFileError, BadLine, SkipReport } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
+import { consul } from './consul.ts'
+import { hearsay } from './hearsay.ts'
 import { readKeys } from './read-file.ts'
 import { isMultiPartAofFile, findAofManifest } from './redis/files.ts'
 import { readAppendOnlyDirectory, readSnapshot } from './redis/files.ts'
@@ -27,6 +29,9 @@ export interface SourceOptions extends ReadOptions, ServerFlags {
   /** Whether live data that cannot be imported is left out. Otherwise it is an error. */
   allowIncomplete?: boolean
 }
+
+/** A line of these forms can stand for data that it does not have. */
+const FORMS_WITH_GAPS = new Set([hearsay.name, consul.name])
 
 /** The keys of one source. It can be read only once. */
 export class ImportSource {
@@ -85,12 +90,22 @@ export class ImportSource {
     }
   }
 
-  /** Data of Redis is read once more for this. JSON lines are checked while they are written. */
+  /** Data of Redis and a file of lines are read once more for this. A pipe is checked while it is written. */
   async #checkCompleteness(onProgress: (keys: number) => void): Promise<void> {
     let checked = 0
     for await (const _ of this.#read.isRepeatable === true ? this.#read.keys : [])
       if (++checked % 1000 === 0) onProgress(checked)
     this.throwIfIncomplete()
+    if (!FORMS_WITH_GAPS.has(this.formatName) || this.#bytes === undefined) return
+    if (Array.isArray(this.#read.keys)) return
+    const trial = new ImportSource(this.#argument, { ...this.#options, onWarning: () => undefined })
+    trial.#read = await (await trial.#createReader(trial.#options))()
+    try {
+      for await (const _ of trial.keys()) if (++checked % 1000 === 0) onProgress(checked)
+    } catch (error) {
+      // A bad line is reported when the import gets there, so that --from-line can go on after it.
+      if (trial.skipReport.liveKinds.size > 0) throw error
+    }
   }
 
   /** Throws if live data has been left out so far. `line`: where that has just happened. */
@@ -178,11 +193,8 @@ export class ImportSource {
     }
     if (!found.isFile()) return text
     this.#bytes = found.size
-    if (isMultiPartAofFile(argument)) {
-      options.onWarning?.(
-        `${argument} is one part of an append-only file. Alone it may give wrong values: import the directory ${path.dirname(argument)}`,
-      )
-    }
+    const whole = ` of an append-only file, of which this is only one: import the directory ${path.dirname(argument)}`
+    if (isMultiPartAofFile(argument)) skipReport.addLive('other part', whole)
     return async () => (await readSnapshot(argument, skipReport, options)) ?? text()
   }
 

@@ -62,11 +62,11 @@ describeEachMap('hearsay import', (served) => {
     })
   }
 
-  it('stops before a JSON line that lacks values of its key', async () => {
+  it('writes nothing of a file with a JSON line that lacks values of its key', async () => {
     file(A, { ...B, siblingCount: 2 }, { key: 'c', value: '3' })
     const { code, err } = await hearsay('import ~/file')
-    assert.match(err, /file:2: cannot import 1 concurrent value.*--from-line 2/)
-    assert.deepEqual([code, map()], [1, { a: '1' }])
+    assert.match(err, /file:2: cannot import 1 concurrent value.*nothing was imported/)
+    assert.deepEqual([code, map()], [1, {}])
   })
 
   it('needs no flag to leave out what has expired', async () => {

@@ -156,10 +156,12 @@ describeEachMap('hearsay import --format dynamodb', (served) => {
     assert.deepEqual(expiries, [[(now + 3600) * 1000], undefined, [undefined], [undefined]])
   })
 
-  it('warns of a scan that did not reach the end of the table', async () => {
-    const { code, err } = await type(importOf(scanned([SECOND], { NextToken: 'eyJ' }), FLAGS))
-    assert.match(err, /warning: .*the scan stopped before the end of the table/)
-    assert.equal(code, 0)
+  it('refuses a scan that did not reach the end of the table, unless that is allowed', async () => {
+    const line = importOf(scanned([SECOND], { NextToken: 'eyJ' }), FLAGS)
+    const { code, err } = await type(line)
+    assert.match(err, /the scan stopped before it.*nothing was imported/)
+    assert.equal(code, 1)
+    assert.equal((await type(`${line} --allow-incomplete`)).code, 0)
   })
 
   it('reads such files as other JSON without the flag, and names it', async () => {

@@ -283,10 +283,12 @@ describeEachMap('import of a Redis AOF directory', (served) => {
     })
   }
 
-  it('warns if it is given a single file instead of the directory', async () => {
+  it('refuses a single file instead of the directory, unless that is allowed', async () => {
     directory()
-    const { err } = await hearsay('import ~/dir/a.2.incr.aof')
-    assert.match(err, /warning: .* may give wrong values: import the directory ~\/dir\n/)
+    const { code, err } = await hearsay('import ~/dir/a.2.incr.aof')
+    assert.match(err, /import the directory ~\/dir .*nothing was imported/)
+    assert.equal(code, 1)
+    assert.equal((await hearsay('import ~/dir/a.2.incr.aof --allow-incomplete')).code, 0)
   })
 
   it('rejects --from-line', async () => {
