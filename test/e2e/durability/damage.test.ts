@@ -149,6 +149,20 @@ describe('store damage:', () => {
     assert.equal(a.logged('STORE_MISSING').length, 1)
   })
 
+  it('a first daemon whose store is gone does not answer for the map of its fleet', async () => {
+    const a = await fleet().start({ settings: { first: true } })
+    const b = await fleet().start({ settings: { bootstrap: [a.address] } })
+    await a.client.put(Buffer.from('k'), Buffer.from('v'))
+    await converged([a, b])
+    await b.stop()
+    await damage(a, () => rmSync(path.join(a.data, 'store'), { recursive: true }))
+    await until('a failed dial', async () => (await a.client.status()).transport.dialsFailed > 1)
+    assert.equal((await a.client.status()).completeness.state, 'syncing')
+    await b.start()
+    await converged([a, b])
+    assert.equal((await a.client.status()).keys, 1)
+  })
+
   it('a daemon without peers reports the loss and keeps serving the remaining keys', async () => {
     const a = await fleet().start({})
     for (let i = 0; i < KEYS; i++) await a.client.put(Buffer.from(`key-${i}`), randomBytes(200))
