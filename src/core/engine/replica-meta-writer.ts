@@ -52,7 +52,7 @@ export class ReplicaMetaWriter {
     // So only a trusted clock may lower the time, which corrects a value left by a fast clock.
     const latest = clock.state(now).doubt ? this.#meta.clock : 0
     this.#meta.clock = Math.max(latest, Math.floor(now.wall))
-    this.#meta.completeAsOf = Math.floor(completeness.syncedAsOf)
+    this.#meta.completeAsOf = completeness.asOfToStore
     this.#meta.history = this.#deps.history()
     const batch = encodeBatch(change, this.#meta, options.hash, this.#isPulling)
     replica.changes.addEntryToBatch(batch, change, mapStateIdAfterBatch(batch))
@@ -89,9 +89,10 @@ export class ReplicaMetaWriter {
     const intervalMs =
       options.members?.hasLeaves === true ? PERSIST_INTERVAL_WITH_LEAVES_MS : PERSIST_INTERVAL_MS
     const lagMs = completeness.syncedAsOf - this.#meta.completeAsOf
-    const isWithdrawn = completeness.syncedAsOf === 0 && this.#meta.completeAsOf > 0
+    const isWithdrawn =
+      completeness.syncedAsOf === 0 && this.#meta.completeAsOf > completeness.asOfToStore
     if (!isWithdrawn && lagMs < (this.#meta.completeAsOf === 0 ? 1 : intervalMs)) return
-    this.#meta.completeAsOf = Math.floor(completeness.syncedAsOf)
+    this.#meta.completeAsOf = completeness.asOfToStore
     this.requestCommit()
   }
 

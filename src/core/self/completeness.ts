@@ -54,6 +54,9 @@ interface SyncTarget {
   missing: Map<ActorId, Intervals>
 }
 
+/** What a reader stores as its sync time while it resyncs, so that a restart knows of its first sync. */
+const RESYNCING = 1
+
 export class CompletenessTracker {
   /**
    * The latest wall-clock time up to which this replica is known to have all of the fleet's writes.
@@ -88,6 +91,7 @@ export class CompletenessTracker {
   #assumedAsOf: SyncTime | undefined
   readonly #members: EngineOptions['members']
   readonly #storedAsOf: number
+  readonly #isReader: boolean
 
   constructor(
     options: Pick<
@@ -100,6 +104,7 @@ export class CompletenessTracker {
       | 'census'
       | 'restoredAt'
       | 'hasRoster'
+      | 'role'
     >,
     { completeAsOf, lossAt, history }: ReplicaMeta,
     isEmpty: boolean,
@@ -109,7 +114,9 @@ export class CompletenessTracker {
     const isNew = (completeAsOf === 0 || (isEmpty && !expectsFleet)) && lossAt === 0
     const startsFleet = !hasPeers || ((first || expectsFleet) && isNew)
     const assumesSynced = startsFleet && isNew
-    this.syncedAsOf = assumesSynced ? 0 : completeAsOf
+    this.#isReader = options.role === 'reader'
+    const isResyncing = this.#isReader && completeAsOf === RESYNCING
+    this.syncedAsOf = assumesSynced || isResyncing ? 0 : completeAsOf
     // A backup has no member list.
     const knowsMembers =
       options.members?.hasOthers === true ||
@@ -246,6 +253,10 @@ export class CompletenessTracker {
    */
   get isOnlyMember(): boolean {
     return this.#isAlone || this.isLastMember
+  }
+
+  get asOfToStore(): number {
+    return Math.floor(this.syncedAsOf) || (this.#isReader && this.hasBeenSynced ? RESYNCING : 0)
   }
 
   get hasFinishedInitialSync(): boolean {

@@ -189,6 +189,21 @@ describe('a read-only replica (reader)', () => {
       assert.ok(holdTheSame(shop, hub) && shop.live.lossAt === 0)
     })
 
+    it('a reader that restarts in the middle of a resync has still had its first sync', () => {
+      const fleet = restored()
+      const { hub, shop } = fleet
+      fleet.pass(12 * MINUTE_MS)
+      fleet.observers.push({
+        before: (_, { type }) => type === 'saved' && fleet.crash(hub, hub.disk.batches),
+      })
+      fleet.answer(shop, RESYNC)
+      fleet.crash(shop, shop.disk.batches)
+      fleet.restart(shop)
+      assert.equal(fleet.read(shop, 'new'), 'nil')
+      assert.equal(fleet.completeness(shop), 'syncing')
+      assert.ok(shop.live.hasBeenSynced)
+    })
+
     it('the reader detects lost items, and a resync recovers them', () => {
       const fleet = new Shops()
       fleet.fill(300)
