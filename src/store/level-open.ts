@@ -10,10 +10,7 @@ const KiB = 1024
 export const LEVEL_OPTIONS = {
   /** Snappy: needs a third less disk, and a damaged block is noticed because it cannot be decompressed. */
   compression: true,
-  /**
-   * Writes in bulk are twice as fast as with the default, 4 MiB. Two of them may be in memory, and an opening reads at most
-   * one again.
-   */
+  /** Writes in bulk are twice as fast as with the default, 4 MiB. Two may be in memory, and an opening reads at most one. */
   writeBufferSize: MEMTABLE_BYTES_MAX,
   /** Loads a tenth faster than 4 KiB. Smaller blocks only help when single records are read, which does not happen. */
   blockSize: 16 * KiB,

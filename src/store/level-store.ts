@@ -38,8 +38,6 @@
  * a second opening through another path would succeed, and a refused one removes the lock when it closes its file. So open
  * directories are also listed here, and nothing else in this process opens `LOCK`. The lock works only if the file system
  * supports it, so use local disks.
- *
- * `docs/internals/store.md` has the comparison with lmdb that led to this choice.
  */
 import { statSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
