@@ -76,7 +76,8 @@ export class EngineContext {
     this.clock = new ClockMonitor(this.settings.expiry.skew, options.hasPeers, now, meta.clock)
     const isLeaf = policy.isWritingLeaf || policy.followsUpstream
     this.fleetTime = new FleetTime(options.earliestWall, this.settings.expiry.skew, isLeaf)
-    this.completeness = new CompletenessTracker(options, meta, replica.context.dots === 0, now)
+    const isEmpty = replica.context.dots === 0
+    this.completeness = new CompletenessTracker(options, meta, isEmpty, now, policy.isReadOnly)
     this.census = options.members && (options.census ?? new MemberCensus(options.members))
     this.loss = new DataLossTracker(meta.lossAt, {
       replica,

@@ -104,18 +104,18 @@ export class CompletenessTracker {
       | 'census'
       | 'restoredAt'
       | 'hasRoster'
-      | 'role'
     >,
     { completeAsOf, lossAt, history }: ReplicaMeta,
     isEmpty: boolean,
     { wall, mono }: Now,
+    isReader = false,
   ) {
     const { hasPeers, first, searches, expectsFleet = false } = options
     const isNew = (completeAsOf === 0 || (isEmpty && !expectsFleet)) && lossAt === 0
     const startsFleet = !hasPeers || ((first || expectsFleet) && isNew)
     const assumesSynced = startsFleet && isNew
-    this.#isReader = options.role === 'reader'
-    const isResyncing = this.#isReader && completeAsOf === RESYNCING
+    this.#isReader = isReader
+    const isResyncing = isReader && completeAsOf === RESYNCING
     this.syncedAsOf = assumesSynced || isResyncing ? 0 : completeAsOf
     // A backup has no member list.
     const knowsMembers =

@@ -148,7 +148,7 @@ describeEachMap('Node client: values', (world) => {
       message: /^the value of j\/ben does not match the schema: name: /,
     })
     assert.equal(await map.get('j/ben'), undefined)
-    await assert.rejects(profiles.get('j/anna', { as: 'bytes' } as object), /unknown field "as"/)
+    await assert.rejects(profiles.get('j/anna', { as: 'bytes' } as object), /get does not take as/)
     assert.throws(() => map.json({} as never), TypeError)
   })
 

@@ -147,7 +147,7 @@ describeEachMap('CLI commands for keys', (served) => {
       assert.match((await hearsay(line)).err, /complete as of 1970-01-01T00:00:00.000Z/, line)
     }
     replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
-    for (const line of ['get k', 'list'])
+    for (const line of ['get k --allow-incomplete', 'list --allow-incomplete'])
       assert.match((await hearsay(line)).err, /still syncing/, line)
   })
 })
