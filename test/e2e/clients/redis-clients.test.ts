@@ -168,7 +168,8 @@ describe('on three daemons that have recovered from a partition and a crash,', f
         readdirSync(dir).find((name) => name.endsWith('.base.aof'))
       )
     })
-    const { stderr } = await hearsay(daemons[0]!.socket, 'import', path.join(dir, file))
+    const base = [path.join(dir, file), '--allow-incomplete']
+    const { stderr } = await hearsay(daemons[0]!.socket, 'import', ...base)
     assert.match(stderr, /imported 5 keys, read as Redis commands/)
 
     assert.equal(

@@ -82,21 +82,14 @@ const textBytes = documents[0]!.key.length + eanOf(documents[0]!).length
 print('an entry of a barcode, besides its key and text', bytes / COUNT - textBytes, 'bytes')
 // V8 optimises only code that runs often.
 for (let n = 0; n < 3000; n++) await lookUp()
-await measure('GET of one key', () => request(`/v1/keys/${draw().key}`))
+const get = () => request(`/v1/keys/${draw().key}`)
+await measure('GET of one key', get)
+await measure('the same after 1 write', get, () => daemon.writeBlock(overwrites(1)))
 await measure('a lookup by barcode', lookUp)
 await measure('the same after 1 write', lookUp, () => daemon.writeBlock(overwrites(1)))
 await measure('the same after 10 writes', lookUp, () => daemon.writeBlock(overwrites(10)))
 
-await list(['price<0'])
-await measure('a page of 10 without a filter', () => list([], `&limit=10&after=${draw().key}`))
-await measure('a page of 10 of half of all prices', () =>
-  list(['price<250'], `&limit=10&after=${draw().key}`),
-)
-await measure('a page of 10 between two close prices', () =>
-  list(['price>=250', 'price<250.05'], '&limit=10'),
-)
-
-// Batches with and without marks take turns, so that a drift affects both alike. This leaves the indexes stale.
+// Batches with and without marks take turns, so that a drift affects both alike. This leaves the index stale.
 const { map: replica } = map.driver
 const { onItemChange } = replica
 const [marked, unmarked, catchUp]: [number[], number[], number[]] = [[], [], []]
@@ -107,11 +100,20 @@ for (let n = 0; n < 200; n++) {
   times.push(await cpuMs(() => daemon.writeBlock(writes)))
   if (n % 8 < 7) continue
   catchUp.push((await cpuMs(lookUp)) / 4)
-  await list(['price<0'])
 }
 print('1,000 writes without an index, median', median(unmarked), 'ms')
-print('slowdown by two indexes', 100 * (median(marked) / median(unmarked) - 1), '%')
+print('slowdown by one index', 100 * (median(marked) / median(unmarked) - 1), '%')
 print('the next lookup, for each 1,000 writes, median', median(catchUp), 'ms')
+
+replica.onItemChange = onItemChange
+await list(['price<0'])
+await measure('a page of 10 without a filter', () => list([], `&limit=10&after=${draw().key}`))
+await measure('a page of 10 of half of all prices', () =>
+  list(['price<250'], `&limit=10&after=${draw().key}`),
+)
+await measure('a page of 10 between two close prices', () =>
+  list(['price>=250', 'price<250.05'], '&limit=10'),
+)
 
 socket.destroy()
 await cluster.end()

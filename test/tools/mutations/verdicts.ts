@@ -76,7 +76,7 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
     name: 'verdict stored',
     what: 'a restart forgets that the copy was complete',
     file: 'self/completeness.js',
-    find: `this.syncedAsOf = assumesSynced ? 0 : completeAsOf;`,
+    find: `this.syncedAsOf = assumesSynced || isResyncing ? 0 : completeAsOf;`,
     replace: `this.syncedAsOf = 0;`,
     features: ['restart'],
   },

@@ -108,7 +108,7 @@ async function singleWrites(
   for (const [n, { json }] of products.slice(0, SINGLE_WRITES).entries()) {
     const key = `live${n}`
     const arrival = timedMs(() => new Promise<void>((resolve) => awaited.set(key, resolve)))
-    acknowledged.push(await timedMs(() => hub.put({ key, json })))
+    acknowledged.push(await timedMs(() => hub.put({ key, json: `{"sold":${json}}` })))
     arrived.push(await arrival)
     await sleep(SINGLE_WRITE_PAUSE_MS)
   }
