@@ -139,10 +139,10 @@ export class CompactionScheduler {
       this.#enqueueKeyScan(key, mono)
   }
 
-  /** Whether extensions of data format 1 may wait for the end of a catch-up (`compaction.ts`). */
+  /** Whether extensions of data format 1 may wait for the end of a catch-up, or for a trusted clock (`compaction.ts`). */
   get #mayExtensionsWait(): boolean {
     const { hasFormat1Ttls, watermarks } = this.#engine.replica
-    return hasFormat1Ttls && !watermarks.isOrderGuaranteed
+    return hasFormat1Ttls && (!watermarks.isOrderGuaranteed || this.#engine.isClockInDoubt())
   }
 
   afterEvents(now: Now): void {

@@ -13,14 +13,18 @@ import {
   createUnexpiredFilter,
   unexpiredSiblings,
 } from '../incarnations/item-expiry.ts'
-import { INCARNATION_ZERO, expiryRecordSubkey } from '../incarnations/key-incarnation.ts'
+import {
+  INCARNATION_ZERO,
+  expiryRecordSubkey,
+  latestDeadline,
+} from '../incarnations/key-incarnation.ts'
 import { KIND_EXPIRY_RECORD, NEVER, newKeyLifetime, OWN_INCARNATION } from '../../items/item.ts'
 import type { Dot, Item, KeyLifetime } from '../../items/item.ts'
 import { subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeys } from '../keys/map-view.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { replaceWithTombstones } from '../counter/resets.ts'
-import { hasFormat1Ttl, keyTtlOf } from '../old-ttl/reading.ts'
+import { hasFormat1Ttl } from '../old-ttl/reading.ts'
 import { makeTtlUpgradeCommand } from '../old-ttl/conversion.ts'
 import { removeKeyTtl, pickExpiryAvoidingEndedIncarnations } from '../old-ttl/removal.ts'
 import {
@@ -136,10 +140,10 @@ export function chooseKeyLifetime(
     best.incarnation === INCARNATION_ZERO
       ? txn.committed.incarnations.get(key, INCARNATION_ZERO)
       : undefined
-  const hasOtherDeadline =
-    zero !== undefined &&
-    (best.deadline < zero.deadline ||
-      (zero.records > 0 && best.deadline > zero.deadline && keyTtlOf(txn, key) !== undefined))
+  if (zero === undefined) return best
+  const recorded = latestDeadline(txn.siblings(expiryRecordSubkey(key, INCARNATION_ZERO)))
+  const isBeyondRecord = zero.records > 0 && best.deadline > Math.max(zero.deadline, recorded)
+  const hasOtherDeadline = best.deadline < zero.deadline || isBeyondRecord
   return hasOtherDeadline ? newKeyLifetime(best.deadline) : best
 }
 
