@@ -68,9 +68,7 @@ export interface MemberListOptions {
   hash: Hash
   /** How long a member may be unreachable before this daemon stops waiting for it. If absent, for ever. */
   forgetAfterMs?: number | undefined
-  /**
-   * Returns true to keep a member in the list that has departed, although its timeout has passed.
-   */
+  /** Returns true to keep a member in the list that has departed, although its timeout has passed. */
   keeps?: (peer: string) => boolean
 }
 
@@ -251,9 +249,7 @@ export class MemberList {
     this.#updateRecord(this.#self, fields)
   }
 
-  /**
-   * Sets the daemons that may write the map. The list then contains only `writers` and this daemon.
-   */
+  /** Sets the daemons that may write the map. The list then contains only `writers` and this daemon. */
   setMapWriters(writers: readonly MapWriter[], now: Now): void {
     this.hasHolders = true
     this.hasLeaves = writers.some(({ isLeaf }) => isLeaf)
@@ -359,7 +355,8 @@ export class MemberList {
   #setLastSeen(entry: Entry, silentMs: number, { wall, mono }: Now): void {
     entry.lastSeen = wall - silentMs
     entry.seenAt = mono - silentMs
-    entry.isOverdue = silentMs > this.#timeoutOf(entry.record)
+    entry.isOverdue =
+      silentMs > this.#timeoutOf(entry.record) && !this.#linked.has(entry.record.peer)
     this.revision++
   }
 

@@ -392,6 +392,16 @@ describe('the member list', () => {
     assert.deepEqual([list.expire(at(2)), list.expire(at(2.2))], [[], ['b']])
   })
 
+  it("does not give up a linked member for another's report of its silence", () => {
+    const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
+    const list = new MemberList(listOptions('a', HOUR_MS), [], at(0))
+    const record = (version: number) => makeRecord({ ...emptyMemberFields('b'), version }, hash)
+    list.merge(record(1), { knownMs: 0, silentMs: 0 }, at(0))
+    list.linked('b')
+    list.merge(record(2), { knownMs: 0, silentMs: 1.5 * HOUR_MS }, at(2))
+    assert.equal(list.expected().length, 1)
+  })
+
   it('remembers only the latest of many members that it has dropped', () => {
     const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
     const list = new MemberList(listOptions('me', HOUR_MS), [], at(0))
