@@ -8,7 +8,7 @@ import type { Item } from '../../items/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { counterFloatPart } from '../counter/shards.ts'
-import { hasVisibleValue, mergeSiblings } from '../read/reading.ts'
+import { hasVisibleValue, isTombstone, mergeSiblings } from '../read/reading.ts'
 import type { MergedValue } from '../read/reading.ts'
 
 /** The subset of `Change` that this module needs. */
@@ -46,12 +46,12 @@ export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<
 }
 
 /**
- * Whether all items belong to the same key incarnation (one lifetime of a key). `mergeSiblings`
+ * Whether all values belong to the same key incarnation (one lifetime of a key). `mergeSiblings`
  * ignores an incarnation's TTL, so an expired value and an equal value in a new incarnation would
- * look like a no-op rewrite.
+ * look like a no-op rewrite. A tombstone has no value.
  */
 function isSingleKeyIncarnation(items: readonly Item[]): boolean {
-  const withIncarnation = items.filter(({ incarnation }) => incarnation !== undefined)
+  const withIncarnation = items.filter((one) => one.incarnation !== undefined && !isTombstone(one))
   return new Set(withIncarnation.map(keyIncarnationIdOf)).size <= 1
 }
 

@@ -2,6 +2,7 @@
  * Internal rewrites, by compaction or for a TTL change, do not reach watchers as changes of fields.
  */
 import assert from 'node:assert/strict'
+import { isTombstone } from '../../../../src/core/data-types/counter/item-state.ts'
 import { userKeyOf } from '../../../../src/core/data-types/keys/subkeys.ts'
 import {
   addMember,
@@ -17,8 +18,13 @@ import type { SimNode } from '../../../harness/fleet.ts'
 const KEY = binary('key')
 const HOUR_MS = 3_600_000
 
-function twoNodes(): { fleet: SimCluster; a: SimNode; b: SimNode; told: Map<SimNode, string[]> } {
-  const fleet = new SimCluster({ seed: 1, nodes: 2 })
+function watchedFleet(nodes = 2): {
+  fleet: SimCluster
+  a: SimNode
+  b: SimNode
+  told: Map<SimNode, string[]>
+} {
+  const fleet = new SimCluster({ seed: 1, nodes })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
   const told = new Map<SimNode, string[]>(fleet.nodes.map((node) => [node, []]))
   fleet.observers.push({
@@ -54,7 +60,7 @@ function missed(node: SimNode, since: WatchPosition): string[] {
 
 describe('watch notifications', () => {
   it('are not sent for a counter compaction, except to watchers that have not seen the value yet', () => {
-    const { fleet, a, b, told } = twoNodes()
+    const { fleet, a, b, told } = watchedFleet()
     const first = b.live.watchPosition
     fleet.command(b, (txn) => increment(txn, KEY, 3n))
     agree(fleet)
@@ -73,8 +79,30 @@ describe('watch notifications', () => {
     assert.deepEqual(missed(b, first), [KEY])
   })
 
+  it('are not sent when the tombstones of two expired incarnations are confirmed', () => {
+    const { fleet, a, b, told } = watchedFleet(3)
+    const c = fleet.nodes[2]!
+    const deadline = fleet.now(a).wall + HOUR_MS
+    for (const other of [b, c]) fleet.partition(a, other)
+    for (const node of [a, b]) {
+      fleet.command(node, (txn) => increment(txn, KEY, 1n))
+      fleet.command(node, makeExpireCommand(KEY, deadline))
+    }
+    fleet.heal()
+    agree(fleet)
+    for (const other of [a, b]) fleet.partition(c, other)
+    fleet.pass(HOUR_MS)
+    fleet.command(c, (txn) => removeKey(txn, KEY))
+    fleet.heal()
+    const isDeleted = (node: SimNode): boolean => node.live.replica.siblings(KEY).every(isTombstone)
+    assert.ok(fleet.until(() => fleet.nodes.every(isDeleted), HOUR_MS))
+    for (const keys of told.values()) keys.length = 0
+    fleet.pass(HOUR_MS)
+    for (const keys of told.values()) assert.deepEqual(keys, [])
+  })
+
   it('report a TTL change of a large key once on every daemon', () => {
-    const { fleet, a, told } = twoNodes()
+    const { fleet, a, told } = watchedFleet()
     fleet.command(
       a,
       (txn) => {
@@ -96,7 +124,7 @@ describe('watch notifications', () => {
   })
 
   it('omit the purge of an expired key', () => {
-    const { fleet, a, told } = twoNodes()
+    const { fleet, a, told } = watchedFleet()
     const expiry = fleet.now(a).wall + 1_000
     fleet.write(a, [{ op: 'put', key: KEY, value: new Uint8Array(1), expiry }])
     agree(fleet)
