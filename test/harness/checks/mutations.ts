@@ -242,6 +242,12 @@ export function hasWrite(replica: Replica, mutation: Mutation): boolean {
   return withSuccessors(mutation).some(({ item }) => item === undefined || shows(replica, item))
 }
 
+/** Whether a read of its key shows a value that has replaced it, directly or not. */
+export function showsSuccessor({ live }: SimNode, mutation: Mutation): boolean {
+  const successors = withSuccessors(mutation).slice(1)
+  return successors.some(({ item }) => item !== undefined && shows(live.replica, item))
+}
+
 /** By an expiry of its own. The TTL of an incarnation ends with a delete. */
 export function hasExpired({ expiry }: Item, wall: number): boolean {
   return expiry > 0 && expiry <= wall

@@ -24,7 +24,7 @@ import type { Excuses } from './audit.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
 import { mayBeRetained } from './holdings.ts'
-import { covers, hasExpired, hasWrite } from './mutations.ts'
+import { covers, hasExpired, hasWrite, showsSuccessor } from './mutations.ts'
 import type { Mutation } from './mutations.ts'
 
 interface Run {
@@ -247,6 +247,9 @@ export class OrderOracle implements Observer {
       if (item === undefined || hasExpired(item, wall) || !covers(node, mutation)) continue
       if (supersededBy.some((by) => covers(node, by))) continue
       if (replica.held(actor, counter) !== undefined) continue
+      // If no daemon has the write that replaced it, a later value of its key can stand in for that.
+      const isLost = !supersededBy.some((by) => this.#fleet.running.some((one) => covers(one, by)))
+      if (isLost && showsSuccessor(node, mutation)) continue
       check(audit.excuses(this.#excusesOf(mutation, ...supersededBy)), 'order', lacks(mutation))
     }
     // No alarm about order excuses a value that nobody has deleted.

@@ -65,6 +65,11 @@ export class TimeoutChecker implements Observer {
       const isLinking = node.engine?.isGreeted(peer) === true
       if (isLinking && this.#fleet.roster.lists.of(node).get(peer)?.isReachable !== true)
         heardAt!.delete(peer)
+      // The list of a named map is not stored, so a restarted node takes the silence from any peer.
+      else if (this.#fleet.roster.lists.of(node).hasHolders) {
+        const others = [...this.#contacts].filter(([{ id }]) => id !== peer)
+        heardAt!.set(peer, Math.min(...others.map(([, one]) => one.heardAt.get(peer) ?? 0)))
+      }
     }
   }
 
