@@ -117,16 +117,8 @@ export class WriteConfirmations {
   requestConfirmations(id: number, target: AwaitedWrite, wanted: number, withinMs: number): void {
     const by = this.#deadlineAfter(withinMs)
     const relayAt = this.#engine.now().mono + RELAY_AFTER_MS
-    const request = {
-      id,
-      target,
-      wanted,
-      by,
-      on: new Set<string>(),
-      relay: undefined,
-      relayAt,
-      parent: undefined,
-    }
+    const on = new Set<string>()
+    const request = { id, target, wanted, by, on, relay: undefined, relayAt, parent: undefined }
     if (wanted <= 0 || !this.#makeRoomForRequest() || exceedsDotLimit(target))
       return this.#finishRequest(request)
     this.#requests.set(id, request)
@@ -265,16 +257,8 @@ export class WriteConfirmations {
     const id = -1 - (this.#relayedRequestCount++ % 2 ** 31)
     const parent = { peer: from, id: wire.id }
     const { wanted = 1 } = wire
-    const request = {
-      id,
-      target,
-      wanted,
-      by,
-      on: new Set<string>(),
-      relay,
-      relayAt: Infinity,
-      parent,
-    }
+    const on = new Set<string>()
+    const request = { id, target, wanted, by, on, relay, relayAt: Infinity, parent }
     this.#requests.set(id, request)
     this.#requestFromAllPeers(request)
   }

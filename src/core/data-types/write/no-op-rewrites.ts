@@ -15,9 +15,10 @@ import type { MergedValue } from '../read/reading.ts'
 interface ChangeView {
   readonly subkeys: { readonly hasNonStringItems: boolean }
   readonly wall: number
-  readonly replica: Pick<ChangeView, 'condensedSiblings'>
+  readonly replica: Pick<ChangeView, 'siblings' | 'condensedSiblings'>
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
+  siblings(key: string): readonly Item[]
   condensedSiblings(key: string): readonly Item[]
   findOverwritingItem(removed: Item): Item | undefined
 }
@@ -25,7 +26,7 @@ interface ChangeView {
 export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<string> {
   const rewritten = new Set<string>()
   if (!change.subkeys.hasNonStringItems || change.removed.size === 0) return rewritten
-  const replaced = new Map<string, Item>()
+  const [replaced, { wall }] = [new Map<string, Item>(), change]
   for (const item of change.removed)
     if (isNonStringItem(item) && !isExpiryRecordSubkey(item.key)) replaced.set(item.key, item)
   for (const { key } of change.added) {
@@ -35,12 +36,12 @@ export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<
     const successor = change.findOverwritingItem(removed)
     const before = successor ? [removed] : change.replica.condensedSiblings(key)
     const after = successor ? [successor] : change.condensedSiblings(key)
-    if (hasVisibleValue(before, change.wall) !== hasVisibleValue(after, change.wall)) continue
-    const isSameValue = areMergedValuesEqual(
-      mergeSiblings(before, change.wall),
-      mergeSiblings(after, change.wall),
-    )
-    if (isSameValue && isSingleKeyIncarnation([...before, ...after])) rewritten.add(key)
+    if (hasVisibleValue(before, wall) !== hasVisibleValue(after, wall)) continue
+    if (!areMergedValuesEqual(mergeSiblings(before, wall), mergeSiblings(after, wall))) continue
+    const isSame =
+      isSingleKeyIncarnation([...before, ...after]) ||
+      contentsOf(change.replica.siblings(key)) === contentsOf(change.siblings(key))
+    if (isSame) rewritten.add(key)
   }
   return rewritten
 }
@@ -53,6 +54,13 @@ export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<
 function isSingleKeyIncarnation(items: readonly Item[]): boolean {
   const withIncarnation = items.filter((one) => one.incarnation !== undefined && !isTombstone(one))
   return new Set(withIncarnation.map(keyIncarnationIdOf)).size <= 1
+}
+
+/** Equal for two sets of siblings that differ only in the dots and expiries of their tombstones. */
+function contentsOf(items: readonly Item[]): string {
+  const nameOf = (one: Item): unknown[] =>
+    isTombstone(one) ? [one.incarnation, toBinaryString(one.value())] : [one.actor, one.counter]
+  return String(items.map((one) => JSON.stringify(nameOf(one))).sort())
 }
 
 function areMergedValuesEqual(a: MergedValue | undefined, b: MergedValue | undefined): boolean {
