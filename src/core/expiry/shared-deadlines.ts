@@ -13,6 +13,7 @@ import { createCommittedView } from '../data-types/keys/map-view.ts'
 import { userKeyOf } from '../data-types/keys/subkeys.ts'
 import {
   findEarlyIncarnations,
+  lacksFirstWrite,
   makeShareDeadlineCommand,
 } from '../data-types/write/shared-deadline.ts'
 import { compareBinaryStrings } from '../dots/bytes.ts'
@@ -83,13 +84,15 @@ export class SharedDeadlines {
     return lacksWrites ? Infinity : this.#first().dueAt
   }
 
-  afterEvents({ mono }: Now): void {
+  afterEvents(now: Now): void {
     const keys: string[] = []
-    while (this.nextWakeupAt() <= mono) {
+    while (this.nextWakeupAt() <= now.mono) {
       const first = this.#first()
       this.#byTime.delete(first)
       this.#byKey.delete(first.key)
-      keys.push(first.key)
+      const view = createCommittedView(this.#engine.replica)
+      if (lacksFirstWrite(view, first.key, now.wall)) this.#schedule(first.key, now)
+      else keys.push(first.key)
     }
     if (keys.length > 0) this.#writes.submitMaintenanceWrite(makeShareDeadlineCommand(keys))
   }

@@ -522,10 +522,8 @@ export class MemberList {
     const { hash } = this.#options
     const isSame = makeRecord(next, hash).hash === makeRecord(record, hash).hash
     if (isSame && versionToExceed === undefined) return
-    this.#setRecord(
-      entry,
-      makeRecord({ ...next, version: (versionToExceed ?? record.version) + 1 }, hash),
-    )
+    const version = (versionToExceed ?? record.version) + 1
+    this.#setRecord(entry, makeRecord({ ...next, version }, hash))
   }
 
   #setRecord(entry: Entry, record: MemberRecord): void {
@@ -551,10 +549,8 @@ export class MemberList {
     now: Now,
   ): Entry | undefined {
     if (!this.#makeRoom()) return undefined
-    return this.#add(
-      makeRecord({ ...emptyMemberFields(peer), name, release }, this.#options.hash),
-      now,
-    )
+    const fields = { ...emptyMemberFields(peer), name, release }
+    return this.#add(makeRecord(fields, this.#options.hash), now)
   }
 
   /**

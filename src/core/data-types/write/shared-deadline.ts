@@ -7,6 +7,7 @@
 import {
   expiryRecordSubkey,
   keyIncarnationIdOf,
+  keyIncarnationIdToDot,
   latestDeadline,
 } from '../incarnations/key-incarnation.ts'
 import type { MapView } from '../keys/map-view.ts'
@@ -46,6 +47,13 @@ export function findEarlyIncarnations(
   return { deadline, early }
 }
 
+/** Whether the write that began a live incarnation has not arrived. It may have replaced the others. */
+export function lacksFirstWrite(view: MapView, key: string, wallMs: number): boolean {
+  return Array.from(expiryTimesByIncarnation(view, key, wallMs).keys(), keyIncarnationIdToDot).some(
+    ({ actor, counter }) => counter > 0 && !view.committed.context.covers(actor, counter),
+  )
+}
+
 function lastWrittenAt(view: MapView, key: string, id: string): number {
   const strings = view.condensedSiblings(key).filter((item) => keyIncarnationIdOf(item) === id)
   const elements = view.committed.incarnations.get(key, id)?.subkeys
@@ -58,6 +66,7 @@ export function makeShareDeadlineCommand(keys: readonly string[]): Command<void>
     for (; at < keys.length; at++) {
       txn.step.yieldIfFull()
       const key = keys[at]!
+      if (lacksFirstWrite(txn, key, txn.wall)) continue
       const { deadline, early } = findEarlyIncarnations(txn, key, txn.wall)
       for (const [incarnation, own] of early) {
         if (own <= txn.committed.gcLedger.frozenUntil) continue

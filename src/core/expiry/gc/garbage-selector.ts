@@ -49,10 +49,8 @@ export class GarbageSelector {
     const distrustsClock =
       present.length === 1 && clock.state(this.#engine.now()).doubt && !present[0]!.isFull
     const wall = earliestClockOf(present)
-    const [before, changedAt] = [
-      this.#witnessTimes,
-      replica.incarnations.takeEarliestChangedDeadline(),
-    ]
+    const before = this.#witnessTimes
+    const changedAt = replica.incarnations.takeEarliestChangedDeadline()
     const times = witnesses.flatMap((one) => [one.confirmation?.confirmedAt, one.horizon.ms])
     const isSame = times.length === before.length && times.every((ms, i) => ms === before[i])
     const from = isSame ? Math.min(this.judgedUntil, changedAt - 1, wall) : -Infinity

@@ -78,6 +78,22 @@ describe('a key that two daemons create at once', () => {
     assert.deepEqual(shownAfter(4_000), ['1', '1'])
   })
 
+  it('is not assumed by a daemon that has missed the SET before an increment', () => {
+    world = new ExpiryFixture(3)
+    ;[a, b] = world.nodes
+    const { fleet } = world
+    world.do(a, 'INCRBY k 1')
+    fleet.pass(5_000)
+    fleet.faults = { ...fleet.faults, gossipLoss: 1 }
+    world.do(a, 'SET k 5 PX 2000')
+    fleet.repair(b, a)
+    fleet.pass(100)
+    fleet.faults = { ...fleet.faults, gossipLoss: 0 }
+    world.do(b, 'INCRBY k 1')
+    assert.equal(world.shows(world.nodes[2], 'k'), '2', 'the old count and the new one')
+    assert.deepEqual(shownAfter(LONG_MS), ['', ''])
+  })
+
   it('keeps a concurrent string only until its own deadline', () => {
     createApart(['SET k old'], ['SET k token PX 25000'])
     assert.deepEqual(shownAfter(30_000), ['old', 'old'])
