@@ -450,10 +450,10 @@ export class ControlClient extends DaemonClient {
    */
   async watch(
     prefix: Uint8Array,
-    options: WatchNotices & { signal?: AbortSignal; after?: string } = {},
+    options: WatchNotices & { signal?: AbortSignal; after?: string; keysOnly?: boolean } = {},
   ): Promise<Stream<WatchEvent>> {
-    const { signal, after, checkpoints } = options
-    const path = `/v1/watch${formatQueryString({ prefix, after, checkpoints })}`
+    const { signal, after, checkpoints, keysOnly } = options
+    const path = `/v1/watch${formatQueryString({ prefix, after, checkpoints, 'keys-only': keysOnly })}`
     return this.#requests.stream(
       { method: 'GET', path, ...(signal === undefined ? {} : { signal }) },
       (text) => parseWatchEventJson(parseObject(text)),

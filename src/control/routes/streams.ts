@@ -364,6 +364,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
           checkpoints: flag
             .describe('send a notice wherever the changes so far give the keys of one moment')
             .exactOptional(),
+          'keys-only': flag.describe('send no siblings, for any key').exactOptional(),
         }),
         headers: z.object({
           'last-event-id': text
@@ -404,6 +405,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
               signal,
             })
       const values = {
+        areOmitted: query['keys-only'] === true,
         holder: context.createValueHolder(reply),
         mapOf: ({ map }: WatchEvent) =>
           map === undefined ? context.mapOf(request) : daemon.map(map),

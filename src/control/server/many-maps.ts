@@ -68,13 +68,9 @@ export class MultiMapWatch implements AsyncIterable<WatchEvent> {
   constructor(
     daemon: Daemon,
     pattern: string,
-    {
-      prefix,
-      after,
-      signal,
-      checkpoints,
-    }: WatchNotices & { prefix: Uint8Array; after?: string; signal: AbortSignal },
+    options: WatchNotices & { prefix: Uint8Array; after?: string; signal: AbortSignal },
   ) {
+    const { prefix, after, signal, checkpoints } = options
     if (after !== undefined && after !== '' && after !== 'now') {
       const message = 'a cursor belongs to one map: with a pattern, after must be empty or "now"'
       throw new HearsayError('BAD_REQUEST', message)

@@ -83,7 +83,7 @@ export class MapCopy {
   }
 
   async #firstEvent(after: string): Promise<WatchEvent> {
-    const events = await this.#client.watch(this.#options.prefix, { after })
+    const events = await this.#client.watch(this.#options.prefix, { after, keysOnly: true })
     for await (const event of events) {
       if (events.completeness.state === 'syncing') throw catchingUpError()
       return event
@@ -101,7 +101,7 @@ export class MapCopy {
     if (after !== before && (await this.#firstEvent(after)).notice === 'anew') return undefined
     const keys = new Set<string>()
     let bytes = 0
-    const events = await this.#client.watch(this.#options.prefix, { after: before })
+    const events = await this.#client.watch(this.#options.prefix, { after: before, keysOnly: true })
     for await (const { key, notice } of events) {
       if (notice === 'caught-up') return [...keys].sort()
       bytes += key.length + CHANGED.bytesPerKey

@@ -144,7 +144,7 @@ export class Mirror {
 
   /** Its end aborts `ended`. Checkpoints name a map that is new, or has caught up, also if no key has changed. */
   async #watch(source: string, ended: AbortController): Promise<void> {
-    const options = { after: 'now', checkpoints: true, signal: ended.signal }
+    const options = { after: 'now', checkpoints: true, keysOnly: true, signal: ended.signal }
     const events = await this.#client.watch(this.#options.prefix, options)
     const read = async (): Promise<never> => {
       for await (const { map = source } of events) if (!map.endsWith('*')) this.#markDue(map)

@@ -92,6 +92,16 @@ describe('snapshot consistency in a named map:', () => {
     }
   })
 
+  it('a watch of keys only names a changed key without its value', async () => {
+    const events = await fleet.client('hub', 's*').watch(utf8('bare'), { keysOnly: true })
+    await fleet.client('hub', 'site').put(utf8('bare'), utf8('v'))
+    for await (const { key, map, entry } of events) {
+      assert.deepEqual([Buffer.from(key).toString(), map, entry], ['bare', 'site', undefined])
+      return
+    }
+    assert.fail('the watch has ended')
+  })
+
   it('a read view on a read-only leaf node works for one map only, until the view is closed', async () => {
     const view = await fleet.client('shop', 'site').openView()
     const { token } = await fleet.client('hub', 'site').put(utf8('k'), utf8('v'))
