@@ -148,8 +148,8 @@ function checkAsRedis({ words, wall, before, answer, after }: Exchange): void {
   const view = viewAfter(before, effect, typeFor(words) ?? 'string')
   // A key that daemons have created concurrently can be left with the parts that expire earlier.
   const hasDeadline = after.deadline === view.deadline || effect.does === 'remove'
-  // A new TTL also reaches the values that a shorter one had hidden beside a concurrent extension of data format 1.
-  const mayUncover = effect.does === 'expire' && /extend|persist|recreate/.test(words[1]!)
+  // A new TTL also reaches the values that a shorter one had hidden beside a concurrent, longer TTL of data format 1.
+  const mayUncover = effect.does === 'expire' && /extend|shorten|persist|recreate/.test(words[1]!)
   const hasElements = mayUncover
     ? [...view.subkeys.keys()].every((name) => after.subkeys.has(name))
     : elementsText(after) === elementsText(view)

@@ -232,7 +232,7 @@ export const EXCUSES = {
   },
   'holder-away': {
     checkers: ['alarms'],
-    covers: 'one reader, while no path leads to the writer of what it has beyond its member',
+    covers: 'one reader, while what it has beyond its member cannot get there from its writer',
     limit: 'a-read-only-leaf-has-changes-that-the-members-lack',
     mutant: 'L8 ahead',
   },

@@ -116,12 +116,14 @@ export class AlarmChecker implements Observer {
     )
   }
 
-  /** Whether a reader has a write that its member lacks, and no path leads from that member to the writer. */
+  /** Whether a reader has a write that its member lacks, and no path without a full daemon leads from that member to the writer. */
   #isAheadByAbsentWriter(reader: SimNode): boolean {
     const { mutations, network } = this.#fleet
     const reached = new Set([reader.member!])
-    for (const one of reached)
+    for (const one of reached) {
+      if (one.isOn && one.live.replica.memory.isSkippingItems) continue
       for (const peer of network.peersOf(one)) if (peer.role !== 'reader') reached.add(peer)
+    }
     return (
       reader.member!.isOn &&
       mutations.all.some(

@@ -9,9 +9,6 @@ import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 import type { World } from '../scenario.ts'
 
-/** A session that began during a first sync is not atomic, and may bring a write that was made so much later. */
-const SESSION_MS = 10_000
-
 export class CatchingUpChecker implements Observer {
   readonly #fleet: SimCluster
   readonly #causes: Causes
@@ -56,7 +53,8 @@ export class CatchingUpChecker implements Observer {
     const lacked = mutations.all.find(({ actor, counter }) => !context.covers(actor, counter))
     const lacksSince = lacked?.at ?? time
     return (
-      (this.#syncingAt.get(node) ?? -Infinity) >= lacksSince - SESSION_MS ||
+      // A session that began during a first sync is not atomic, and its peer may answer late.
+      (this.#syncingAt.get(node) ?? -Infinity) >= lacksSince - settings.repair.sessionTimeout ||
       incident !== undefined ||
       poisonedKey !== undefined ||
       // The node is full, or the log of its peer does not reach back.
