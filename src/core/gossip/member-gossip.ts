@@ -76,11 +76,8 @@ export class MemberGossip {
     if (peer.hello === undefined) return
     const now = this.#engine.now()
     this.#exchanges.delete(peer)
-    this.#list.linkLost(
-      peer.id,
-      Math.min(now.mono - silentMs, peer.unansweredSince ?? Infinity),
-      now,
-    )
+    const heardAt = Math.min(now.mono - silentMs, peer.unansweredSince ?? Infinity)
+    this.#list.linkLost(peer.id, heardAt, now)
   }
 
   onMessage(peer: Peer, { type, body }: LinkMessage): DispatchOutcome {

@@ -360,9 +360,12 @@ export class MemberList {
     this.revision++
   }
 
-  /** Records that a neighbour's link has closed. `heardAt`: when it was last heard (monotonic). */
+  /**
+   * Records that a neighbour's link has closed. `heardAt`: when it was last heard (monotonic).
+   * A neighbour can have exchanged data before its record has arrived, so it is listed anyway.
+   */
   linkLost(peer: string, heardAt: number, now: Now): void {
-    const entry = this.#entries.get(peer)
+    const entry = this.#entries.get(peer) ?? this.#addOrRestoreMember(peer, now)
     this.#linked.delete(peer)
     this.revision++
     this.isUnsettled = true

@@ -181,7 +181,7 @@ export class GarbageCollector {
   }
 
   onLinkDown(peer: Peer): void {
-    this.ledgerKeeper.onLinkDown()
+    this.ledgerKeeper.onLinkDown(peer)
     this.#rounds.onLinkDown(peer)
   }
 
@@ -341,12 +341,8 @@ export class GarbageCollector {
 
   #hasOwnGarbage(wall: number): boolean {
     const isOwn = this.#createOwnGarbageFilter()
-    for (const incarnation of findGarbage(
-      this.#engine.replica,
-      wall,
-      this.#members.isOtherMemberSkipping,
-    ))
-      if (isOwn(incarnation)) return true
+    const garbage = findGarbage(this.#engine.replica, wall, this.#members.isOtherMemberSkipping)
+    for (const incarnation of garbage) if (isOwn(incarnation)) return true
     return false
   }
 

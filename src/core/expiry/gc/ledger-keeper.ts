@@ -82,8 +82,11 @@ export class LedgerKeeper {
       this.#engine.submit(syncBarrier(this.#engine.sender.holdMessagesTo(peer.id)))
   }
 
-  onLinkDown(): void {
+  /** The horizon stays open while a path seems to lead to the peer, and a report must cover what it has got here. */
+  onLinkDown(peer: Peer): void {
     this.#haveLinksChanged = true
+    const id = this.idOf(peer.id)
+    if (this.ledger.entries.has(id)) this.ledger.raise(id, this.#now)
   }
 
   /** A new member inherits the ledger, which thus outlives any daemon. A leaf gets what it needs in its rounds. */
