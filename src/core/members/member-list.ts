@@ -333,7 +333,7 @@ export class MemberList {
     } else if (!isNewer(record, entry.record) && !this.#defersToUpstream(entry, record)) return
     else if (entry === this.#self) this.#updateRecord(entry, {}, record.version)
     else {
-      const isFirst = this.hasHolders && entry.record.version === 0
+      const isFirst = this.hasHolders && entry.record.version === 0 && entry.lost === undefined
       this.#setRecord(entry, record)
       // If the sender saw the member more recently than this daemon did, adopt the sender's time.
       // Otherwise a member that is never online together with this daemon would be dropped as

@@ -402,6 +402,17 @@ describe('the member list', () => {
     assert.equal(list.expected().length, 1)
   })
 
+  it("prefers its own contact with a map's writer to another's report of a longer silence", () => {
+    const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
+    const list = new MemberList(listOptions('a', HOUR_MS), [], at(0))
+    list.setMapWriters([{ peer: 'b', name: 'b', isLeaf: false, isGone: false }], at(0))
+    list.linked('b')
+    list.linkLost('b', at(2).mono, at(2))
+    const record = makeRecord({ ...emptyMemberFields('b'), version: 1 }, hash)
+    list.merge(record, { knownMs: 0, silentMs: 1.5 * HOUR_MS }, at(2))
+    assert.equal(list.expected().length, 1)
+  })
+
   it('remembers only the latest of many members that it has dropped', () => {
     const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
     const list = new MemberList(listOptions('me', HOUR_MS), [], at(0))
