@@ -59,9 +59,9 @@ export function fillExceptRootBlocks(file: string): void {
   if (reason !== undefined) throw new Error(reason)
 }
 
-/** Takes all the room that is left. */
+/** Takes all the room that is left. It appends, so that a second call leaves no moment in which the disk is empty. */
 export function fill(file: string): void {
-  const fd = openSync(file, 'w')
+  const fd = openSync(file, 'a')
   try {
     for (const size of [MIB, 4096, 1]) {
       const chunk = Buffer.alloc(size, 1)

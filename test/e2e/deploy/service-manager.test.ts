@@ -9,6 +9,7 @@ import { NotifySocket, notifyUnavailable } from '../../harness/notify-socket.ts'
 import { freePort } from '../../harness/free-port.ts'
 import { MapFleet } from '../../harness/map-fleet.ts'
 import { fill, smallDisk } from '../../harness/small-disk.ts'
+import { WAIT_MS } from '../../harness/waits.ts'
 
 /** The service manager's time limit. The daemon sends a sign three times in this time. */
 const WATCHDOG_MS = 1_500
@@ -98,7 +99,10 @@ describe('systemd integration:', () => {
     const problems = () => hubs.hub.leaves().leaves[0]!.problems.map(({ kind }) => kind)
     await whileFull('its report', () => problems().join() === 'store-failing,disk-low')
     rmSync(filler)
-    await until('its recovery', async () => (await probe('healthz')) === 200)
+    // The pause between two attempts to open the store has grown, to at most half a minute.
+    await until('its recovery', async () => (await probe('healthz')) === 200, {
+      waitMs: 3 * WAIT_MS,
+    })
   })
 
   describe('ServiceManager', () => {
