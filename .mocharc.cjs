@@ -30,7 +30,6 @@ module.exports = {
   jobs: Math.min(availableParallelism() + SPARE_JOBS, JOBS_MAX),
   'node-option': ['enable-source-maps'],
   require: [
-    './dist/src/util/with-resolvers.js',
     './dist/test/harness/failures.js',
     './dist/test/harness/seed.js',
     './dist/test/harness/user-secret.js',

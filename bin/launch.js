@@ -2,6 +2,9 @@
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
+/** npm only warns of `engines`, and an older Node would fail at some later call. */
+const NODE_MIN = 26
+
 /** Packages with machine code: the build contains all others, except Lua, which only scripts need. */
 const PACKAGES = ['classic-level', '@node-rs/crc32']
 
@@ -15,6 +18,11 @@ function missing(program) {
 }
 
 export async function launch(name) {
+  if (Number.parseInt(process.versions.node, 10) < NODE_MIN) {
+    process.stderr.write(`${name}: it needs Node ${NODE_MIN}, and this is ${process.version}\n`)
+    process.exitCode = 1
+    return
+  }
   const program = new URL(`../dist/program/${name}.js`, import.meta.url)
   const lack = missing(program)
   if (lack === undefined) {

@@ -1,5 +1,4 @@
 /** The public library: a daemon to embed, and the map alone for programs that bring their own network and disk. */
-import './util/with-resolvers.ts'
 export { createDaemon } from './daemon.ts'
 export type { DaemonOptions } from './daemon.ts'
 export { defaultConfig } from './config/config.ts'

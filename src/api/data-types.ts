@@ -128,7 +128,7 @@ export function isPartTag(tag: string | undefined): tag is PartTag {
   return PART_TAGS.includes(tag as PartTag)
 }
 
-export function isOrderedPartTag(tag: string): tag is PartTag {
+export function isOrderedPartTag(tag: string): tag is 'list' | 'score' {
   return isPartTag(tag) && BY_TAG[tag].order !== undefined
 }
 

@@ -84,11 +84,7 @@ function compareRuns(a: { cursor: Cursor }[], b: { cursor: Cursor }[]): number {
 }
 
 function groupBy<T>(all: readonly T[], keyOf: (one: T) => unknown): T[][] {
-  const groups = new Map<unknown, T[]>()
-  for (const one of all) {
-    if (groups.get(keyOf(one))?.push(one) === undefined) groups.set(keyOf(one), [one])
-  }
-  return [...groups.values()]
+  return [...Map.groupBy(all, keyOf).values()]
 }
 
 /**

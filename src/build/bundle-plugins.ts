@@ -4,7 +4,7 @@ import type { Plugin } from 'esbuild'
 
 /**
  * Loads modules of Node with `require`. An `import` evaluates all their lazy exports: for
- * `node:http` that loads undici, which takes longer than the start of Node 24.
+ * `node:http` that loads undici, which takes longer than the start of Node.
  */
 export function requireBuiltinsPlugin(filter: RegExp): Plugin {
   return {

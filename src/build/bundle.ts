@@ -3,7 +3,7 @@
  * `dist/program`. Then it builds the client as CommonJS, the web UI and the help topics.
  *
  * A daemon loads some 900 modules. Two thirds of the CPU time of its start went into finding, reading and linking
- * them: 1.7 CPU seconds from separate files, 0.8 seconds bundled (Node 20; 22 and 24 are alike). V8's compile cache saves
+ * them, and a bundle saves most of that. V8's compile cache saves
  * about a tenth of the rest. Only the tests use it: it is code in a directory that the user can write, which root must not trust. With
  * `node --enable-source-maps bin/hearsayd` stack traces name the source files.
  *
@@ -48,7 +48,7 @@ const OPTIONS = {
   bundle: true,
   format: 'esm',
   platform: 'node',
-  target: 'node20.19',
+  target: 'node26',
   // Many packages contain both forms, and only ES modules can be reduced to the parts that are used.
   mainFields: ['module', 'main'],
   external: UNBUNDLED,

@@ -25,7 +25,7 @@ export async function bundleCommonJs(compiled: string): Promise<void> {
     bundle: true,
     format: 'cjs',
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
     define: { 'import.meta.dirname': '__dirname' },
     plugins: [sharedClient],
     logLevel: 'warning',

@@ -1,5 +1,4 @@
 /** `hearsay`: the command line for the daemon on the same machine. */
-import '../util/with-resolvers.ts'
 
 import { flushOutput } from './output/flush.ts'
 import { exitOnBrokenPipe } from '../terminal/output.ts'

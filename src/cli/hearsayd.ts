@@ -1,5 +1,4 @@
 /** `hearsayd`: the daemon as a program. */
-import '../util/with-resolvers.ts'
 import { useChildProcessResolver } from '../net/connect/lookup.ts'
 import { setV8FlagsAfterStartup } from './hearsayd/engine-flags.ts'
 import { runDaemon } from './hearsayd/run-daemon.ts'

@@ -120,9 +120,7 @@ function buildCommand<Flags>(
   if (spec.notes !== undefined) command.addHelpText('after', `\n${spec.notes}`)
   return withExamples(command, spec.examples).action(async () => {
     const [keyText, ...args] = command.processedArgs.flat() as string[]
-    const options = command.optsWithGlobals() as CommandInput<Flags>['options'] & {
-      stdin?: boolean
-    }
+    const options = command.optsWithGlobals<CommandInput<Flags>['options'] & { stdin?: boolean }>()
     const form = encodingOf(options)
     const key = parseKey(keyText!, form, 'KEY')
     const input = spec.takesStdin && (await readStdinArgument(args, form, options.stdin === true))

@@ -109,6 +109,7 @@ const hexBytesSchema = (bytes: number) =>
         code: 'custom',
         message: `expected ${bytes * 2} hexadecimal digits, found ${found}`,
       })
+      // oxlint-disable-next-line typescript/no-unsafe-never -- zod asks for it after an issue
       return z.NEVER
     })
 

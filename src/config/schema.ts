@@ -51,6 +51,7 @@ function defineSetting<T>(
       const why = typeof text === 'string' ? hint(text) : undefined
       const message = `expected ${expected}, found ${formatFoundValue(found)}${why === undefined ? '' : `; ${why}`}`
       context.addIssue({ code: 'custom', message })
+      // oxlint-disable-next-line typescript/no-unsafe-never -- zod asks for it after an issue
       return z.NEVER
     })
     .optional()

@@ -221,13 +221,7 @@ export function watchEndedError(): HearsayError {
 }
 
 export function groupByMap(values: readonly Value[]): Map<string, Value[]> {
-  const groups = new Map<string, Value[]>()
-  for (const value of values) {
-    const group = groups.get(value.map)
-    if (group === undefined) groups.set(value.map, [value])
-    else group.push(value)
-  }
-  return groups
+  return Map.groupBy(values, ({ map }) => map)
 }
 
 export function formatKeyAndMapName({ map, key }: Pick<Value, 'map' | 'key'>): string {

@@ -43,7 +43,7 @@ const HEAD_BYTES_MAX = 64 * 1024
 /** Largest file that is read completely, in bytes. The longest string of the engine is twice as long. */
 const DOCUMENT_BYTES_MAX = 256 * 1024 * 1024
 
-/** The longest line: a key with all its concurrent values. It is the largest buffer that every Node version has. */
+/** The longest line: a key with all its concurrent values. */
 const LONG_LINE_BYTES_MAX = 4 * 1024 * 1024 * 1024 - 1
 
 /** Blank lines and comments, then the first line with content, and whether that line is complete. */

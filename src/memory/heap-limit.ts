@@ -6,13 +6,9 @@ import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 
 const MiB = 1024 * 1024
-/** With at most this much memory, V8 up to 13 takes the smallest semi-space. */
-const LOW_MEMORY_BYTES = 512 * MiB
 
-/** Node 20, 22, 24 and 26 have V8 11, 12, 13 and 14. */
-export const V8_MAJOR = Number.parseInt(process.versions.v8, 10)
-/** Whether the heap sizes and the options of this V8 are known. */
-export const IS_KNOWN_V8 = V8_MAJOR <= 14
+/** Whether the heap sizes and the options of this V8 are known. Node 26 has V8 14. */
+export const IS_KNOWN_V8 = Number.parseInt(process.versions.v8, 10) === 14
 
 /** V8 chooses it at the start. Asking again would read the files of the cgroup every second. */
 let defaultSemiSpace: number | undefined
@@ -34,12 +30,8 @@ export function machineOrCgroupMemoryBytes(): number {
 
 function defaultSemiSpaceBytes(): number {
   const memory = machineOrCgroupMemoryBytes()
-  const largestKnown = Math.min(memory / 64, 64 * MiB)
   // The daemon takes too little for its maps if this is too large, and runs out of heap if it is too small.
-  if (!IS_KNOWN_V8) return 2 * largestKnown
-  if (V8_MAJOR === 14) return Math.min(memory / 128, 32 * MiB)
-  if (memory <= LOW_MEMORY_BYTES) return MiB
-  return V8_MAJOR === 13 ? largestKnown : Math.min(memory / 256, 16 * MiB)
+  return Math.min(memory / 128, 32 * MiB) * (IS_KNOWN_V8 ? 1 : 4)
 }
 
 /** The value of a size option of Node, in bytes. The last one counts, and 0 means the default. */

@@ -13,7 +13,7 @@ const POOL_THREADS = 4
 const threads = Number.parseInt(process.env['UV_THREADPOOL_SIZE'] ?? '', 10) || POOL_THREADS
 const queue = new PQueue({ concurrency: Math.max(1, threads - 1) })
 let completedAt = 0
-queue.on('next', () => (completedAt = performance.now()))
+queue.addEventListener('next', () => (completedAt = performance.now()))
 
 /** Monotonic time when a task last ended. */
 export const lastIoAt = (): number => completedAt

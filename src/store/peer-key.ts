@@ -48,7 +48,7 @@ async function isValidKeyPair(key: PrivateKey): Promise<boolean> {
   try {
     return await key.publicKey.verify(PROBE, await key.sign(PROBE))
   } catch {
-    // Node 24 rejects a mismatched pair when it signs.
+    // Node rejects a mismatched pair when it signs.
     return false
   }
 }

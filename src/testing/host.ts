@@ -1,5 +1,4 @@
 /** The program that runs the daemons of a test. It deletes their data and exits when the test disconnects, however that ends. */
-import '../util/with-resolvers.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'

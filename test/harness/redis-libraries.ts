@@ -67,7 +67,7 @@ function nodeRedis(): Library {
         const hash = Object.fromEntries(MACHINES.map((one) => [`by ${one}`, String(one)]))
         assert.deepEqual({ ...(await client.hGetAll('node:hash')) }, hash)
         assert.deepEqual(new Set(await client.sMembers('node:set')), kept)
-        const siblings = (await client.sendCommand(['HEARSAY.SIBLINGS', 'node:both'])) as string[]
+        const siblings = await client.sendCommand<string[]>(['HEARSAY.SIBLINGS', 'node:both'])
         assert.ok(siblings.length > 1)
         assert.equal(siblings[0], await client.get('node:both'))
         assert.ok((await client.ttl('node:both')) > 0)

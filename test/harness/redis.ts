@@ -73,7 +73,7 @@ export class WireClient {
 
   constructor(where: string | number) {
     this.socket = typeof where === 'string' ? connect(where) : connect(where, '127.0.0.1')
-    this.socket.on('data', (chunk) => {
+    this.socket.on('data', (chunk: Buffer) => {
       this.#bytes = Buffer.concat([this.#bytes, chunk])
       for (let next = readReply(this.#bytes, 0); next; next = readReply(this.#bytes, 0)) {
         this.replies.push(next.reply)

@@ -1,5 +1,5 @@
 /** The seed of the randomized tests. Mocha loads this before all tests, so that one commit always gets the same inputs. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 export const SEED = Number(process.env['HEARSAY_SEED'] ?? 1)
 

@@ -8,7 +8,6 @@
  * outside (`simulation.ts`). A seed that fails is made as small as it gets and printed with the command that
  * runs it again; the exit code is 1 then.
  */
-import '../../src/util/with-resolvers.ts'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'

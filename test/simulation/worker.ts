@@ -1,5 +1,4 @@
 /** A thread of `search.ts`: runs the ranges of seeds that it is sent, and responds to each. */
-import '../../src/util/with-resolvers.ts'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Stretch } from '../harness/stretch-ledger.ts'
 import { runStretch } from './batch.ts'

@@ -36,7 +36,7 @@ export function buildClientPackage(tree: string, out: string): string {
     bundle: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
   })
   copyFileSync(path.join(COMPILED, 'client/index.cjs'), path.join(tree, 'index.cjs'))
   copyDeclarations(path.join(tree, 'types'))

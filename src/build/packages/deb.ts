@@ -86,7 +86,7 @@ Version: ${VERSION}
 Architecture: ${DEBIAN_NAMES[architecture]}
 Maintainer: ${maintainerOf(env)}
 Installed-Size: ${kibibytes}
-Depends: libc6 (>= 2.28), libgcc-s1 | libgcc1, libstdc++6, passwd
+Depends: libatomic1, libc6 (>= 2.28), libgcc-s1 | libgcc1, libstdc++6, passwd
 Section: database
 Priority: optional
 Description: peer-to-peer key-value store with eventual consistency

@@ -18,6 +18,7 @@ import type { Target } from '../../forward/target.ts'
 import { formatKey, parseKey } from '../../terminal/bytes.ts'
 import { parseCount } from '../options/numbers.ts'
 import { print, printJson, printToStderr } from '../../terminal/output.ts'
+import { IS_KNOWN_V8 } from '../../memory/heap-limit.ts'
 
 export type DeliveryOptions = GlobalOptions &
   TargetOptions & { once?: boolean; dryRun?: boolean; metricsFile?: string }
@@ -174,9 +175,9 @@ function formatValueCount(values: number, { map }: Source): string {
   return formatCount(values, 'value') + hint
 }
 
-/** Under a steady load Node 24 and 26 grow the young generation to 128 and 64 MiB, nearly all of it garbage. */
+/** Under a steady load V8 grows the young generation to 64 MiB, nearly all of it garbage. */
 function limitYoungGeneration(): void {
-  if (/^1[34]\./.test(process.versions.v8)) setFlagsFromString('--semi-space-growth-factor=1')
+  if (IS_KNOWN_V8) setFlagsFromString('--semi-space-growth-factor=1')
 }
 
 async function dryRun(outbox: Outbox, source: Source): Promise<void> {

@@ -8,9 +8,7 @@ import zlib from 'node:zlib'
 
 export type Codec = 'deflate' | 'zstd'
 
-/** Node has zstd from 22.15 on. */
-export const CODECS: readonly Codec[] =
-  'zstdCompressSync' in zlib ? ['deflate', 'zstd'] : ['deflate']
+export const CODECS: readonly Codec[] = ['deflate', 'zstd']
 
 /** The window of deflate. */
 const DICTIONARY_BYTES = 32 * 1024

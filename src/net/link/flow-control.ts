@@ -14,7 +14,7 @@ export const ACK_EVERY_BYTES = 2 * 1024
 /** One second at 64 kbit/s. */
 const WINDOW_BYTES_MIN = 4 * ACK_EVERY_BYTES
 const WINDOW_BYTES_FIRST = 2 * WINDOW_BYTES_MIN
-/** More than yamux allows. */
+/** As much as yamux allows. */
 const WINDOW_BYTES_MAX = 4 * 1024 * 1024
 const PIECES_PER_WINDOW = 4
 /** How long the queueing delay may be. */

@@ -274,7 +274,7 @@ function asLibrary(tarball: string): void {
     '--no-fund',
     tarball,
     'typescript@7',
-    '@types/node@22',
+    '@types/node@26',
   )
   const source = `
 import { createDaemon, defaultConfig } from 'hearsay'

@@ -5,7 +5,7 @@ import path from 'node:path'
 import { filesOfTestingGuide, STRICTEST } from '../../harness/guide-project.ts'
 
 /** Each group is installed apart, because a step has a time limit. */
-const PACKAGES = [['typescript@7', '@types/node@22', 'zod@4', 'esbuild'], ['vitest@4'], ['jest@30']]
+const PACKAGES = [['typescript@7', '@types/node@26', 'zod@4', 'esbuild'], ['vitest@4'], ['jest@30']]
 
 /** Serves one request of each kind to itself. */
 const SERVER = `

@@ -24,7 +24,7 @@ const WATCH_KEYS = 3_000
 const CHANGE_BYTES = 256
 /** Memory that the garbage collector has not freed yet differs by about 100 MB from run to run. */
 const RSS_GROWTH_BYTES_MAX = 320 * 1024 * 1024
-/** With a large heap, Node 24 lets garbage grow to several times the live objects. */
+/** With a large heap, V8 lets garbage grow to several times the live objects. */
 const HEAP_OPTIONS = '--max-old-space-size=256 --max-semi-space-size=16'
 
 describe('the limits of a real daemon', function () {

@@ -19,13 +19,21 @@ describe('a git clone that is not installed or built', () => {
 
   afterEach(() => rmSync(clone, { recursive: true }))
 
-  function refusal(program: string): string {
-    const ran = spawnSync(process.execPath, [path.join(clone, 'bin', program), '--version'], {
-      encoding: 'utf8',
-    })
+  function refusal(program: string, ...flags: string[]): string {
+    const args = [...flags, path.join(clone, 'bin', program), '--version']
+    const ran = spawnSync(process.execPath, args, { encoding: 'utf8' })
     assert.deepEqual([ran.status, ran.stdout], [1, ''])
     return ran.stderr
   }
+
+  it('names the version of Node that it needs', () => {
+    const older =
+      'data:text/javascript,Object.defineProperty(process.versions,"node",{value:"24.1.0"})'
+    assert.match(
+      refusal('hearsayd', '--import', older),
+      /^hearsayd: it needs Node 26, and this is v/,
+    )
+  })
 
   it('prints the command that installs the packages', () => {
     for (const program of ['hearsay', 'hearsayd']) {
@@ -54,12 +62,10 @@ describe('a program that embeds a daemon', () => {
     console.log(Buffer.from(daemon.get(Buffer.from('greeting')).siblings[0].value).toString())
     await daemon.stop()`
 
-  it('needs no polyfill on Node 20', () => {
+  it('writes and reads without any setup', () => {
     const data = mkdtempSync(path.join(tmpdir(), 'hs-'))
     try {
-      // Newer versions of Node have it. That must not hide that the library does not.
-      const asNode20 = 'data:text/javascript,delete Promise.withResolvers'
-      const args = ['--import', asNode20, '--input-type=module', '--eval', PROGRAM]
+      const args = ['--input-type=module', '--eval', PROGRAM]
       const ran = spawnSync(process.execPath, args, {
         encoding: 'utf8',
         env: { ...process.env, DATA: data },

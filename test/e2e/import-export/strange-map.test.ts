@@ -85,7 +85,7 @@ describe('export, then import', () => {
   /** What the map holds, without who wrote it and when. */
   async function exported(daemon: TestDaemon, name: string): Promise<string[]> {
     await home.ok('--socket', daemon.socket, 'export', home.path(name))
-    // The readline of Node 24 would also split at U+2028.
+    // The readline of Node would also split at U+2028.
     const lines = readFileSync(home.path(name), 'utf8').split('\n').slice(0, -1)
     return lines.map((line) =>
       line.replaceAll(/,"kind":"register","time":\{.*?"writer":"[^"]*"/g, ''),

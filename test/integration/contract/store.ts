@@ -280,7 +280,7 @@ export function storeContract(
       )
       const model = new Model()
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+        fc.property(fc.array(step, { maxLength: 12 }), async (steps) => {
           for (const each of steps) {
             if (each === 'reopen') await reopen()
             else {

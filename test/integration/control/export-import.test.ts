@@ -38,7 +38,7 @@ describeEachMap('export, then import', (served) => {
   it('reproduces the original keys and values', async () => {
     const { client } = served
     await fc.assert(
-      fc.asyncProperty(map, fc.integer({ min: 1, max: 300 }), async (entries, size) => {
+      fc.property(map, fc.integer({ min: 1, max: 300 }), async (entries, size) => {
         await clear(served)
         for (const { key, values } of entries) {
           // All with the same token: none has seen another.

@@ -172,7 +172,7 @@ describeEachMap('control API: the key endpoint', (control) => {
 
     it('reads and listings return them unchanged', async () => {
       await fc.assert(
-        fc.asyncProperty(key, fc.uint8Array({ maxLength: 40 }), async (name, value) => {
+        fc.property(key, fc.uint8Array({ maxLength: 40 }), async (name, value) => {
           const { client } = control
           const written = await client.put(name, value)
           assert.deepEqual(

@@ -165,7 +165,7 @@ function ordinaryClients(served: ServedMap): void {
       }
       const events = on(all, 'event')
       return async (...expected: string[]): Promise<void> => {
-        for (const one of expected) assert.equal((await events.next()).value[0].data, one)
+        for (const one of expected) assert.equal((await events.next()).value![0].data, one)
       }
     }
 

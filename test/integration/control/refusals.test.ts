@@ -58,7 +58,7 @@ describeOneMap('control API: error responses', (served) => {
 
   it('name an unknown parameter', async () => {
     await fc.assert(
-      fc.asyncProperty(word, fc.nat(), async (name, pick) => {
+      fc.property(word, fc.nat(), async (name, pick) => {
         const strict = asked.filter(({ route }) => !TAKES_ANY_NAME.test(route))
         const { method, route, parameters } = strict[pick % strict.length]!
         if (parameters.some((one) => one.name === name)) return
@@ -92,7 +92,7 @@ describeOneMap('control API: error responses', (served) => {
   it('quote the method and the path verbatim', async () => {
     const routes = [...new Set(asked.map(({ route }) => route))]
     await fc.assert(
-      fc.asyncProperty(word, fc.nat(), fc.boolean(), async (name, pick, known) => {
+      fc.property(word, fc.nat(), fc.boolean(), async (name, pick, known) => {
         const route = routes[pick % routes.length]!
         const path = known ? route : `/v1/${name}/${name}/x`
         const message = await refusal('PATCH', path, { body: name })

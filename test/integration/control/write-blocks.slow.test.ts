@@ -1,7 +1,7 @@
 /** Bulk writes in blocks: each write ends as it would alone, and `import` and `del --prefix` use them. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { DaemonMap, Operation } from '../../../src/api/daemon.ts'
 import { MAP_BYTES } from '../../../src/api/limits.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
@@ -70,7 +70,7 @@ describeEachMap('bulk writes', (served) => {
   it('give the same result as the same writes one by one', async () => {
     let run = 0
     const writes = fc.array(fc.tuple(fc.nat(3), write), { minLength: 30, maxLength: 60 })
-    const property = fc.asyncProperty(writes, async (all) => {
+    const property = fc.property(writes, async (all) => {
       const [alone, together] = [`alone${++run}/`, `together${run}/`]
       const under = (prefix: string) =>
         all.map(([key, one]) => ({ ...one, key: utf8(prefix + key) }))

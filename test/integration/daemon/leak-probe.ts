@@ -1,5 +1,4 @@
 /** Sends many requests of each kind to a daemon in this process, and fails if it has more objects afterwards. */
-import '../../../src/util/with-resolvers.ts'
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { queryObjects } from 'node:v8'

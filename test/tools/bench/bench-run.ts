@@ -213,20 +213,10 @@ export class Bench {
   }
 }
 
-/** Like `Map.groupBy`, which Node 20 does not have. */
-export function groupBy<T>(values: readonly T[], keyOf: (value: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>()
-  for (const one of values) {
-    const key = keyOf(one)
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [one])
-    else group.push(one)
-  }
-  return groups
-}
-
 export function summarise(measurements: readonly Measurement[]): Summary[] {
-  const groups = groupBy(measurements, (m) => [m.workload, m.setting, m.figure, m.system].join())
+  const groups = Map.groupBy(measurements, (m) =>
+    [m.workload, m.setting, m.figure, m.system].join(),
+  )
   return [...groups.values()].map((group) => {
     const values = group.map((m) => m.value)
     const { workload, setting, figure, unit, system, goal } = group[0]!

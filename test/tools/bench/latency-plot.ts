@@ -1,6 +1,5 @@
 /** Latency against offered load (three warm nodes): a panel for p50 and one for p99, with a line for each system. */
 import { svg, svgText } from '../../harness/svg.ts'
-import { groupBy } from './bench-run.ts'
 import type { Summary } from './bench-run.ts'
 import { shown } from './tables.ts'
 
@@ -29,7 +28,7 @@ export function latencyPlot(title: string, summaries: readonly Summary[]): strin
   const rates = [...new Set(points.map(({ rate }) => rate))]
   const ticks = ticksAround(points.flatMap(({ min, max }) => [min, max]))
   const y = scale(ticks, BOTTOM, TOP)
-  const systems = [...groupBy(points, ({ system }) => system)]
+  const systems = [...Map.groupBy(points, ({ system }) => system)]
   const lines = [
     svgText(PANELS.p50, 22, `Time until the last of ${SETTING} has a put`, 'font-size="15"'),
     svgText(PANELS.p50, 40, title, 'fill="#555"'),

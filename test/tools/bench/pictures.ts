@@ -3,7 +3,6 @@
  * across its end shows the range of the repetitions. A dashed line is the goal for hearsay.
  */
 import { svg, svgText } from '../../harness/svg.ts'
-import { groupBy } from './bench-run.ts'
 import type { Summary } from './bench-run.ts'
 import { shown } from './tables.ts'
 
@@ -36,7 +35,7 @@ export function pictureOf(title: string, summaries: readonly Summary[]): string 
   let top = TITLE_HEIGHT
   for (const [workload, figure] of PICTURED) {
     const own = summaries.filter((one) => one.workload === workload && one.figure === figure)
-    for (const [setting, bars] of groupBy(own, (one) => one.setting)) {
+    for (const [setting, bars] of Map.groupBy(own, (one) => one.setting)) {
       lines.push(...panel(`${workload} ${setting}: ${figure}, ${bars[0]!.unit}`, bars, top))
       top += PANEL_GAP + bars.length * BAR_STEP
     }

@@ -1,5 +1,4 @@
 /** Writes the figures as Markdown tables, and compares builds of hearsay. */
-import { groupBy } from './bench-run.ts'
 import type { Failure, Summary, Workload } from './bench-run.ts'
 
 /** A build is worse than another if a median differs by more than this factor, and their ranges do not overlap. */
@@ -27,7 +26,7 @@ export function row(cells: readonly string[]): string {
 /** The summaries of each figure by its name. Cold fleets come last, because daemons run for months. */
 export function rowsOf(summaries: readonly Summary[]): Map<string, Summary[]> {
   const cold = ({ setting }: Summary): number => Number(setting.endsWith(', cold'))
-  return groupBy(
+  return Map.groupBy(
     summaries.toSorted((a, b) => cold(a) - cold(b)),
     ({ setting, figure, unit }) =>
       [`${setting}: ${figure}`, unit].filter((text) => text !== '').join(', '),

@@ -87,7 +87,7 @@ describe('a daemon with little memory', function () {
       const metrics = await daemon.client.metrics()
       return Number(/^nodejs_heap_space_size_total_bytes{space="new"} (\d+)$/m.exec(metrics)![1])
     }
-    // Node 24 starts with a young generation of this size, whose pages only load makes resident.
+    // Node starts with a young generation of this size, whose pages only load makes resident.
     for (let round = 0; round < 4 || (await young()) < 16 * MiB; round++) {
       await write(daemon, 'put', 0, 5_000)
     }

@@ -21,7 +21,7 @@ export function makePlantedBuild(build: string): Fault[] {
   const all = shell.flatMap((file) => {
     const source = readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
     const { code, faults } = plant(file, source, SWITCH_MODULE)
-    const compiled = transformSync(code, { loader: 'ts', target: 'node20', sourcefile: file }).code
+    const compiled = transformSync(code, { loader: 'ts', target: 'node26', sourcefile: file }).code
     const linked = compiled.replaceAll(/("\.\.?\/[\w./-]+)\.ts"/g, '$1.js"')
     writeFileSync(path.join(build, compiledName(file)), linked)
     return faults

@@ -1,5 +1,4 @@
 /** Runs tests in a sandbox, order after order. The modules of `src` stay loaded: they cost more than most tests. */
-import '../../../src/util/with-resolvers.ts'
 import { randomUUID } from 'node:crypto'
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import Mocha from 'mocha'

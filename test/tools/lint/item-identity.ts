@@ -3,8 +3,8 @@
  * so such a comparison is silently false. `npm run check` runs this file.
  */
 import path from 'node:path'
-import { SyntaxKind } from 'typescript/unstable/ast'
-import type { Node, SourceFile } from 'typescript/unstable/ast'
+import { SyntaxKind } from 'typescript/ast'
+import type { Node, SourceFile } from 'typescript/ast'
 import {
   isBinaryExpression,
   isCallExpression,
@@ -12,9 +12,9 @@ import {
   isIdentifier,
   isNewExpression,
   isPropertyAccessExpression,
-} from 'typescript/unstable/ast/is'
-import { API } from 'typescript/unstable/sync'
-import type { Checker, Type } from 'typescript/unstable/sync'
+} from 'typescript/ast/is'
+import { API } from 'typescript/sync'
+import type { Checker, Type } from 'typescript/sync'
 
 const ITEM_FILE = 'src/core/items/item.ts'
 /** It implements the alternatives. */
@@ -35,14 +35,14 @@ export function findIdentityComparisons(configFile: string): string[] {
   const root = path.dirname(configFile)
   const api = new API({ cwd: root })
   try {
-    const { program, checker, rootFiles } = api
-      .updateSnapshot({ openProjects: [configFile] })
-      .getProject(configFile)!
+    const { program, checker, parsedCommandLine } = api
+      .createSnapshot({ openProjects: [configFile] })
+      .getConfiguredProject(configFile)!
     const declaration = program
       .getSourceFile(path.join(root, ITEM_FILE))!
       .statements.find((node) => isClassDeclaration(node) && node.name?.text === 'Item')!
-    const rules = new Rules(checker, checker.getTypeAtLocation(declaration)!)
-    return rootFiles
+    const rules = new Rules(checker, checker.getTypeAtLocation(declaration))
+    return parsedCommandLine.fileNames
       .filter((file) => file !== path.join(root, EXEMPT_FILE))
       .flatMap((file) => rules.check(program.getSourceFile(file)!, path.relative(root, file)))
   } finally {

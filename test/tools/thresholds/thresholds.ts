@@ -2,7 +2,6 @@
  * Lists the sizes, counts and times at which the core changes its behaviour, and which of them no seed has crossed. Each seed lowers
  * some of them first, in a copy of the compiled core.
  */
-import '../../../src/util/with-resolvers.ts'
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'

@@ -22,8 +22,8 @@ const someBytes = fc.oneof(
 )
 
 describe("the CLI's text encoding of binary data", () => {
-  it('decodes back to exactly the original bytes', () => {
-    fc.assert(
+  it('decodes back to exactly the original bytes', async () => {
+    await fc.assert(
       fc.property(someBytes, (bytes) => {
         const shown = formatKey(bytes, 'text')
         assert.deepEqual([...parseKey(shown, 'text', 'KEY')], [...bytes], shown)
@@ -32,8 +32,8 @@ describe("the CLI's text encoding of binary data", () => {
     )
   })
 
-  it('contains no newline or control character', () => {
-    fc.assert(
+  it('contains no newline or control character', async () => {
+    await fc.assert(
       fc.property(someBytes, (bytes) => {
         for (const shown of [escapeBytes(Buffer.from(bytes)), quoteBytes(Buffer.from(bytes))]) {
           assert.doesNotMatch(shown, /[\p{Cc}\u2028\u2029\u202A-\u202E]/u)

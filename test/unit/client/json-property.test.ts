@@ -1,7 +1,7 @@
 /** The rule of a typed update, for drawn schemas, stored values and edits. */
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as z from 'zod'
 import { SCALE } from '../../harness/scale.ts'
 import { update } from './json-writes.ts'
@@ -92,7 +92,7 @@ const cases = fc.integer({ min: 1, max: 3 }).chain((depth) =>
 
 describe('a typed update of any value', () => {
   it('reads back as merge returned it, and moves no hidden field to another object', async () => {
-    const property = fc.asyncProperty(cases, async ({ levels, value, edits }) => {
+    const property = fc.property(cases, async ({ levels, value, edits }) => {
       const schema = schemaOf(levels)
       const stored = JSON.parse(JSON.stringify(value)) as Node
       const before = walk(stored)

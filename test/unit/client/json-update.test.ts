@@ -1,6 +1,6 @@
 /** What a typed update stores. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as z from 'zod'
 import { put, update } from './json-writes.ts'
 
@@ -248,7 +248,7 @@ describe('a typed update', () => {
 
   it('stores exactly what merge returns if the schema changes nothing', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.json(), { minLength: 1, maxLength: 2 }),
         fc.json(),
         async (old, next) => {

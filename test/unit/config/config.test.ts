@@ -481,11 +481,11 @@ describe('config:', () => {
       assert.match(refusal(bomb), /alias/i)
     })
 
-    it('arbitrary text with BAD_CONFIG, never with another error', () => {
+    it('arbitrary text with BAD_CONFIG, never with another error', async () => {
       const tokens =
         "repair interval listen : [ ] { } 5s *a &a !!binary ' | # 0o600 ~ __proto__ << ?".split(' ')
       const scraps = fc.constantFrom(...tokens, ' ', '  ', '\n', '- ', '"', '\t')
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(scraps, { maxLength: 12 }), (parts) => {
           try {
             resolve([parts.join('')])
@@ -514,8 +514,8 @@ describe('config:', () => {
       assert.equal(parseDuration('5constructor'), undefined)
     })
 
-    it('round-trip through formatting and parsing', () => {
-      fc.assert(
+    it('round-trip through formatting and parsing', async () => {
+      await fc.assert(
         fc.property(fc.nat({ max: 10 ** 12 }), (value) => {
           assert.equal(parseDuration(formatDuration(value)), value)
           assert.equal(parseSize(formatSize(value)), value)

@@ -216,7 +216,7 @@ describe('network key files:', () => {
           '? ',
         ),
       })
-      fc.assert(
+      await fc.assert(
         fc.property(spoilt, ({ at, gone, put }) => {
           write(text.slice(0, at) + put + text.slice(at + gone))
           try {

@@ -58,7 +58,7 @@ describe('error messages do not reveal secrets', () => {
     assert.equal(maskSecrets(`neither ${secret} nor ${secret}`), 'neither … nor …')
   })
 
-  it('if a corrupt key file is loaded, even as the config file', () => {
+  it('if a corrupt key file is loaded, even as the config file', async () => {
     const file = path.join(dir, 'key')
     const text = formatNetworkKey(key)
     const spoilt = fc.record({
@@ -67,7 +67,7 @@ describe('error messages do not reveal secrets', () => {
       gone: fc.nat(40),
       put: fc.constantFrom('', ':', ': ', '\n', '*', '&', '!', '- ', '"', '{', '[', '\t', '%', '|'),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(spoilt, (how) => {
         const begin = text.slice(how.from, how.at)
         writeFileSync(file, begin + how.put + text.slice(how.at + how.gone), { mode: 0o600 })

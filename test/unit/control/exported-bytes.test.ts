@@ -14,7 +14,7 @@ describe('the byte stream of an export', () => {
 
   it('is passed on intact however it is chunked, and throws if its last line is an error', async () => {
     await fc.assert(
-      fc.asyncProperty(lines, fc.nat(20), fc.boolean(), async (all, size, fails) => {
+      fc.property(lines, fc.nat(20), fc.boolean(), async (all, size, fails) => {
         const text = all.join('')
         const sent = Buffer.from(text + (fails ? failure : ''))
         async function* chunks(): AsyncGenerator<Buffer> {

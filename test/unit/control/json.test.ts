@@ -62,7 +62,7 @@ function refusal(text: string, read: (text: string) => unknown): HearsayError {
 }
 
 describe('control API: the JSON encoding', () => {
-  it('round-trips every mutation', () => {
+  it('round-trips every mutation', async () => {
     const mutation: fc.Arbitrary<Mutation> = fc
       .record({
         key: bytes,
@@ -78,7 +78,7 @@ describe('control API: the JSON encoding', () => {
         key,
         ...(token === null ? {} : { token }),
       }))
-    fc.assert(
+    await fc.assert(
       fc.property(mutation, (given) => {
         const line = formatMutationJson(given)
         assert.ok(!line.includes('\n'))
@@ -87,7 +87,7 @@ describe('control API: the JSON encoding', () => {
     )
   })
 
-  it('round-trips every change of a counter, a hash or a set', () => {
+  it('round-trips every change of a counter, a hash or a set', async () => {
     const by = fc.option(fc.bigInt(-(2n ** 63n) + 1n, 2n ** 63n - 1n))
     const operation: fc.Arbitrary<KindMutation> = fc
       .record({ key: bytes, part: bytes, value: bytes, by, expiresAt: instant, at: fc.nat(8) })
@@ -106,15 +106,15 @@ describe('control API: the JSON encoding', () => {
         ]
         return all[at]!
       })
-    fc.assert(
+    await fc.assert(
       fc.property(operation, (given) => {
         assert.deepEqual(plain(parseMutationJson(formatMutationJson(given))), plain(given))
       }),
     )
   })
 
-  it('round-trips every entry, change and listed key, and imports what was exported', () => {
-    fc.assert(
+  it('round-trips every entry, change and listed key, and imports what was exported', async () => {
+    await fc.assert(
       fc.property(entry, (given) => {
         const { key, siblings, token } = given
         const told = [...entryJson.formatChangeJsonChunks({ key, entry: given })].join('')
@@ -219,8 +219,8 @@ describe('control API: the JSON encoding', () => {
 })
 
 describe('control API: percent-encoding', () => {
-  it('round-trips any bytes, in paths and in queries', () => {
-    fc.assert(
+  it('round-trips any bytes, in paths and in queries', async () => {
+    await fc.assert(
       fc.property(bytes, bytes, (a, b) => {
         assert.match(percentEncode(a), /^[A-Za-z0-9\-_.~%]*$/)
         assert.ok(same(percentDecode(percentEncode(a), 'key'), a))
@@ -240,13 +240,13 @@ describe('control API: percent-encoding', () => {
 })
 
 describe('control API: the line splitter', () => {
-  it('yields the same lines however the bytes are chunked', () => {
+  it('yields the same lines however the bytes are chunked', async () => {
     const text = fc.array(
       fc.string({ unit: 'binary', maxLength: 12 }).map((one) => one.replaceAll('\n', '')),
       { maxLength: 8 },
     )
     const cuts = fc.array(fc.nat(60), { maxLength: 6 })
-    fc.assert(
+    await fc.assert(
       fc.property(text, cuts, fc.boolean(), (lines, places, closed) => {
         const whole = Buffer.from(lines.join('\n') + (closed ? '\n' : ''))
         const splitter = new LineSplitter(1000)

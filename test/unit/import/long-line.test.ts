@@ -43,8 +43,8 @@ const lineOf = ({ key, siblings }: { key: Uint8Array; siblings: { value: Uint8Ar
   ].join('')
 
 describe('import: a very long JSON line', () => {
-  it('is parsed to the same entry as by the ordinary parser', () => {
-    fc.assert(
+  it('is parsed to the same entry as by the ordinary parser', async () => {
+    await fc.assert(
       fc.property(entry, (one) => {
         const line = lineOf(one)
         const expected = hearsay.read(parseJson(line) as JsonObject, new SkipReport())
@@ -66,7 +66,7 @@ describe('import: a very long JSON line', () => {
     )
   })
 
-  it('is rejected if it is corrupt, and is not quoted in the error', () => {
+  it('is rejected if it is corrupt, and is not quoted in the error', async () => {
     const line = lineOf({ key: Buffer.from('k'), siblings: [{ value: Buffer.from('hunter2') }] })
     const spoilt = fc.record({
       at: fc.nat(line.length),
@@ -75,7 +75,7 @@ describe('import: a very long JSON line', () => {
     })
     const read = (text: string) =>
       parseOversizedExportLine(Buffer.from(text), hearsay, new SkipReport())
-    fc.assert(
+    await fc.assert(
       fc.property(spoilt, ({ at, gone, put }) => {
         const text = line.slice(0, at) + put + line.slice(at + gone)
         try {

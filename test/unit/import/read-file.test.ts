@@ -492,7 +492,7 @@ describe('import: the file reader', () => {
       put: fc.constantFrom('', '"', "'", '{', '}', ',', '\\', '\n', '\u00a0', '“', '#', '$x', '\0'),
     })
     await fc.assert(
-      fc.asyncProperty(spoilt, async ({ text, at, gone, put }) => {
+      fc.property(spoilt, async ({ text, at, gone, put }) => {
         const content = text.slice(0, at) + put + text.slice(at + gone)
         const error: unknown = await read(content).then(
           () => undefined,
@@ -523,7 +523,7 @@ describe('import: the file reader', () => {
     const quoted = (text: string) =>
       /^[ab ]*$/.test(text) ? text : `"${text.replaceAll('"', '""')}"`
     await fc.assert(
-      fc.asyncProperty(content, async ({ pairs, separator, end }) => {
+      fc.property(content, async ({ pairs, separator, end }) => {
         const rows = [['key', 'value'], ...pairs].map((row) => row.map(quoted).join(separator))
         assert.deepEqual((await read(rows.join(end))).keys, Object.fromEntries(pairs))
       }),
@@ -538,7 +538,7 @@ describe('import: the file reader', () => {
     })
     let taken = 0
     await fc.assert(
-      fc.asyncProperty(value, async (text) => {
+      fc.property(value, async (text) => {
         const content = `FIRST=1\nA=${text}\n`
         const found = await read(content).catch((error: unknown) => {
           assert(error instanceof BadLine, String(error))

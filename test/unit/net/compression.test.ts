@@ -113,7 +113,7 @@ describe('compression on a link', () => {
     assert.equal(bits.includes(16), 'zstdCompressSync' in zlib)
   })
 
-  it('only deflates for a peer that offers no zstd, as 0.5.0 and Node 20 do', async () => {
+  it('only deflates for a peer that offers no zstd, as 0.9.0 does on Node 20', async () => {
     assert.deepEqual(await codecBitsFor(['deflate']), [8])
   })
 
@@ -230,8 +230,7 @@ describe('compression on a link', () => {
       it(`rejects a zstd ${title}`, async () => {
         const { ends } = await receiving(frame)
         await turns()
-        const reason = CODECS.includes('zstd') ? what : 'unknown frame header 19'
-        assert.deepEqual(ends, [`violation: the peer sent ${reason}`])
+        assert.deepEqual(ends, [`violation: the peer sent ${what}`])
       })
     }
 

@@ -52,8 +52,8 @@ function* cutAt(bytes: Uint8Array, steps: readonly number[]): Generator<Uint8Arr
 }
 
 describe('the frame codec', () => {
-  it('delivers the messages of each priority in order, however the bytes are chunked', () => {
-    fc.assert(
+  it('delivers the messages of each priority in order, however the bytes are chunked', async () => {
+    await fc.assert(
       fc.property(
         messages,
         fc.array(fc.integer({ min: 1, max: 100_000 }), { minLength: 1, maxLength: 5 }),
@@ -78,10 +78,10 @@ describe('the frame codec', () => {
     )
   })
 
-  it('throws only PROTOCOL_VIOLATION or a length-prefix error on corrupted bytes', () => {
+  it('throws only PROTOCOL_VIOLATION or a length-prefix error on corrupted bytes', async () => {
     const known =
       /^Invalid(?:Message|Data)LengthError$|^InvalidDataLengthLengthError$|^UnexpectedEOFError$/
-    fc.assert(
+    await fc.assert(
       fc.property(
         messages,
         fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { minLength: 1 }),
@@ -104,8 +104,8 @@ describe('the frame codec', () => {
     )
   })
 
-  it('never throws a TypeError or RangeError on random bytes', () => {
-    fc.assert(
+  it('never throws a TypeError or RangeError on random bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         try {
           assembled([bytes])

@@ -121,11 +121,11 @@ export class Proxy {
     const far = connect({ port: targetPort, host: '127.0.0.1', allowHalfOpen: true })
     const pair: [Socket, Socket] = [near, far]
     this.#pairs.add(pair)
-    near.on('data', (chunk) => (this.bytesToTarget += chunk.length))
-    far.on('data', (chunk) => (this.bytesFromTarget += chunk.length))
+    near.on('data', (chunk: Buffer) => (this.bytesToTarget += chunk.length))
+    far.on('data', (chunk: Buffer) => (this.bytesFromTarget += chunk.length))
     for (const [from, to] of [pair, [far, near] as const]) {
       let left = this.bytesMax
-      from.on('data', (chunk) => {
+      from.on('data', (chunk: Buffer) => {
         const part = left >= chunk.length ? chunk : chunk.subarray(0, left)
         left -= part.length
         if (!this.#stopped) this.#pass(() => to.write(part))

@@ -10,7 +10,7 @@ describe('the muxer', () => {
   const time = useTimeAndChance()
   const connect = (): MemoryConnection => new MemoryConnection('b', createMuxer()())
 
-  it('sends one window update for each 32 KiB received, and never blocks the sender', async () => {
+  it('sends one window update for each 128 KiB received, and never blocks the sender', async () => {
     const line = connect()
     const { near, far } = await line.peerOpens()
     // A window grows only within some round trips after its last update.
@@ -23,9 +23,9 @@ describe('the muxer', () => {
     }
     assert.equal(await receive(1), 1, 'the first answer accepts the stream')
     for (let round = 0; round < 10; round++) {
-      assert.deepEqual([await receive(32 * 1024 - 1), await receive(1)], [0, 1])
+      assert.deepEqual([await receive(128 * 1024 - 1), await receive(1)], [0, 1])
     }
-    assert.equal(near.readBufferLength, 1 + 320 * 1024)
+    assert.equal(near.readBufferLength, 1 + 1280 * 1024)
   })
 
   it('measures the round trip again after ten minutes', async () => {

@@ -4,6 +4,7 @@ import type { Connection } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { encodeAck } from '../../../src/net/link/frames.ts'
 import { LINK_PROTOCOL, Link } from '../../../src/net/link/link.ts'
+import { createMuxer } from '../../../src/net/libp2p/patches/muxer.ts'
 import { LinkWatch } from '../../../src/net/policy/link-watch.ts'
 import { createTransportCounters } from '../../../src/net/transport.ts'
 import { turns } from '../../harness/turns.ts'
@@ -20,7 +21,7 @@ describe('a peer link on a simulated network', () => {
     bytesPerSecond: number,
     { delayMs = 20, farPingAfterMs = PING_AFTER_MS } = {},
   ) {
-    const line = new MemoryConnection()
+    const line = new MemoryConnection('b', createMuxer()())
     line.isReleased = false
     const begun = performance.now()
     /** With the time since the start. */
@@ -148,11 +149,13 @@ describe('a peer link on a simulated network', () => {
     assert.ok(waitsMs[0]! < 1_000 && waitsMs[1]! > 10_000, waitsMs.join())
   })
 
-  it('transfers 4 MB within 6 seconds at high bandwidth and high latency', async () => {
+  it('transfers 20 MB within 4 seconds at high bandwidth and high latency', async () => {
     const { near, when } = await linked(80_000 * KBIT, { delayMs: 100 })
-    near.send('bulk', new Uint8Array(4_000_000))
-    await time.pass(6_000)
-    assert.equal(when('far', '4000000 bytes').length, 1)
+    // The line was slowed after yamux had measured its round trip, so the next measurement must pass.
+    await time.pass(11 * 60_000)
+    for (let count = 0; count < 5; count++) near.send('bulk', new Uint8Array(4_000_000))
+    await time.pass(4_000)
+    assert.equal(when('far', '4000000 bytes').length, 5)
   })
 
   it('stays up while idle, and ends 30 seconds after the network fails', async () => {

@@ -1,6 +1,6 @@
 /** The messages of one publisher reach a subscriber in order, however their payloads arrive. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Post } from '../../../src/core/wire/messages.ts'
 import { PubsubGossip } from '../../../src/redis/pubsub/messages.ts'
 import type { PubsubGossipHost } from '../../../src/redis/pubsub/messages.ts'
@@ -51,7 +51,7 @@ describe('the Pub/Sub messages of one daemon', () => {
       receive(first, ...payloads)
       assert.deepEqual(heard, texts)
     })
-    fc.assert(holds, { seed: 1 })
+    await fc.assert(holds, { seed: 1 })
     time.assertNoTimers()
   })
 

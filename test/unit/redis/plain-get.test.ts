@@ -3,7 +3,7 @@
  * path.
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Execution } from '../../../src/redis/connection/execution.ts'
 import { encodeCommand } from '../../harness/redis.ts'
 import { commandsOf, MemoryRedis } from '../../harness/redis-memory.ts'
@@ -68,7 +68,7 @@ describe('the fast path of GET', () => {
       assert.deepEqual(fast, await outcomeOf({ ...session, lines }))
     }
     try {
-      await fc.assert(fc.asyncProperty(sessions, isSame), { seed: 1, numRuns: 150 })
+      await fc.assert(fc.property(sessions, isSame), { seed: 1, numRuns: 150 })
     } finally {
       Execution.prototype.runGetFastPath = getAll.value!
     }

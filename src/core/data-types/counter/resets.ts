@@ -14,7 +14,6 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { appendTo } from '../../base/append-to.ts'
 import { KIND_COUNTER } from '../../items/item.ts'
 import type { Item, KeyLifetime } from '../../items/item.ts'
 import { ItemSet } from '../../items/item-identity.ts'
@@ -55,7 +54,7 @@ export function replaceWithTombstones(
     if (!item.hasCounts || !isUnexpiredForWrite(txn, item)) continue
     const id = keyIncarnationIdOf(item)
     if (isUnexpired(item)) unexpired.push(item)
-    else if (item.incarnation !== undefined) appendTo(expiredByIncarnation, id, item)
+    else if (item.incarnation !== undefined) expiredByIncarnation.getOrInsert(id, []).push(item)
   }
   writeTombstonePerDaemon(txn, internalKey, unexpired)
   for (const [incarnation, expired] of expiredByIncarnation) {
@@ -88,7 +87,7 @@ function writeTombstonePerDaemon(
   const itemsByPeer = new Map<string, Item[]>()
   for (const item of items) {
     const [peer = first, other] = peersOfItem(item)
-    if (other === undefined) appendTo(itemsByPeer, peer, item)
+    if (other === undefined) itemsByPeer.getOrInsert(peer, []).push(item)
   }
   const shards = shardsByPeer(plus)
   for (const peer of peers) {

@@ -13,7 +13,6 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { appendTo } from '../../base/append-to.ts'
 import {
   compareDots,
   compareWinnerFirst,
@@ -246,7 +245,7 @@ export class CounterSummary {
 
   #sumsWithout(unsummed: Iterable<Item>): SumItem[] {
     const byIncarnation = new Map<string, Item[]>()
-    for (const item of unsummed) appendTo(byIncarnation, item.incarnation!, item)
+    for (const item of unsummed) byIncarnation.getOrInsert(item.incarnation!, []).push(item)
     return [...this.#groups].flatMap(([id, group]) =>
       this.#sumOf(id, group, byIncarnation.get(id) ?? []),
     )

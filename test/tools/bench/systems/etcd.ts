@@ -88,7 +88,7 @@ class EtcdNode implements Node {
   }
 
   async writer(): Promise<Writer> {
-    const agent = new Agent({ keepAlive: true, noDelay: true })
+    const agent = new Agent({ keepAlive: true })
     const socket = this.#socket
     return {
       async put({ key, value }) {

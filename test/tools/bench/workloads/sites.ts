@@ -12,7 +12,6 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ProcessCluster } from '../../../harness/daemons.ts'
-import { groupBy } from '../bench-run.ts'
 import type { Bench, Notes, Workload } from '../bench-run.ts'
 import { underLoad } from '../load.ts'
 import type { Sample } from '../load.ts'
@@ -50,7 +49,7 @@ let runs = 0
 function noteLatencies(samples: readonly Sample[], note: Notes): void {
   const acknowledged = (some: readonly Sample[]): number[] => some.map((one) => one.acknowledgedMs)
   const visible = samples.map(({ visibleMs }) => visibleMs)
-  const bySite = [...groupBy(samples, ({ node }) => String(node)).values()]
+  const bySite = [...Map.groupBy(samples, ({ node }) => String(node)).values()]
   const fastest = Math.min(...bySite.map((own) => quantile(acknowledged(own), 0.5)))
   note('acknowledged, p50', 'ms', quantile(acknowledged(samples), 0.5))
   note('acknowledged, p50 of the fastest site', 'ms', fastest)

@@ -1,5 +1,4 @@
 /** `hearsayd` with the bug that the variable PLANT names. */
-import '../../../../src/util/with-resolvers.ts'
 import { ALL_PLANTS } from './plants.ts'
 
 ALL_PLANTS[process.env['PLANT']!]!.install()

@@ -1,6 +1,6 @@
 /** The shards of a counter, as they are stored and sent. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { fromBinaryString } from '../../../../src/core/dots/bytes.ts'
 import {
   includesAllIncrements,
@@ -81,8 +81,8 @@ describe('the join of counter shards', () => {
   const shown = (one: CounterShards): string[] =>
     Array.from(one, ([id, { at, sum }]) => `${id} ${at} ${sum}`).sort()
 
-  it('is commutative, associative and idempotent', () => {
-    fc.assert(
+  it('is commutative, associative and idempotent', async () => {
+    await fc.assert(
       fc.property(shards, shards, shards, (a, b, c) => {
         const all = shown(merge(a, b, c))
         assert.deepEqual(shown(merge(c, b, a)), all)
@@ -94,8 +94,8 @@ describe('the join of counter shards', () => {
     )
   })
 
-  it('is an upper bound of both sides, and equals one side if that side dominates the other', () => {
-    fc.assert(
+  it('is an upper bound of both sides, and equals one side if that side dominates the other', async () => {
+    await fc.assert(
       fc.property(shards, shards, (a, b) => {
         const both = merge(a, b)
         assert.ok(includesAllIncrements(both, a) && includesAllIncrements(both, b))

@@ -1,6 +1,6 @@
 /** A collection without a TTL has no entry in the index of key incarnations, and reads as if it had. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { isPartTag, PART_TAGS } from '../../../../src/api/data-types.ts'
 import { isTombstone } from '../../../../src/core/data-types/counter/item-state.ts'
 import { keyIncarnationIdOf } from '../../../../src/core/data-types/incarnations/key-incarnation.ts'
@@ -75,7 +75,7 @@ describe('a lone collection', () => {
     assert.deepEqual([world.shows(a, 's'), world.shows(a, 'h')], ['', 'a5,b2,c1'])
   })
 
-  it('is counted as a scan finds it, through any commands, partitions and a restart', () => {
+  it('is counted as a scan finds it, through any commands, partitions and a restart', async () => {
     const step = fc.tuple(fc.nat(1), fc.constantFrom(...COMMANDS, 'split', 'heal'))
     const holds = (steps: [number, string][]): void => {
       const world = new ExpiryFixture(2)
@@ -95,6 +95,8 @@ describe('a lone collection', () => {
       assertIndexed(a.live.replica)
       assert.equal(a.live.replica.bytes, bytes)
     }
-    fc.assert(fc.property(fc.array(step, { minLength: 10, maxLength: 30 }), holds), { seed: 1 })
+    await fc.assert(fc.property(fc.array(step, { minLength: 10, maxLength: 30 }), holds), {
+      seed: 1,
+    })
   })
 })

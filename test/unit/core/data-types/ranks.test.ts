@@ -3,7 +3,7 @@
  * rejected write.
  */
 import { removeKey } from '../../../../src/core/data-types/index.ts'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createCommittedView } from '../../../../src/core/data-types/keys/map-view.ts'
 import type { MapView } from '../../../../src/core/data-types/keys/map-view.ts'
 import {
@@ -75,7 +75,7 @@ const commit = fc.record({
 })
 
 describe('the rank index', () => {
-  it('matches the stored elements across commits, rejected writes, failed commits and TTLs', () => {
+  it('matches the stored elements across commits, rejected writes, failed commits and TTLs', async () => {
     const property = fc.property(fc.array(commit, { minLength: 5, maxLength: 15 }), (commits) => {
       const replica = new Replica(hash)
       const writer = { actor: 'writer'.padEnd(16), head: 0 }
@@ -108,6 +108,6 @@ describe('the rank index', () => {
       }
       check(createCommittedView(replica), wall)
     })
-    fc.assert(property, { seed: 1, numRuns: 150 })
+    await fc.assert(property, { seed: 1, numRuns: 150 })
   })
 })

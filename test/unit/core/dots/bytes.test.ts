@@ -15,8 +15,8 @@ describe('binary strings', () => {
     }
   })
 
-  it('sort in byte order', () => {
-    fc.assert(
+  it('sort in byte order', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (a, b) => {
         const [x, y] = [toBinaryString(a), toBinaryString(b)]
         const order = x < y ? -1 : x > y ? 1 : 0
@@ -31,8 +31,8 @@ describe('binary strings', () => {
     assert.equal(toBinaryString(bytes.subarray(3, 8)), toBinaryString(bytes.slice(3, 8)))
   })
 
-  it('are written as hexadecimal', () => {
-    fc.assert(
+  it('are written as hexadecimal', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const hex = toHex(toBinaryString(bytes))
         assert.equal(hex, Buffer.from(bytes).toString('hex'))

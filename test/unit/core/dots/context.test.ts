@@ -139,8 +139,8 @@ function actorsOf(step: Step): ActorId[] {
 }
 
 describe('the causal context', () => {
-  it('behaves like sets of dots, and its snapshots do not change', () => {
-    fc.assert(
+  it('behaves like sets of dots, and its snapshots do not change', async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 8 }), (steps) => {
         const context = new CausalContext(hash)
         const oracle: Oracle = new Map()
@@ -164,14 +164,14 @@ describe('the causal context', () => {
     )
   })
 
-  it('has the same hashes for the same dots, in any insertion order', () => {
+  it('has the same hashes for the same dots, in any insertion order', async () => {
     // If there are few actors, some have many gaps.
     const anyDots = fc.nat(40).chain((actors) =>
       fc.array(fc.tuple(fc.nat(actors), fc.integer({ min: 1, max: 120 })), {
         maxLength: 120,
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(anyDots, fc.integer(), fc.nat(7), (dots, seed, every) => {
         const oracle: Oracle = new Map()
         const inOrder = new CausalContext(hash)

@@ -41,8 +41,8 @@ function same(actual: Intervals, expected: Oracle): void {
 }
 
 describe('interval sets', () => {
-  it('report membership, size and maximum', () => {
-    fc.assert(
+  it('report membership, size and maximum', async () => {
+    await fc.assert(
       fc.property(anyMembers, anyRange, (members, [from, to]) => {
         const set = intervalsOf(members)
         for (const n of numbers) assert.equal(intervals.covers(set, n), members.has(n), `${n}`)
@@ -54,8 +54,8 @@ describe('interval sets', () => {
     )
   })
 
-  it('add ranges without changing the original set', () => {
-    fc.assert(
+  it('add ranges without changing the original set', async () => {
+    await fc.assert(
       fc.property(anySet, fc.array(anyRange, { maxLength: 8 }), (start, ranges) => {
         let set: Intervals = Object.freeze(start)
         const members = membersOf(start)
@@ -80,14 +80,14 @@ describe('interval sets', () => {
     assert.equal(intervals.addRange(set, 9, 8), set)
   })
 
-  it('behave like a set over thousands of random insertions', () => {
+  it('behave like a set over thousands of random insertions', async () => {
     // In random places, so that new members are joined with the rest many times.
     const universe = 40_000
     const anySteps = fc.array(
       fc.tuple(fc.integer({ min: 1, max: universe }), fc.constantFrom(-1, 0, 0, 0, 1, 50)),
       { minLength: 2_000, maxLength: 5_000 },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(anySteps, anySet, (steps, other) => {
         const set = new MutableIntervalSet()
         const members = new Set<number>()
@@ -105,8 +105,8 @@ describe('interval sets', () => {
     )
   })
 
-  it('convert from ranges in any order, and back', () => {
-    fc.assert(
+  it('convert from ranges in any order, and back', async () => {
+    await fc.assert(
       fc.property(fc.array(anyRange, { maxLength: 12 }), (pairs) => {
         const ranges = pairs.map(([from, to]) => ({ from, to }))
         const members = new Set(ranges.flatMap(({ from, to }) => numbers.slice(from, to + 1)))
@@ -119,8 +119,8 @@ describe('interval sets', () => {
     )
   })
 
-  it('join, subtract and intersect like sets', () => {
-    fc.assert(
+  it('join, subtract and intersect like sets', async () => {
+    await fc.assert(
       fc.property(anySet, anySet, (a, b) => {
         const [x, y] = [membersOf(a), membersOf(b)]
         same(intervals.union(a, b), new Set([...x, ...y]))
@@ -134,8 +134,8 @@ describe('interval sets', () => {
     )
   })
 
-  it('list the numbers that are missing between 1 and their largest number', () => {
-    fc.assert(
+  it('list the numbers that are missing between 1 and their largest number', async () => {
+    await fc.assert(
       fc.property(anyMembers, (members) => {
         const head = Math.max(0, ...members)
         const holes = numbers.filter((n) => n >= 1 && n < head && !members.has(n))
@@ -181,12 +181,12 @@ describe('interval sets', () => {
     for (const numbers of bad) assert.ok(!intervals.isValid(numbers), numbers.join())
   })
 
-  it('are encoded and decoded without loss, up to the greatest counter', () => {
+  it('are encoded and decoded without loss, up to the greatest counter', async () => {
     const max = Number.MAX_SAFE_INTEGER
     const wide = fc
       .uniqueArray(fc.integer({ min: 1, max }), { maxLength: 12 })
       .map((list) => list.reduce<Intervals>((set, n) => intervals.addRange(set, n, n), []))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(anySet, wide), (set) => {
         assert.deepEqual(intervals.decodeIntervals(intervals.encodeIntervals(set)), set)
       }),
@@ -195,14 +195,14 @@ describe('interval sets', () => {
     assert.equal(intervals.encodeIntervals([1, 100]).length, 2)
   })
 
-  it('have exactly one valid byte encoding', () => {
+  it('have exactly one valid byte encoding', async () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 12 }),
       fc
         .array(fc.constantFrom(0, 1, 0x7f, 0x80, 0x81, 0xff), { maxLength: 20 })
         .map((list) => Uint8Array.from(list)),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (input) => {
         const set = intervals.decodeIntervals(input)
         if (set === undefined) return

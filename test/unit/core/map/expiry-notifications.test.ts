@@ -32,7 +32,7 @@ describe('expiry notifications', () => {
       })),
     )
     fleet.pass(60_000)
-    assert.deepEqual(told, [])
+    assert.equal(told.length, 0)
     node!.wallAhead = HOUR_MS
     fleet.pass(60_000)
     assert.deepEqual(

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { encodeItem } from '../../../../src/core/items/item-encoder.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
@@ -23,7 +23,7 @@ const items = fc.record({
 })
 
 describe('the fast encoder of items', () => {
-  it('writes the same bytes as the generated encoder', () => {
+  it('writes the same bytes as the generated encoder', async () => {
     const agrees = fc.property(items, ({ tallies, incarnation, isFixed, ...fields }) => {
       const expected = Envelope.encode({
         ...fields,
@@ -41,6 +41,6 @@ describe('the fast encoder of items', () => {
       })
       assert.equal(Buffer.compare(encoded, expected), 0)
     })
-    fc.assert(agrees, { seed: 1, numRuns: 500 })
+    await fc.assert(agrees, { seed: 1, numRuns: 500 })
   })
 })

@@ -1,6 +1,6 @@
 /** The fast path that finds the value in an envelope agrees with the full decoder. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { findItemValue } from '../../../../src/core/items/item-value.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 
@@ -35,16 +35,16 @@ function found(envelope: Uint8Array): number[] | undefined {
 }
 
 describe('the fast path that extracts the value from an encoded item', () => {
-  it('finds the value in any item that a daemon writes', () => {
+  it('finds the value in any item that a daemon writes', async () => {
     const isFound = (one: Uint8Array): void =>
       assert.deepEqual(found(one), [...Envelope.decode(one).value!])
-    fc.assert(fc.property(envelopes, isFound), { ...RUNS, numRuns: 300 })
+    await fc.assert(fc.property(envelopes, isFound), { ...RUNS, numRuns: 300 })
   })
 
-  it('either agrees with the full protobuf decoder or returns nothing, for fuzzed input', () => {
+  it('either agrees with the full protobuf decoder or returns nothing, for fuzzed input', async () => {
     const byte = fc.constantFrom(0, 0, 1, 2, 0x80, 0x81, 0xff, 0x10, 0x12, 0x18, 0x48, 0x4a, 0x70)
     const noise = fc.array(byte, { maxLength: 7 })
-    fc.assert(
+    await fc.assert(
       fc.property(noise, noise, (before, after) => {
         const envelope = Uint8Array.of(...before, 0x4a, 1, 7, ...after)
         let decoded: Uint8Array | undefined

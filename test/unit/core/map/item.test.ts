@@ -1,6 +1,6 @@
 /** What an item keeps of its envelope. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { decodeItemHeader } from '../../../../src/core/items/item-header.ts'
 import { decodeItem } from '../../../../src/core/items/item.ts'
@@ -12,7 +12,7 @@ const hash = (): Uint8Array => new Uint8Array(16)
 describe('an item', () => {
   const fields = { actor: 'a'.repeat(16), counter: 1, key: 'k', value: hash(), expiry: 0 }
 
-  it('is parsed from any bytes exactly as by the generated protobuf decoder', () => {
+  it('is parsed from any bytes exactly as by the generated protobuf decoder', async () => {
     const more = { ms: 2 ** 40, tick: 3, tallies: hash(), isFixed: true, expiry: 7 }
     const lifetime = { incarnation: 'g'.repeat(24), deadline: 2 ** 41 }
     const { envelope } = makeRegister({ ...fields, ...more, lifetime }, hash)
@@ -39,7 +39,7 @@ describe('an item', () => {
         isFixed: isFixed ?? false,
       })
     })
-    fc.assert(property, { seed: 1, numRuns: 3_000 })
+    await fc.assert(property, { seed: 1, numRuns: 3_000 })
   })
 
   it('round-trips every bit of its timestamp', () => {

@@ -1,6 +1,6 @@
 /** The laws of the map, tested with random histories against a model without any index. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Change } from '../../../../src/core/map/change.ts'
 import type { Dot } from '../../../../src/core/items/item.ts'
 import { applyKeyState } from '../../../../src/core/anti-entropy/apply-key-state.ts'
@@ -160,8 +160,8 @@ describe('CRDT laws of the map:', () => {
     }
   })
 
-  it('writes, deltas and key states in any order match a naive model', () => {
-    fc.assert(
+  it('writes, deltas and key states in any order match a naive model', async () => {
+    await fc.assert(
       fc.property(history, (steps) => new ReplicaSet().run(steps)),
       { numRuns: 200 * SCALE },
     )
@@ -201,9 +201,9 @@ describe('CRDT laws of the map:', () => {
     }
   })
 
-  it('applying deltas is commutative and idempotent', () => {
-    fc.assert(
-      fc.property(history, fc.infiniteStream(fc.nat()), (steps, choices) => {
+  it('applying deltas is commutative and idempotent', async () => {
+    await fc.assert(
+      fc.property(history, fc.iterator(fc.nat(), { minLength: Infinity }), (steps, choices) => {
         const world = new ReplicaSet()
         world.run(steps)
         const states = [0, 1].map(() => {
@@ -237,8 +237,8 @@ describe('CRDT laws of the map:', () => {
     )
   })
 
-  it('deltas round-trip through the gossip encoding, which announces large items without their data', () => {
-    fc.assert(
+  it('deltas round-trip through the gossip encoding, which announces large items without their data', async () => {
+    await fc.assert(
       fc.property(history, fc.integer({ min: 0, max: 120 }), (steps, inlineBytes) => {
         const world = new ReplicaSet()
         world.run(steps)

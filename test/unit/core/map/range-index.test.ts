@@ -175,8 +175,8 @@ function randomFrom(seed: number): () => number {
 }
 
 describe('range index', () => {
-  it('behaves like a sorted array, whatever was inserted and deleted', () => {
-    fc.assert(
+  it('behaves like a sorted array, whatever was inserted and deleted', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyStep, { maxLength: 8 }),
         fc.array(fc.integer({ min: -1, max: KEYS }), { minLength: 1, maxLength: 4 }),
@@ -384,8 +384,8 @@ describe('a range index with abbreviated keys', () => {
     count: fc.nat(1_500),
   })
 
-  it('answers as a sorted array does, through splits and merges', () => {
-    fc.assert(
+  it('answers as a sorted array does, through splits and merges', async () => {
+    await fc.assert(
       fc.property(fc.array(batch, { maxLength: 10 }), (batches) => {
         const index = new RangeIndex<string>({ compare: compareBinaryStrings, keyOf: (key) => key })
         const model = new Set<string>()

@@ -3,7 +3,7 @@
  * record is detected (R8).
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { fromRanges } from '../../../../src/core/dots/intervals.ts'
@@ -105,8 +105,8 @@ function isWrong(loaded: LoadedReplica, replica: Replica, meta: object): boolean
 }
 
 describe('the store of a replica', () => {
-  it('restores the in-memory state after every batch', () => {
-    fc.assert(
+  it('restores the in-memory state after every batch', async () => {
+    await fc.assert(
       fc.property(commits, (steps) => {
         let batches = 0
         write(steps, ({ replica, disk }) => {
@@ -154,10 +154,10 @@ describe('the store of a replica', () => {
     assert.equal(named(), undefined)
   })
 
-  it('keeps its data when it is migrated to another cluster, but no longer counts as fully synced', () => {
+  it('keeps its data when it is migrated to another cluster, but no longer counts as fully synced', async () => {
     const theirs: Hash = (content) => hash(Buffer.concat([Uint8Array.of(7), content]))
     const theirMap = new Uint8Array(16).fill(8)
-    fc.assert(
+    await fc.assert(
       fc.property(commits, fc.integer({ min: 1, max: 9 }), (steps, slice) => {
         const { disk, replica } = write(steps)
         const change = new Change(replica)
@@ -194,8 +194,8 @@ describe('the store of a replica', () => {
     assert.equal(loaded.replica.size, 0)
   })
 
-  it('is detected as damaged if a record is missing', () => {
-    fc.assert(
+  it('is detected as damaged if a record is missing', async () => {
+    await fc.assert(
       fc.property(commits, fc.nat(), (steps, at) => {
         const { disk } = write(steps)
         const records = inSums(disk)
@@ -205,8 +205,8 @@ describe('the store of a replica', () => {
     )
   })
 
-  it('never loads wrong data after a bit flip in a key or a value', () => {
-    fc.assert(
+  it('never loads wrong data after a bit flip in a key or a value', async () => {
+    await fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, at, bit) => {
         const { disk, replica } = write(steps)
         const records = inSums(disk)
@@ -225,8 +225,8 @@ describe('the store of a replica', () => {
     )
   })
 
-  it('never loads wrong data when the disk resurrects a deleted or overwritten record', () => {
-    fc.assert(
+  it('never loads wrong data when the disk resurrects a deleted or overwritten record', async () => {
+    await fc.assert(
       fc.property(commits, fc.nat(), (steps, at) => {
         const before: RawRecord[] = []
         const { disk, replica } = write(steps, (written) => before.push(...written.disk.records()))
@@ -248,8 +248,8 @@ describe('the store of a replica', () => {
     )
   })
 
-  it('never loads wrong data when a record is duplicated or out of order', () => {
-    fc.assert(
+  it('never loads wrong data when a record is duplicated or out of order', async () => {
+    await fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, from, to) => {
         const { disk, replica } = write(steps)
         const records = disk.records()
@@ -260,8 +260,8 @@ describe('the store of a replica', () => {
     )
   })
 
-  it('yields the intact items after corruption, and a causal context of exactly their dots', () => {
-    fc.assert(
+  it('yields the intact items after corruption, and a causal context of exactly their dots', async () => {
+    await fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, at, bit) => {
         const { disk, replica } = write(steps)
         const records = disk.records()
@@ -311,8 +311,8 @@ describe('the store of a replica', () => {
     assert.deepEqual(loaded.context.hash(), replica.context.hash())
   })
 
-  it('restores the same replica after a full rewrite', () => {
-    fc.assert(
+  it('restores the same replica after a full rewrite', async () => {
+    await fc.assert(
       fc.property(commits, (steps) => {
         const { replica } = write(steps)
         const disk = new SimDisk()

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LENGTH_BYTES, offsetOf, SlabAllocator } from '../../../../src/core/map/slabs.ts'
 import type { Address } from '../../../../src/core/map/slabs.ts'
 
@@ -57,8 +57,8 @@ function filled(length: number, seed: number): Uint8Array {
 }
 
 describe('the slab allocator', () => {
-  it('preserves live records, and uses at most about twice their size in memory', () => {
-    fc.assert(
+  it('preserves live records, and uses at most about twice their size in memory', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const tenants = new Tenants()
         let seed = 0

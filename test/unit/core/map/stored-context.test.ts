@@ -1,6 +1,6 @@
 /** The records of a context that has a gap beside every item, as during a large pull (R3). */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Change } from '../../../../src/core/map/change.ts'
 import { makeRegister } from '../../../harness/registers.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
@@ -82,7 +82,7 @@ describe('a context with many gaps', () => {
     assert.deepEqual(encodeBatch(change, EMPTY_META, hash, true).deletes, [])
   })
 
-  it('loads as it was after any commit, also from a store that was rewritten', () => {
+  it('loads as it was after any commit, also from a store that was rewritten', async () => {
     const step = fc.record({
       op: fc.constantFrom('see', 'add', 'remove', 'forget', 'restart', 'rewrite'),
       counter: fc.integer({ min: 2 * GAPS - 6, max: 2 * GAPS + 6 }),
@@ -107,7 +107,7 @@ describe('a context with many gaps', () => {
       }
       puller.restart()
     })
-    fc.assert(property, { seed: 1, numRuns: 20 })
+    await fc.assert(property, { seed: 1, numRuns: 20 })
   })
 
   it('does not hide the loss of a record (R8)', () => {

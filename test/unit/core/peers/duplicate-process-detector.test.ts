@@ -1,6 +1,6 @@
 /** Two processes with one peer id: every daemon that sees both rejects the same one. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { DuplicateProcessDetector } from '../../../../src/core/peers/duplicate-process-detector.ts'
 
 /** As created by a start at `time`. Later ones are greater. */
@@ -15,9 +15,9 @@ describe('duplicate peer id detection', () => {
     }
   })
 
-  it('rejects the newer of two live processes, whichever sends its hello first', () => {
+  it('rejects the newer of two live processes, whichever sends its hello first', async () => {
     const meetings = fc.array(fc.constantFrom(1, 2), { minLength: 1, maxLength: 12 })
-    fc.assert(
+    await fc.assert(
       fc.property(meetings, (times) => {
         const nonces = new DuplicateProcessDetector()
         const refused = times.filter((time) => !nonces.tryAdmitProcess('a', nonceAt(time)))

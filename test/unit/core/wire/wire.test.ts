@@ -3,7 +3,7 @@
  * the decoders or the engine throw, or break an invariant of the replica (R16).
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   ENCODED_ITEM_BYTES_MAX,
   decodeItem,
@@ -165,9 +165,9 @@ describe('the wire format:', function () {
     }
   })
 
-  it('the decoders report an unknown message type, and never throw on arbitrary bytes', () => {
+  it('the decoders report an unknown message type, and never throw on arbitrary bytes', async () => {
     assert.equal(decodeLinkMessage(Uint8Array.of(100, 1, 2, 3)), 'unknown')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         decodeLinkMessage(bytes)
         decodeGossip(bytes, hash)
@@ -178,12 +178,12 @@ describe('the wire format:', function () {
   })
 
   for (const type of TYPES) {
-    it(`a replica stays consistent after receiving a corrupt message of type "${type}"`, () => {
+    it(`a replica stays consistent after receiving a corrupt message of type "${type}"`, async () => {
       const { bytes, replay } = withPartings(captured).get(type)!
       // Several damaged messages for one fleet: most close its connection, and the next must not throw either.
       let { fleet, to, from } = replay()
       let left = DAMAGES_PER_FLEET
-      fc.assert(
+      await fc.assert(
         fc.property(damage, (how) => {
           if (left-- === 0) {
             ;({ fleet, to, from } = replay())
@@ -211,7 +211,7 @@ describe('the wire format:', function () {
     })
   }
 
-  it('a replica stays consistent after receiving a corrupt gossip payload', () => {
+  it('a replica stays consistent after receiving a corrupt gossip payload', async () => {
     const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     fleet.startAll()
@@ -234,7 +234,7 @@ describe('the wire format:', function () {
       { dot: { actor: 'z'.repeat(16), counter: 5 }, supersedes, announcedBytes: 70_000 },
     ]
     const [bytes] = encodeGossip(deltas, 1000, 60_000)
-    fc.assert(
+    await fc.assert(
       fc.property(damage, (how) => {
         const got = decodeGossip(damaged(bytes!, how), hash)
         if (got === undefined) return
