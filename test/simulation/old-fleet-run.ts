@@ -20,6 +20,8 @@ import { DAY_MS, MINUTE_MS } from './scenario.ts'
 const EVERY = 25
 const WRITTEN_KEYS = 8
 const STEPS = 40
+/** A daemon that has caught up, and trusts its clock, extends its elements within this time. */
+const EXTENDED_MS = 5_000
 const FOR_ALL = ['DEL', 'PERSIST', 'PEXPIRE 20000', `PEXPIRE ${30 * DAY_MS}`, 'SET 7']
 const BY_TYPE: Record<string, string[]> = {
   counter: ['INCRBY 1000'],
@@ -41,8 +43,8 @@ export class OldFleetRun {
     this.#old = this.fleet.random.pick(OLD_FLEETS)
   }
 
-  /** Throws a `CheckFailure` if a property is violated. */
-  run(): RunResult {
+  /** Throws a `CheckFailure` if a property is violated. With `lineMs`, all open at once, on a line with that delay. */
+  run(lineMs?: number): RunResult {
     const { fleet } = this
     const { random } = fleet
     const old = this.#old
@@ -58,10 +60,16 @@ export class OldFleetRun {
       gossipLoss: random.float(),
       linkReset: random.pick([0, 0.02]),
     }
-    for (let step = 0; step < STEPS; step++) this.#step(written)
+    if (lineMs === undefined) for (let step = 0; step < STEPS; step++) this.#step(written)
     for (const node of fleet.nodes) this.#start(node)
     fleet.heal()
-    fleet.pass(MINUTE_MS)
+    if (lineMs !== undefined) fleet.faults = { ...fleet.faults, linkDelay: [lineMs, lineMs] }
+    fleet.agree()
+    const mayExtend = (node: SimNode): boolean =>
+      node.live.replica.watermarks.isOrderGuaranteed &&
+      !node.live.status(fleet.now(node)).clock.doubt
+    fleet.until(() => fleet.nodes.every(mayExtend), MINUTE_MS)
+    fleet.pass(EXTENDED_MS)
     this.#expect('after the merge', old.now, written)
 
     fleet.suspend(old.laterAt - fleet.now(fleet.nodes[0]!).wall)

@@ -65,6 +65,8 @@ export class CompactionScheduler {
   #periodicScanAt: number | undefined
   /** The cursor of the periodic scan in progress. */
   #periodicScanCursor: RangeBound | undefined
+  /** Whether a scan has run while extensions had to wait. Another then follows the wait. */
+  #hasScannedInVain = false
   /**
    * A FIFO queue of keys to scan for outdated expiries or a leftover TTL, each with its monotonic
    * due time. A key is queued when a peer changes its TTL, or when it loses its last element.
@@ -146,10 +148,14 @@ export class CompactionScheduler {
   }
 
   afterEvents(now: Now): void {
-    if (this.#mayExtensionsWait && this.#periodicScanAt !== undefined)
+    const mayWait = this.#mayExtensionsWait
+    if (mayWait && this.#periodicScanAt !== undefined)
       this.#periodicScanAt = Math.min(this.#periodicScanAt, now.mono + WAITING_SCAN_INTERVAL_MS)
+    else if (this.#hasScannedInVain && this.#periodicScanCursor === undefined)
+      [this.#periodicScanAt, this.#hasScannedInVain] = [now.mono, false]
     // Fast path: this method runs on every event.
     if (now.mono < this.nextWakeupAt()) return
+    this.#hasScannedInVain ||= mayWait
     const fromKeyScans = this.#findQueuedKeysToCompact(now)
     if (fromKeyScans.length > 0)
       this.#writes.submitMaintenanceWrite(makeCompactCommand(fromKeyScans))
@@ -158,7 +164,7 @@ export class CompactionScheduler {
     const fromPeriodicScan = this.#findExpiringKeysToCompact(now)
     if (fromPeriodicScan.length > 0)
       this.#writes.submitMaintenanceWrite(makeCompactCommand(fromPeriodicScan))
-    const intervalMs = this.#mayExtensionsWait ? WAITING_SCAN_INTERVAL_MS : SCAN_INTERVAL_MS
+    const intervalMs = mayWait ? WAITING_SCAN_INTERVAL_MS : SCAN_INTERVAL_MS
     this.#periodicScanAt =
       now.mono +
       (this.#periodicScanCursor === undefined ? this.#addJitter(intervalMs) : SCAN_PAUSE_MS)

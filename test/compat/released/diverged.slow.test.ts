@@ -11,7 +11,7 @@ import { exported, privateCopy } from './stored.ts'
 
 /** The last member opens after the other two have merged. */
 const ORDERS = ['abc', 'bca']
-/** A daemon extends its elements on a timer, seconds after a later TTL has arrived. No read shows that before they would expire. */
+/** A daemon extends its elements on a timer, seconds after it has caught up. No read shows that before they would expire. */
 const EXTENDED_MS = 4_000
 
 for (const { name } of DIVERGED) {
@@ -46,6 +46,8 @@ for (const { name } of DIVERGED) {
           assert.equal((await daemon.client.status()).store.loss, undefined)
           await converged(daemons)
         }
+        for (const { client } of daemons)
+          await until('the catch-up', async () => (await client.status()).order.state === 'kept')
         await sleep(EXTENDED_MS)
         await converged(daemons)
         await allHold(daemons, 'map.jsonl')
