@@ -4,11 +4,7 @@ import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import {
-  bytesExcludedFromMemoryLimit,
-  STREAMING_SOCKET_BYTES,
-  streamingSockets,
-} from './uncounted-memory.ts'
+import { STREAMING_SOCKET_BYTES, streamingSockets } from './uncounted-memory.ts'
 import { cgroupKernelBytes, cgroupLimit } from './cgroup-limit.ts'
 import { oldGenerationLimit } from './heap-limit.ts'
 
@@ -53,7 +49,7 @@ function youngGenerationSize(): number {
 
 /** Memory outside of the heap that objects on it refer to. */
 function externalMemoryUsed(): number {
-  return getHeapStatistics().external_memory - bytesExcludedFromMemoryLimit()
+  return getHeapStatistics().external_memory
 }
 
 /** A large write asks for each of its keys. */

@@ -6,7 +6,6 @@
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { excludeFromMemoryLimit } from '../../memory/uncounted-memory.ts'
 import { decodeTokens, decodeArguments, encodeArguments } from './abi.ts'
 import type { Tokens } from './abi.ts'
 import { injectMetering } from './metering.ts'
@@ -90,7 +89,6 @@ export class LuaEngine {
     const imports = { env: provided, wasi_snapshot_preview1: provided }
     const { exports } = new WebAssembly.Instance(compiled, imports)
     this.#exports = exports
-    excludeFromMemoryLimit(exports.memory.buffer)
     this.#memory = Buffer.from(exports.memory.buffer)
     this.#stackEnd = this.#memory.subarray(STACK_END, STACK_END + UNTOUCHED.length)
     exports.__wasm_call_ctors()

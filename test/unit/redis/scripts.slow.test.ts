@@ -51,13 +51,12 @@ describe('a Lua script', () => {
     assert.equal(redis.commits, 1)
   })
 
-  it('adds less than 32 MiB to the reported memory use, although Lua reserves a larger heap', async () => {
-    // The Lua heap of an earlier test counts as external memory until it is collected.
+  it('changes the reported memory use by less than 32 MiB, although Lua reserves a larger heap', async () => {
     collectGarbage()
     const before = processMemory.external()
     assert.equal(await evaluate(redis.client(), 'return 1'), ':1')
     collectGarbage()
-    assert.ok(processMemory.external() - before < 32 * 1024 * 1024)
+    assert.ok(Math.abs(processMemory.external() - before) < 32 * 1024 * 1024)
   })
 
   it('can set a TTL that expires', async () => {
