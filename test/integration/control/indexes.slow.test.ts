@@ -169,6 +169,17 @@ describe('the indexes of filters', () => {
     return { lines: plain(await collect(listing)), ...listing.summary! }
   }
 
+  /** Daemons also write by themselves, as when they share a TTL. So both listings are read again if the map has changed. */
+  async function listedBothWays(client: ControlClient, query: DelimitedListOptions) {
+    for (;;) {
+      const before = (await client.status()).digest
+      const view = await client.openView()
+      const both = [await listed(view.client, query), await listed(client, query)] as const
+      await view.close()
+      if ((await client.status()).digest.context === before.context) return both
+    }
+  }
+
   /** The token of a collection differs in a view. */
   const withoutTokens = (lines: unknown): unknown =>
     (lines as object[]).map((line) => ({ ...line, token: '' }))
@@ -222,12 +233,9 @@ describe('the indexes of filters', () => {
           const [name, query] = [draw.pick(['hub', 'shop']), draw.query()]
           const hoursAhead = draw.pick([0, 0, 3, 5, 200])
           const client = fleet.client(name, 'default')
-          const [expected, found] = await ahead(hoursAhead * HOUR_MS, async () => {
-            const view = await client.openView()
-            const both = [await listed(view.client, query), await listed(client, query)] as const
-            await view.close()
-            return both
-          })
+          const [expected, found] = await ahead(hoursAhead * HOUR_MS, () =>
+            listedBothWays(client, query),
+          )
           const what = JSON.stringify(plain({ name, hoursAhead, query }))
           assert.deepEqual(withoutTokens(found.lines), withoutTokens(expected.lines), what)
           scanned.indexed += found.scanned
