@@ -151,8 +151,10 @@ export class CompactionScheduler {
     const mayWait = this.#mayExtensionsWait
     if (mayWait && this.#periodicScanAt !== undefined)
       this.#periodicScanAt = Math.min(this.#periodicScanAt, now.mono + WAITING_SCAN_INTERVAL_MS)
-    else if (this.#hasScannedInVain && this.#periodicScanCursor === undefined)
-      [this.#periodicScanAt, this.#hasScannedInVain] = [now.mono, false]
+    else if (this.#hasScannedInVain && this.#periodicScanCursor === undefined) {
+      this.#periodicScanAt = now.mono
+      this.#hasScannedInVain = false
+    }
     // Fast path: this method runs on every event.
     if (now.mono < this.nextWakeupAt()) return
     this.#hasScannedInVain ||= mayWait

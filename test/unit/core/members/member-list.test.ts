@@ -382,8 +382,9 @@ describe('the member list', () => {
     assert.deepEqual([list.expire(at(1.5)), list.expire(at(2))], [[], ['b']])
   })
 
+  const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
+
   it('does not give up a member whose link is open, although the lists are not exchanged yet', () => {
-    const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
     const list = new MemberList(listOptions('a', HOUR_MS), [], at(0))
     list.merge(makeRecord(emptyMemberFields('b'), hash), { knownMs: 0, silentMs: 0 }, at(0))
     list.linked('b')
@@ -393,7 +394,6 @@ describe('the member list', () => {
   })
 
   it("does not give up a linked member for another's report of its silence", () => {
-    const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
     const list = new MemberList(listOptions('a', HOUR_MS), [], at(0))
     const record = (version: number) => makeRecord({ ...emptyMemberFields('b'), version }, hash)
     list.merge(record(1), { knownMs: 0, silentMs: 0 }, at(0))
@@ -403,7 +403,6 @@ describe('the member list', () => {
   })
 
   it("prefers its own contact with a map's writer to another's report of a longer silence", () => {
-    const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
     const list = new MemberList(listOptions('a', HOUR_MS), [], at(0))
     list.setMapWriters([{ peer: 'b', name: 'b', isLeaf: false, isGone: false }], at(0))
     list.linked('b')
@@ -414,7 +413,6 @@ describe('the member list', () => {
   })
 
   it('remembers only the latest of many members that it has dropped', () => {
-    const at = (hours: number) => ({ wall: (1 + hours) * HOUR_MS, mono: hours * HOUR_MS })
     const list = new MemberList(listOptions('me', HOUR_MS), [], at(0))
     const pods = Array.from({ length: 300 }, (_, index) => `pod${index}`)
     for (const [index, pod] of pods.entries()) {
