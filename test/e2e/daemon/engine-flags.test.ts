@@ -25,6 +25,26 @@ runEverySecond(() => {
   clearInterval(alive)
 })`
 
+/** Retains 2 MiB in each turn of the event loop, and prints the median size of both semi-spaces. Pinned pages exceed it now and then. */
+const BURST = `
+import { setImmediate } from 'node:timers/promises'
+import { getHeapSpaceStatistics } from 'node:v8'
+import { setV8FlagsAfterStartup } from ${moduleUrl('cli/hearsayd/engine-flags.js')}
+import { runEverySecond } from ${moduleUrl('util/every-second.js')}
+setV8FlagsAfterStartup()
+const alive = setInterval(() => {}, 60_000)
+await new Promise(runEverySecond)
+const retained = []
+const sizes = []
+while (retained.length < 4_000) {
+  retained.push(...Array.from({ length: 20 }, () => new Array(13_000).fill(0)))
+  const young = getHeapSpaceStatistics().find((one) => one.space_name === 'new_space')
+  sizes.push(2 * (young.space_used_size + young.space_available_size))
+  await setImmediate()
+}
+console.log(sizes.sort((a, b) => a - b)[sizes.length / 2])
+clearInterval(alive)`
+
 /** Makes objects that outlive the young generation, as a large commit does. Prints the old generation's peak over its live size. */
 const CHURN = `
 import { getHeapSpaceStatistics } from 'node:v8'
@@ -70,9 +90,14 @@ describe('the V8 old generation of a daemon', () => {
 })
 
 describe('the V8 young generation of a daemon', () => {
-  it('stays at 32 MiB through a load, and while the heap grows steadily', async () => {
-    const args = ['--input-type=module', '--eval', PROGRAM]
-    const { stdout } = await promisify(execFile)(process.execPath, args)
-    assert.ok(Number(stdout) > 0 && Number(stdout) <= 33 * MiB * SLACK, stdout)
-  })
+  for (const [when, program] of [
+    ['through a load, and while the heap grows steadily', PROGRAM],
+    ['through a burst', BURST],
+  ] as const) {
+    it(`stays at 32 MiB ${when}`, async () => {
+      const args = ['--input-type=module', '--eval', program]
+      const { stdout } = await promisify(execFile)(process.execPath, args)
+      assert.ok(Number(stdout) > 0 && Number(stdout) <= 33 * MiB * SLACK, stdout)
+    })
+  }
 })
