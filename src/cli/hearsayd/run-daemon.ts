@@ -30,7 +30,6 @@ import { daemonCommand, resolveSettings } from './daemon-flags.ts'
 import type { Flags } from './daemon-flags.ts'
 import { dropPrivileges } from './drop-privileges.ts'
 import { ServiceManager } from './service-manager.ts'
-import { welcomeText } from './welcome.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { EXIT, exitCodeOf, formatErrorLine } from '../../terminal/exit.ts'
 import { createLogger } from './log.ts'
@@ -103,7 +102,11 @@ function explainSocketError(
 /** On a terminal, what to type next. For programs, one line with everything they need. */
 async function announceStartup(config: DaemonConfig, daemon: Daemon, log: Logger): Promise<void> {
   const status = await daemon.status()
-  if (process.stdout.isTTY) process.stdout.write(welcomeText(config, status))
+  if (process.stdout.isTTY) {
+    // The widths of characters need Unicode tables, whose load is a twentieth of a start.
+    const { welcomeText } = await import('./welcome.ts')
+    process.stdout.write(welcomeText(config, status))
+  }
   const { peerId, addresses } = status
   const where = { peerId, addresses, data: config.data, socket: config.socket.path }
   log.info(process.stdout.isTTY ? {} : { version: VERSION, ...where }, 'hearsayd is ready')

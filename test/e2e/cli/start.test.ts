@@ -6,6 +6,7 @@ import path from 'node:path'
 import { buildSingleCommandCli } from '../../../src/cli/key-program.ts'
 import { runProgram } from '../../../src/cli/program.ts'
 import { run } from '../../../src/cli/run.ts'
+import { Home, RunningDaemon } from '../../harness/cli.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
 import { shownBy } from '../../harness/typing.ts'
 
@@ -17,6 +18,16 @@ describe('CLI startup', () => {
     assert.match(loaded, /NativeModule http\b/)
     assert.doesNotMatch(loaded, /undici|NativeModule crypto/)
     assert.ok(statSync(path.join(PROJECT_ROOT, 'dist/program/hearsay.js')).size < 300_000)
+  })
+
+  it('starts a daemon without the Unicode tables, which only a terminal needs', async () => {
+    const home = new Home()
+    const env = { NODE_OPTIONS: '--import=data:text/javascript,Intl.Segmenter=undefined' }
+    try {
+      assert.equal(await (await RunningDaemon.start(home, [], env)).stop(), 0)
+    } finally {
+      await home.close()
+    }
   })
 
   for (const [line, isShort] of [
