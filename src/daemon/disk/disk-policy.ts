@@ -36,6 +36,11 @@ const MARGINS = {
   /** TTL changes and tombstones get the largest margin in every map, because they lead to free space. */
   exempt: { writes: 3 / 8, peers: 1 / 2 },
 }
+/**
+ * The memtable of a small map is flushed early: it would take as much memory as the map, and a start after a crash replays it.
+ * Only a large store needs large memtables, to keep its compactions few.
+ */
+const MEMTABLE = { bytesMin: 4 * MiB, ofLiveBytes: 1 / 8 }
 /** With less free space, not even a small commit fits. */
 const EXHAUSTED_BYTES = 64 * KiB
 const COMPACTION_RETRY_MS = 30_000
@@ -249,7 +254,8 @@ export class DiskPolicy<S extends StoreState = StoreState> {
 
   /** LevelDB fixes the size of a memtable when it opens a store, so the daemon flushes a smaller one itself. */
   isFlushDue(store: S, committedBytes: number): boolean {
-    const { memtableBytes } = this.#plan
+    const ofMap = Math.max(MEMTABLE.bytesMin, MEMTABLE.ofLiveBytes * store.account.liveBytes)
+    const memtableBytes = Math.min(this.#plan.memtableBytes, ofMap)
     if (memtableBytes === MEMTABLE_BYTES_MAX) return false
     const unflushedBytes = store.space()?.unflushedBytes ?? 0
     if (unflushedBytes <= memtableBytes) return false

@@ -106,6 +106,19 @@ describe('the policy of a disk', () => {
     }
   })
 
+  it('flushes the memtable of a small map early, and leaves that of a large one to LevelDB', () => {
+    const daemon = new Daemon(new Disk(102_400))
+    const isDue = (mib: number): boolean => {
+      daemon.space.unflushedBytes = mib * MiB
+      return daemon.policy.isFlushDue(daemon.store, KiB)
+    }
+    assert.deepEqual([3, 5].map(isDue), [false, true])
+    daemon.commit(64 * MiB)
+    assert.deepEqual([7, 9].map(isDue), [false, true])
+    daemon.commit(64 * MiB)
+    assert.equal(isDue(17), false)
+  })
+
   it('stops a named map before default, and local writes before those of peers', () => {
     const [named, plain] = [true, false].map((is) => new Daemon(new Disk(200), is).fill())
     assert.ok(named!.liveBytes < plain!.liveBytes)
