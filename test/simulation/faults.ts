@@ -284,9 +284,12 @@ export class FaultInjector implements Observer {
     fleet.stop(node)
     node.sleeps(fleet.time)
     const { stopped } = node
+    const [since, { wall }] = [fleet.time, fleet.now(node)]
     const wake = (): void => {
       if (node.stopped !== stopped) return
       node.wakes(fleet.time)
+      if (Math.abs(fleet.now(node).wall - wall) < 1_000)
+        this.#parts.completeness.sleptUnseen(node, since)
       // A client may come before any event.
       this.#parts.completeness.check(node)
       fleet.resume(node)

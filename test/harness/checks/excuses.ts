@@ -125,6 +125,12 @@ export const EXCUSES = {
     limit: 'complete-lags-behind',
     mutant: 'verdict restart',
   },
+  'unseen-sleep': {
+    checkers: ['complete'],
+    covers: 'one verdict of one node, by the length of a sleep in which its wall clock stood still',
+    limit: 'complete-lags-behind',
+    mutant: 'verdict restart',
+  },
   'as-of-clock': {
     checkers: ['complete-as-of'],
     covers: 'one verdict, by the error of the clocks that it depends on',

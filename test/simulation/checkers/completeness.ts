@@ -63,6 +63,8 @@ export class CompletenessChecker implements Observer {
   readonly #unconfirmed = new Set<SimNode>()
   /** The leaves that have heard from such a member since they were last `complete`. */
   readonly #withStoredAge = new Set<SimNode>()
+  /** For each node, the sleeps that none of its clocks has shown. */
+  readonly #unseenSleeps = new Map<SimNode, { from: number; until: number }[]>()
 
   constructor(fleet: SimCluster, causes: Causes, world: World) {
     this.#fleet = fleet
@@ -75,7 +77,12 @@ export class CompletenessChecker implements Observer {
     this.#record(node)
     this.#syncingSince.delete(node)
     this.#startedAt.set(node, this.#fleet.time)
+    this.#unseenSleeps.delete(node)
     if (!isLeaf(node)) this.#unconfirmed.add(node)
+  }
+
+  sleptUnseen(node: SimNode, from: number): void {
+    this.#unseenSleeps.getOrInsert(node, []).unshift({ from, until: this.#fleet.time })
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
@@ -179,7 +186,13 @@ export class CompletenessChecker implements Observer {
     // A restart ends a confirmation.
     const time = Math.max(this.#fleet.time - this.#momentMs, this.#startedAt.get(node)!)
     const lagMs = time - (this.#fleet.time - 2 * this.#momentMs)
-    this.#checkAsOf(node, 'complete', time, { 'leaf-lag': isLeaf(node) }, lagMs)
+    // The node measures that time by its own clocks.
+    const earliest = isLeaf(node) ? time - lagMs : time
+    let sleptMs = 0
+    for (const { from, until } of this.#unseenSleeps.get(node) ?? [])
+      if (until > earliest - sleptMs) sleptMs += until - from
+    const excuses = { 'unseen-sleep': sleptMs > 0, 'leaf-lag': isLeaf(node) }
+    this.#checkAsOf(node, 'complete', time, excuses, time - earliest + sleptMs)
   }
 
   #checkFirstSync(node: SimNode, since: number): void {

@@ -358,4 +358,12 @@ export const EDGES_OF_CHECKS: Regression[] = [
       [20, 8_552, { do: 'damage', node: 0, how: 'lose', records: 1, downMs: 3_000 }],
     ]),
   ],
+  [
+    'a member says `complete` right after a sleep that neither of its clocks has shown',
+    formedScenario(9_807_950, { nodes: 2, endMs: 60_000 }, [
+      [1, 10, { do: 'sleep', node: 0, ms: 27_809 }],
+      [2, 20, { do: 'clockRate', node: 0, rate: 0, ms: 40_000 }],
+      [3, 30, write(1, put(1, 0))],
+    ]),
+  ],
 ]
