@@ -168,6 +168,8 @@ export interface WatchEvent {
 export interface WatchNotices {
   /** Send the notice `checkpoint` wherever the reader's copy is that of one moment. */
   checkpoints?: boolean | undefined
+  /** Read no entry, so every key looks deleted. */
+  keysOnly?: boolean | undefined
 }
 
 /** The description of one map in a backup. Identifiers and hashes are hexadecimal digits. */

@@ -450,7 +450,7 @@ export class ControlClient extends DaemonClient {
    */
   async watch(
     prefix: Uint8Array,
-    options: WatchNotices & { signal?: AbortSignal; after?: string; keysOnly?: boolean } = {},
+    options: WatchNotices & { signal?: AbortSignal; after?: string } = {},
   ): Promise<Stream<WatchEvent>> {
     const { signal, after, checkpoints, keysOnly } = options
     const path = `/v1/watch${formatQueryString({ prefix, after, checkpoints, 'keys-only': keysOnly })}`

@@ -395,17 +395,17 @@ export function streamRoutes(app: App, context: ControlContext): void {
         ? resolveResumeCursor(headers['last-event-id'], query.after)
         : query.after
       const framing = isEvents ? SERVER_SENT_EVENTS : LINES
+      const notices = { checkpoints: query.checkpoints, keysOnly: query['keys-only'] }
       const events =
         pattern === undefined
-          ? context.mapOf(request).watch(prefix, signal, after, query)
+          ? context.mapOf(request).watch(prefix, signal, after, notices)
           : new MultiMapWatch(daemon, pattern, {
-              ...query,
+              ...notices,
               ...(after !== undefined && { after }),
               prefix,
               signal,
             })
       const values = {
-        areOmitted: query['keys-only'] === true,
         holder: context.createValueHolder(reply),
         mapOf: ({ map }: WatchEvent) =>
           map === undefined ? context.mapOf(request) : daemon.map(map),

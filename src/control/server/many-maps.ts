@@ -70,7 +70,7 @@ export class MultiMapWatch implements AsyncIterable<WatchEvent> {
     pattern: string,
     options: WatchNotices & { prefix: Uint8Array; after?: string; signal: AbortSignal },
   ) {
-    const { prefix, after, signal, checkpoints } = options
+    const { prefix, after, signal, checkpoints, keysOnly } = options
     if (after !== undefined && after !== '' && after !== 'now') {
       const message = 'a cursor belongs to one map: with a pattern, after must be empty or "now"'
       throw new HearsayError('BAD_REQUEST', message)
@@ -78,7 +78,7 @@ export class MultiMapWatch implements AsyncIterable<WatchEvent> {
     this.#daemon = daemon
     this.#prefix = prefix
     this.#after = after
-    this.#notices = { checkpoints }
+    this.#notices = { checkpoints, keysOnly }
     this.#behind = new Set(mapsMatching(daemon, pattern))
     const stopListening = daemon.maps.onChange((map) => {
       if (matchesMapPattern(pattern, map) && daemon.maps.names().includes(map))
