@@ -2,6 +2,9 @@
 
 import { Buffer } from 'node:buffer'
 
+/** V8 keeps an array of up to this length on its heap, and must move it out to give its `buffer`. */
+export const HEAP_ARRAY_BYTES_MAX = 64
+
 /** Bytes as a string with one character of 0 to 255 for each. Eight times as fast as the means of the language itself. */
 export function latin1Of(bytes: Uint8Array): string {
   return latin1At(bytes, 0, bytes.length)
@@ -9,6 +12,8 @@ export function latin1Of(bytes: Uint8Array): string {
 
 export function latin1At(bytes: Uint8Array, from: number, length: number): string {
   if (bytes instanceof Buffer) return bytes.toString('latin1', from, from + length)
+  if (length === bytes.length && length <= HEAP_ARRAY_BYTES_MAX)
+    return Reflect.apply(String.fromCharCode, undefined, bytes) as string
   return Buffer.from(bytes.buffer, bytes.byteOffset + from, length).toString('latin1')
 }
 

@@ -10,18 +10,25 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { HearsayError } from '../../errors.ts'
+import { HEAP_ARRAY_BYTES_MAX, latin1Of } from '../../util/latin1.ts'
 import { findClosestName } from '../../util/nearest.ts'
 
 // Tab, line feed and carriage return are left out: they are text.
 // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
 export const CONTROL_CHARACTER = /[\u0000-\u0008\u000b\u000c\u000e-\u001f]/
-const LONE_SURROGATE = /\p{Surrogate}/u
+/** Printable ASCII that JSON does not escape. */
+const PLAIN_ASCII = /^[ !#-[\]-~]*$/
 
 /** The names of fields that contain bytes. */
 export type BytesName = 'key' | 'value' | 'field' | 'member' | 'folder'
 
 /** A field of bytes with its name, as it is written in an object. */
 export function formatBytesField(name: BytesName, bytes: Uint8Array): string {
+  // Most keys and fields end here, in a quarter of the time.
+  if (bytes.length <= HEAP_ARRAY_BYTES_MAX) {
+    const text = latin1Of(bytes)
+    if (PLAIN_ASCII.test(text)) return `"${name}":"${text}"`
+  }
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (isUtf8(buffer)) {
     const text = buffer.toString('utf8')
@@ -66,7 +73,7 @@ export function requireObject(value: unknown, what: string): JsonObject {
 }
 
 /** The bytes under `name` or `nameBase64`; undefined if neither exists. */
-export function parseBytesField(object: JsonObject, name: BytesName): Uint8Array | undefined {
+export function parseBytesField(object: JsonObject, name: BytesName): Buffer | undefined {
   const text = object[name]
   const base64 = object[`${name}Base64`]
   if (base64 === undefined) return text === undefined ? undefined : parseUtf8Bytes(text, name)
@@ -74,15 +81,15 @@ export function parseBytesField(object: JsonObject, name: BytesName): Uint8Array
   return parseBase64Bytes(base64, `${name}Base64`)
 }
 
-export function parseUtf8Bytes(text: unknown, name: string): Uint8Array {
+export function parseUtf8Bytes(text: unknown, name: string): Buffer {
   if (typeof text !== 'string') throw badRequest(`"${name}" must be a string`)
   // UTF-8 cannot represent half a surrogate pair: encoding it would write other bytes than intended.
-  if (LONE_SURROGATE.test(text))
+  if (!text.isWellFormed())
     throw badRequest(`"${name}" holds half a surrogate pair; use "${name}Base64"`)
   return Buffer.from(text, 'utf8')
 }
 
-export function parseBase64Bytes(text: unknown, name: string): Uint8Array {
+export function parseBase64Bytes(text: unknown, name: string): Buffer {
   if (typeof text !== 'string') throw badRequest(`"${name}" must be a string`)
   const unpadded = text.length - (text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0)
   const bytes = Buffer.from(text, 'base64')
@@ -93,7 +100,7 @@ export function parseBase64Bytes(text: unknown, name: string): Uint8Array {
   return bytes
 }
 
-export function requireBytesField(object: JsonObject, name: BytesName): Uint8Array {
+export function requireBytesField(object: JsonObject, name: BytesName): Buffer {
   const bytes = parseBytesField(object, name)
   if (bytes === undefined) throw badRequest(`"${name}" or "${name}Base64" is missing`)
   return bytes

@@ -27,7 +27,7 @@ import type {
 import { COLLECTIONS, isCollection, formatScore } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
 import { fromBinaryString, toBinaryString, toHex } from '../../core/dots/bytes.ts'
-import type { Dot } from '../../core/items/item.ts'
+import type { Dot, Item } from '../../core/items/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type {
   CountOptions,
@@ -148,10 +148,14 @@ export class EntryReader {
     const name = fromBinaryString(field)
     const { hasSiblings, tag } = COLLECTIONS[kind]
     if (hasSiblings) {
-      return {
-        name,
-        siblings: this.#siblingsOf(source, key, encodeSubkey(key, tag, field), wallMs),
-      }
+      const { register } = subkey
+      const isCurrent = !(source instanceof SnapshotView && source.hasChanged(key))
+      // The usual field has one item, which need not be looked up again.
+      const siblings =
+        register && isCurrent && toMapView(source).committed.isAlone(register)
+          ? this.#toSiblingViews([register], wallMs)
+          : this.#siblingsOf(source, key, encodeSubkey(key, tag, field), wallMs)
+      return { name, siblings }
     }
     if (kind === 'list') return toListElementView(name, subkey)
     const value = COLLECTION_MODULES[kind].merged?.(subkey)
@@ -180,7 +184,10 @@ export class EntryReader {
     subkey: string,
     wallMs: number,
   ): SiblingView[] {
-    const held = unexpiredSiblings(toMapView(source), key, subkey, wallMs)
+    return this.#toSiblingViews(unexpiredSiblings(toMapView(source), key, subkey, wallMs), wallMs)
+  }
+
+  #toSiblingViews(held: readonly Item[], wallMs: number): SiblingView[] {
     return visibleValuesOfSiblings(held, wallMs).map((one) => this.#toSiblingView(one))
   }
 
