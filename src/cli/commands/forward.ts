@@ -127,7 +127,6 @@ export async function runDelivery(
   options: DeliveryOptions & { labels: Record<string, string>; start: string; target: string },
 ): Promise<boolean> {
   const { metricsFile, labels } = options
-  limitYoungGeneration()
   const stopMetrics =
     metricsFile === undefined
       ? undefined
@@ -153,6 +152,7 @@ async function forward(
   options: Options,
   source: Source,
 ): Promise<void> {
+  limitYoungGeneration()
   const { once = false, json } = options
   const forwarder = new Forwarder(outbox, target, { once, batchSize, say: printToStderr })
   const start = `delivering the keys with the prefix ${source.prefix} to ${target.name}, and deleting them`
@@ -175,7 +175,7 @@ function formatValueCount(values: number, { map }: Source): string {
   return formatCount(values, 'value') + hint
 }
 
-/** Under a steady load V8 grows the young generation to 64 MiB, nearly all of it garbage. */
+/** Under a steady load V8 grows the young generation to 64 MiB, nearly all of it garbage. `mirror` needs that room for its speed. */
 function limitYoungGeneration(): void {
   if (IS_KNOWN_V8) setFlagsFromString('--semi-space-growth-factor=1')
 }

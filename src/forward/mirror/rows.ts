@@ -17,8 +17,8 @@ export interface Row {
   siblings?: number
   expiresAt?: number | undefined
   /** A row has one of these three, unless it is too large. */
-  json?: string
-  text?: string
+  json?: Buffer
+  text?: Buffer
   bytes?: Buffer
   isTooLarge?: true
 }
@@ -38,14 +38,15 @@ export async function* toRows(
   for await (const line of lines) {
     if (line['continued'] !== true) {
       if (collection !== undefined) yield collection.finish()
-      const key = bytesOf(line, 'key')
+      const key = requireBytesField(line, 'key')
       while (!keys[at++]!.equals(key)) yield { key: keys[at - 1]! }
       const siblings = line['siblings'] as (JsonObject & Pick<SiblingView, 'kind' | 'expiresAt'>)[]
       const { kind, expiresAt } = siblings[0]!
       const type = kind === 'register' ? 'string' : kind
       const row = { key, type, expiresAt, siblings: siblings.length }
       collection = isCollection(kind) ? new CollectionRow(row, kind, isText) : undefined
-      if (collection === undefined) yield withValue(row, bytesOf(siblings[0]!, 'value'), isText)
+      if (collection === undefined)
+        yield withValue(row, requireBytesField(siblings[0]!, 'value'), isText)
     }
     collection?.add(line)
   }
@@ -55,8 +56,7 @@ export async function* toRows(
 
 function withValue(row: Row, bytes: Buffer, isText: IsText): Row {
   if (row.type === 'unknown' || !isText(bytes)) return Object.assign(row, { bytes })
-  const text = bytes.toString()
-  return Object.assign(row, isJsonb(text) ? { json: text } : { text })
+  return Object.assign(row, isJsonb(bytes.toString()) ? { json: bytes } : { text: bytes })
 }
 
 /** A hash or a sorted set as an object, a set or a list as an array. */
@@ -93,14 +93,14 @@ class CollectionRow {
     if (this.#bytes > ROW_BYTES_MAX) return { ...this.#row, isTooLarge: true }
     const parts = this.#parts.join()
     const isObject = this.#kind === 'hash' || this.#kind === 'zset'
-    return Object.assign(this.#row, { json: isObject ? `{${parts}}` : `[${parts}]` })
+    return Object.assign(this.#row, { json: Buffer.from(isObject ? `{${parts}}` : `[${parts}]`) })
   }
 
   #format(part: JsonObject): string {
-    if (this.#kind === 'list') return this.#value(bytesOf(part, 'value'))
+    if (this.#kind === 'list') return this.#value(requireBytesField(part, 'value'))
     if (this.#kind === 'hash')
-      return `${this.#string(bytesOf(part, 'field'))}:${this.#value(bytesOf(part, 'value'))}`
-    const member = this.#string(bytesOf(part, 'member'))
+      return `${this.#string(requireBytesField(part, 'field'))}:${this.#value(requireBytesField(part, 'value'))}`
+    const member = this.#string(requireBytesField(part, 'member'))
     return this.#kind === 'set' ? member : `${member}:${JSON.stringify(part['score'])}`
   }
 
@@ -114,11 +114,6 @@ class CollectionRow {
     const isPlain = this.#isText(bytes) && bytes.toString('latin1', 0, 2) !== '\\x'
     return JSON.stringify(isPlain ? bytes.toString() : `\\x${bytes.toString('hex')}`)
   }
-}
-
-function bytesOf(object: JsonObject, name: 'key' | 'value' | 'field' | 'member'): Buffer {
-  const bytes = requireBytesField(object, name)
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
 /** `jsonb` takes no NUL and no lone surrogate, and its numbers have limits. */
@@ -142,10 +137,10 @@ export function formatRow(map: string, row: Row, isText: IsText): string {
     type,
     siblings,
     expires_at: expiresAt && new Date(expiresAt),
-    value_text: text,
+    value_text: text?.toString(),
     value_bytes: hex(bytes),
   })
   if (json === undefined) return `${columns}\n`
   // In JSON, a line break can only be white space.
-  return `${columns.slice(0, -1)},"value":${json.replaceAll(/[\r\n]/g, ' ')}}\n`
+  return `${columns.slice(0, -1)},"value":${json.toString().replaceAll(/[\r\n]/g, ' ')}}\n`
 }

@@ -8,7 +8,14 @@ import { KEY_BYTES_MAX } from '../../api/limits.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { Connection } from '../postgres/connection.ts'
 import type { Settings } from '../postgres/settings.ts'
-import { beginSql, createIfMissing, isRefusal, quoteTable, readTextRule } from '../postgres/sql.ts'
+import {
+  beginSql,
+  binaryArray,
+  createIfMissing,
+  isRefusal,
+  quoteTable,
+  readTextRule,
+} from '../postgres/sql.ts'
 import type { IsText } from '../postgres/sql.ts'
 import { TargetError } from '../target.ts'
 import { ROW_BYTES_MAX } from './rows.ts'
@@ -32,7 +39,7 @@ const LOCK_HOLDERS = `
   select from pg_locks join pg_database on pg_database.oid = database
   where (datname, locktype, classid, objid, objsubid) = (current_database(), 'advisory', $1::regclass::oid, hashtext($2)::oid, 2)`
 
-/** Values are compared as text, because `jsonb` takes 1.0 and 1.00 for equal. */
+/** Rows are compared by their bytes, because `jsonb` takes 1.0 and 1.00 for equal. */
 const upsertSql = (table: string): string => `
   insert into ${table} as stored (map, key, key_bytes, type, value, value_text, value_bytes, siblings, expires_at)
   select $1, key, key_bytes, type, json::jsonb, text, bytes, siblings, to_timestamp(ms / 1000.0)
@@ -40,8 +47,14 @@ const upsertSql = (table: string): string => `
     as batch (key, key_bytes, type, json, text, bytes, siblings, ms)
   on conflict (map, key_bytes) do update set (type, value, value_text, value_bytes, siblings, expires_at) =
     (excluded.type, excluded.value, excluded.value_text, excluded.value_bytes, excluded.siblings, excluded.expires_at)
-  where (stored.type, stored.value::text, stored.value_text, stored.value_bytes, stored.siblings, stored.expires_at) is distinct from
-    (excluded.type, excluded.value::text, excluded.value_text, excluded.value_bytes, excluded.siblings, excluded.expires_at)`
+  where (stored.type, stored.value, stored.value_text, stored.value_bytes, stored.siblings, stored.expires_at)::record *<>
+    (excluded.type, excluded.value, excluded.value_text, excluded.value_bytes, excluded.siblings, excluded.expires_at)::record`
+
+const keysOf = (rows: readonly { key: Buffer }[]): Buffer =>
+  binaryArray(
+    'bytea',
+    rows.map(({ key }) => key),
+  )
 
 export interface TableOptions {
   settings: Settings
@@ -185,12 +198,12 @@ export class Table {
     const { rejected } = this.#names
     const before = await this.#query<{ key_bytes: Buffer }>(
       `delete from ${rejected} where map = $1 and key_bytes = any ($2) returning key_bytes`,
-      [map, rows.map(({ key }) => key)],
+      [map, keysOf(rows)],
     )
     if (rejections.length === 0) return []
     await this.#query(`insert into ${rejected} select $1, * from unnest($2::bytea[], $3::text[])`, [
       map,
-      rejections.map(({ key }) => key),
+      keysOf(rejections),
       rejections.map((one) => one.reason),
     ])
     const known = new Set(before.map(({ key_bytes }) => latin1Of(key_bytes)))
@@ -216,11 +229,21 @@ export class Table {
     const { client } = this.#connection!
     const { keys } = this.#names
     const present = rows.filter(({ type }) => type !== undefined)
-    const columns = (
-      ['key', 'type', 'json', 'text', 'bytes', 'siblings', 'expiresAt'] as const
-    ).map((name) => present.map((row) => row[name]))
-    const texts = present.map(({ key }) => (this.isText(key) ? key.toString() : null))
-    const absent = rows.filter(({ type }) => type === undefined).map(({ key }) => key)
+    const column = <T extends keyof Row>(name: T) => present.map((row) => row[name])
+    const columns = [
+      binaryArray(
+        'text',
+        column('key').map((key) => (this.isText(key) ? key : undefined)),
+      ),
+      binaryArray('bytea', column('key')),
+      column('type'),
+      binaryArray('text', column('json')),
+      binaryArray('text', column('text')),
+      binaryArray('bytea', column('bytes')),
+      column('siblings'),
+      column('expiresAt'),
+    ]
+    const absent = keysOf(rows.filter(({ type }) => type === undefined))
     return this.#withTimeout(async () => {
       await client.query('savepoint rows')
       try {
@@ -228,7 +251,7 @@ export class Table {
           map,
           absent,
         ])
-        await client.query(upsertSql(keys), [map, texts, ...columns])
+        await client.query(upsertSql(keys), [map, ...columns])
         await client.query('release rows')
         return undefined
       } catch (error) {

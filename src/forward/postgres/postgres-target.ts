@@ -11,6 +11,7 @@ import { Connection } from './connection.ts'
 import type { Settings } from './settings.ts'
 import {
   beginSql,
+  binaryArray,
   createIfMissing,
   formatDatabase,
   isRefusal,
@@ -142,10 +143,10 @@ export class PostgresTarget implements Target {
   /** Leaves the transaction open. Returns the number of new rows. */
   async #beginInsert(session: Session, values: readonly Value[]): Promise<number> {
     const { client } = session.connection
-    const columnsOf = (all: Uint8Array[]): [(string | null)[], (Buffer | null)[]] => {
-      const buffers = all.map((one) => Buffer.from(one.buffer, one.byteOffset, one.length))
-      const texts = buffers.map((one) => (session.isText(one) ? one.toString() : null))
-      return [texts, buffers.map((one, i) => (texts[i] === null ? one : null))]
+    const columnsOf = (all: Uint8Array[]): Buffer[] => {
+      const texts = all.map((one) => (session.isText(one) ? one : undefined))
+      const others = all.map((one, i) => (texts[i] === undefined ? one : undefined))
+      return [binaryArray('text', texts), binaryArray('bytea', others)]
     }
     await client.query(beginTransactionSql(this.#timeoutMs))
     const { rowCount } = await client.query(session.insert, [

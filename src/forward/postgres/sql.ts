@@ -5,6 +5,7 @@ import type { Client } from 'pg'
 
 import { HearsayError } from '../../errors.ts'
 import { sanitizeForTerminal } from '../../terminal/bytes.ts'
+import { sum } from '../../util/sum.ts'
 import { formatServer } from './settings.ts'
 import type { Settings } from './settings.ts'
 
@@ -40,6 +41,30 @@ export async function readTextRule(client: Client): Promise<IsText> {
   const { rows } = await client.query<{ server_encoding: string }>('show server_encoding')
   const fits = ['UTF8', 'SQL_ASCII'].includes(rows[0]!.server_encoding) ? isUtf8 : isAscii
   return (bytes) => fits(bytes) && !bytes.includes(0)
+}
+
+/** The ids of types in PostgreSQL's catalogue. */
+const TYPE_IDS = { bytea: 17, text: 25 }
+
+/**
+ * A parameter in the binary format of `array_send`. `pg` would write an array as text, whose escapes cost both sides more than the
+ * rest of an insert.
+ */
+export function binaryArray(
+  type: keyof typeof TYPE_IDS,
+  elements: readonly (Uint8Array | undefined)[],
+): Buffer {
+  // The dimensions, whether there may be nulls, the type, and the length and the first index of the one dimension.
+  const header = [1, 1, TYPE_IDS[type], elements.length, 1]
+  const lengths = elements.map((one) => 4 + (one?.length ?? 0))
+  const array = Buffer.allocUnsafe(4 * header.length + sum(lengths))
+  let at = header.reduce((offset, number) => array.writeInt32BE(number, offset), 0)
+  for (const one of elements) {
+    at = array.writeInt32BE(one?.length ?? -1, at)
+    if (one !== undefined) array.set(one, at)
+    at += one?.length ?? 0
+  }
+  return array
 }
 
 /** The server needs the timeout too: the locks of an abandoned transaction would block every hub. */
