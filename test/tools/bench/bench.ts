@@ -78,6 +78,7 @@ import { startWorkload } from './workloads/start.ts'
 import { redisWorkload } from './workloads/redis.ts'
 import { leavesWorkload } from './workloads/leaves.ts'
 import { outboxWorkload } from './workloads/outbox.ts'
+import { documentsWorkload } from './workloads/documents.ts'
 import { fleetWorkload } from './workloads/fleet.ts'
 
 const WORKLOADS: readonly Workload[] = [
@@ -103,6 +104,7 @@ const WORKLOADS: readonly Workload[] = [
   bulkWorkload,
   leavesWorkload,
   outboxWorkload,
+  documentsWorkload,
   fleetWorkload,
 ]
 const REPETITIONS = 3

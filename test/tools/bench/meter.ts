@@ -66,3 +66,15 @@ export function quantile(values: readonly number[], fraction: number): number {
   const sorted = values.toSorted((a, b) => a - b)
   return sorted[Math.min(sorted.length - 1, Math.floor(fraction * sorted.length))] ?? NaN
 }
+
+export async function timedMs(work: () => Promise<unknown>): Promise<number> {
+  const began = performance.now()
+  await work()
+  return performance.now() - began
+}
+
+export async function medianMs(times: number, work: () => Promise<unknown>): Promise<number> {
+  const all: number[] = []
+  while (all.length < times) all.push(await timedMs(work))
+  return quantile(all, 0.5)
+}

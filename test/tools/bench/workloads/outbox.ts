@@ -4,44 +4,15 @@
  * One daemon, and each command as a process, whose start counts. The memory is that of the command.
  */
 import assert from 'node:assert/strict'
-import { chmodSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { finished, Home } from '../../../harness/cli.ts'
-import { Postgres } from '../../../harness/postgres.ts'
 import type { Notes, Workload } from '../bench-run.ts'
-import { peakMiB } from '../machine.ts'
+import { openOffice, timed } from '../office.ts'
 import { hearsay } from '../systems/hearsay.ts'
-
-const SAMPLE_MS = 20
-
-async function timed(
-  home: Home,
-  args: string[],
-  input = '',
-): Promise<{ seconds: number; mib: number }> {
-  const began = performance.now()
-  const child = home.spawn('hearsay', args)
-  child.stdin.end(input)
-  let mib = 0
-  const sampler = setInterval(() => {
-    // A process that has exited has no figures.
-    if (child.exitCode === null) mib = peakMiB(child.pid!) || mib
-  }, SAMPLE_MS)
-  const { code, err } = await finished(child).finally(() => clearInterval(sampler))
-  assert.equal(code, 0, err)
-  return { seconds: (performance.now() - began) / 1000, mib }
-}
 
 async function measure(lines: number, note: Notes): Promise<void> {
   const cluster = await hearsay.open(1)
   try {
     const { socket, client } = cluster.nodes[0]!.daemon
-    // Under root, PostgreSQL runs as another user, who must be able to enter the benchmark's directory.
-    chmodSync(tmpdir(), statSync(tmpdir()).mode | 0o011)
-    const postgres = await Postgres.create()
-    const home = new Home()
-    cluster.fleet.onClose(() => postgres.close())
-    cluster.fleet.onClose(() => home.close())
+    const { home, postgres } = await openOffice(cluster.fleet)
     const input = Array.from(
       { length: lines },
       (_, n) =>

@@ -21,7 +21,7 @@ import type { Notes, Workload } from '../bench-run.ts'
 import { catalogue } from '../documents.ts'
 import type { Document } from '../documents.ts'
 import { peakMiB, residentMiB } from '../machine.ts'
-import { quantile } from '../meter.ts'
+import { quantile, timedMs } from '../meter.ts'
 import { couchdb } from '../systems/couchdb.ts'
 import type { DocumentStore, Site } from '../systems/document-store.ts'
 import { asDocumentStore } from '../systems/hearsay-documents.ts'
@@ -76,12 +76,6 @@ class Line {
     this.#server.close()
     for (const socket of this.#sockets) socket.destroy()
   }
-}
-
-async function timedMs(work: () => Promise<unknown>): Promise<number> {
-  const began = performance.now()
-  await work()
-  return performance.now() - began
 }
 
 const succeeds = (what: string, request: () => Promise<unknown>): Promise<void> =>
