@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer'
 import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
@@ -81,13 +80,13 @@ async function dryRun(client: ControlClient, pattern: string | undefined, prefix
   const { readMapNames } = await import('../../forward/mirror/mirror.ts')
   const { listKeys } = await import('../../forward/mirror/map-copy.ts')
   const { formatRow, toRows } = await import('../../forward/mirror/rows.ts')
-  const isText = (bytes: Uint8Array): boolean => isUtf8(bytes) && !bytes.includes(0)
+  const rule = (await import('../../forward/postgres/sql.ts')).textRuleOf('UTF8')
   for (const map of await readMapNames(client, pattern ?? (await nameOfMap(client)))) {
     const reader = pattern === undefined ? client : client.map(map)
     let keys: Buffer[] = []
     while ((keys = await listKeys(reader, prefix, keys.at(-1))).length > 0) {
-      for await (const row of toRows(keys, await reader.exportKeys(keys), isText))
-        if (row.type !== undefined) await print(formatRow(map, row, isText))
+      for await (const row of toRows(keys, await reader.exportKeys(keys), rule))
+        if (row.type !== undefined) await print(formatRow(map, row, rule))
     }
   }
 }

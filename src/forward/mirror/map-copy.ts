@@ -146,7 +146,7 @@ export class MapCopy {
     await this.#inView(async (client) => {
       let rows: Row[] = []
       let bytes = 0
-      for await (const row of toRows(keys, await client.exportKeys(keys), this.#table.isText)) {
+      for await (const row of toRows(keys, await client.exportKeys(keys), this.#table.rule)) {
         rows.push(row)
         bytes += sizeOf(row)
         if (bytes < BATCH.bytes) continue

@@ -5,7 +5,7 @@ import type { SiblingView } from '../../api/daemon.ts'
 import { requireBytesField } from '../../control/format/json.ts'
 import type { JsonObject } from '../../control/format/json.ts'
 import { isJson } from '../../util/is-json.ts'
-import type { IsText } from '../postgres/sql.ts'
+import type { TextRule } from '../postgres/sql.ts'
 
 /** A row is held in memory as a whole. Every string fits. */
 export const ROW_BYTES_MAX = 64 * 2 ** 20
@@ -31,7 +31,7 @@ export function sizeOf({ key, json, text, bytes }: Row): number {
 export async function* toRows(
   keys: readonly Buffer[],
   lines: AsyncIterable<JsonObject>,
-  isText: IsText,
+  rule: TextRule,
 ): AsyncGenerator<Row> {
   let at = 0
   let collection: CollectionRow | undefined
@@ -44,9 +44,9 @@ export async function* toRows(
       const { kind, expiresAt } = siblings[0]!
       const type = kind === 'register' ? 'string' : kind
       const row = { key, type, expiresAt, siblings: siblings.length }
-      collection = isCollection(kind) ? new CollectionRow(row, kind, isText) : undefined
+      collection = isCollection(kind) ? new CollectionRow(row, kind, rule) : undefined
       if (collection === undefined)
-        yield withValue(row, requireBytesField(siblings[0]!, 'value'), isText)
+        yield withValue(row, requireBytesField(siblings[0]!, 'value'), rule)
     }
     collection?.add(line)
   }
@@ -54,25 +54,25 @@ export async function* toRows(
   for (const key of keys.slice(at)) yield { key }
 }
 
-function withValue(row: Row, bytes: Buffer, isText: IsText): Row {
-  if (row.type === 'unknown' || !isText(bytes)) return Object.assign(row, { bytes })
-  return Object.assign(row, isJsonb(bytes.toString()) ? { json: bytes } : { text: bytes })
+function withValue(row: Row, bytes: Buffer, rule: TextRule): Row {
+  if (row.type === 'unknown' || !rule.isText(bytes)) return Object.assign(row, { bytes })
+  return Object.assign(row, isJsonb(bytes.toString(), rule) ? { json: bytes } : { text: bytes })
 }
 
 /** A hash or a sorted set as an object, a set or a list as an array. */
 class CollectionRow {
   readonly #row: Row
   readonly #kind: Collection
-  readonly #isText: IsText
+  readonly #rule: TextRule
   readonly #parts: string[] = []
   #bytes = 0
   /** Of the latest field. */
   #fieldSiblings = 0
 
-  constructor(row: Row, kind: Collection, isText: IsText) {
+  constructor(row: Row, kind: Collection, rule: TextRule) {
     this.#row = row
     this.#kind = kind
-    this.#isText = isText
+    this.#rule = rule
   }
 
   add(line: JsonObject): void {
@@ -105,22 +105,25 @@ class CollectionRow {
   }
 
   #value(bytes: Buffer): string {
-    const text = this.#isText(bytes) ? bytes.toString() : ''
-    return isJsonb(text) ? text : this.#string(bytes)
+    const text = this.#rule.isText(bytes) ? bytes.toString() : ''
+    if (!isJsonb(text, this.#rule)) return this.#string(bytes)
+    const embedded = /^\s*"\\/.test(text) ? (JSON.parse(text) as string) : ''
+    return embedded.startsWith('\\x') ? this.#string(Buffer.from(embedded)) : text
   }
 
   /** Other bytes get the notation of `bytea`. So does text that looks like it, or two names could become one. */
   #string(bytes: Buffer): string {
-    const isPlain = this.#isText(bytes) && bytes.toString('latin1', 0, 2) !== '\\x'
+    const isPlain = this.#rule.isText(bytes) && bytes.toString('latin1', 0, 2) !== '\\x'
     return JSON.stringify(isPlain ? bytes.toString() : `\\x${bytes.toString('hex')}`)
   }
 }
 
 /** `jsonb` takes no NUL and no lone surrogate, and its numbers have limits. */
-function isJsonb(text: string): boolean {
+function isJsonb(text: string, { isUnicode }: TextRule): boolean {
   // Most plain text ends here, which spares the cost of an exception.
   if (!/^\s*(?:["[{]|-?\d|true|false|null)/.test(text) || !isJson(text)) return false
   if (!/\\u|\de[+-]?\d{5}/i.test(text)) return true
+  if (!isUnicode && /\\u(?!00[0-7])/.test(text.replaceAll('\\\\', ''))) return false
   const rest = text.replaceAll(/\\[^u]|\\ud[89ab]..\\ud[c-f]../gi, '')
   return (
     !/\\u(?:0000|d[89a-f])/i.test(rest) && !/e[+-]?\d{5}/i.test(rest.replaceAll(/"[^"]*"/g, ''))
@@ -128,12 +131,12 @@ function isJsonb(text: string): boolean {
 }
 
 /** A line of `--dry-run`, with the names of the columns. */
-export function formatRow(map: string, row: Row, isText: IsText): string {
+export function formatRow(map: string, row: Row, rule: TextRule): string {
   const { key, type, siblings, expiresAt, json, text, bytes } = row
   const hex = (some?: Buffer) => some && `\\x${some.toString('hex')}`
   const columns = JSON.stringify({
     map,
-    ...(isText(key) ? { key: key.toString() } : { key_bytes: hex(key) }),
+    ...(rule.isText(key) ? { key: key.toString() } : { key_bytes: hex(key) }),
     type,
     siblings,
     expires_at: expiresAt && new Date(expiresAt),

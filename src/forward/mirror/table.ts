@@ -16,7 +16,7 @@ import {
   quoteTable,
   readTextRule,
 } from '../postgres/sql.ts'
-import type { IsText } from '../postgres/sql.ts'
+import type { TextRule } from '../postgres/sql.ts'
 import { TargetError } from '../target.ts'
 import { ROW_BYTES_MAX } from './rows.ts'
 import type { Row } from './rows.ts'
@@ -70,7 +70,7 @@ export interface Rejection {
 
 /** Methods throw TargetError, after which the instance is of no use. */
 export class Table {
-  isText!: IsText
+  rule!: TextRule
   readonly #names: Record<keyof typeof COLUMNS, string>
   readonly #options: TableOptions
   /** The least and the greatest key with the prefix. */
@@ -96,7 +96,7 @@ export class Table {
     const { settings, timeoutMs } = this.#options
     await this.#withTimeout(async (signal) => {
       const { client } = (this.#connection = await Connection.open(settings, timeoutMs, signal))
-      this.isText = await readTextRule(client)
+      this.rule = await readTextRule(client)
       // Statistics lag behind a first copy, and a plan without the primary key would read the whole table for each page.
       await client.query(`
         set idle_session_timeout = ${Math.ceil(idleMs + timeoutMs)};
@@ -233,7 +233,7 @@ export class Table {
     const columns = [
       binaryArray(
         'text',
-        column('key').map((key) => (this.isText(key) ? key : undefined)),
+        column('key').map((key) => (this.rule.isText(key) ? key : undefined)),
       ),
       binaryArray('bytea', column('key')),
       column('type'),

@@ -18,7 +18,7 @@ import {
   quoteTable,
   readTextRule,
 } from './sql.ts'
-import type { IsText } from './sql.ts'
+import type { TextRule } from './sql.ts'
 
 /** SQLSTATE only says how much evidence a rejection needs, since a trigger can raise any. These blame the data. */
 const BAD_DATA = /^(?:22|23|44|54)/
@@ -65,7 +65,7 @@ const WRITE_WAL = `select pg_logical_emit_message(true, 'hearsay', ''::text)`
 interface Session {
   connection: Connection
   insert: string
-  isText: IsText
+  rule: TextRule
 }
 
 export class PostgresTarget implements Target {
@@ -144,7 +144,7 @@ export class PostgresTarget implements Target {
   async #beginInsert(session: Session, values: readonly Value[]): Promise<number> {
     const { client } = session.connection
     const columnsOf = (all: Uint8Array[]): Buffer[] => {
-      const texts = all.map((one) => (session.isText(one) ? one : undefined))
+      const texts = all.map((one) => (session.rule.isText(one) ? one : undefined))
       const others = all.map((one, i) => (texts[i] === undefined ? one : undefined))
       return [binaryArray('text', texts), binaryArray('bytea', others)]
     }
@@ -165,7 +165,7 @@ export class PostgresTarget implements Target {
     this.#connection = connection
     signal.throwIfAborted()
     const { client } = connection
-    const isText = await readTextRule(client)
+    const rule = await readTextRule(client)
     // The order of ids keeps two hubs that insert the same rows from a deadlock.
     const insert = `
       insert into ${this.#table} (id, map, key, key_bytes, value, value_bytes, time, writer)
@@ -174,7 +174,7 @@ export class PostgresTarget implements Target {
         as batch (id, map, key, key_bytes, value, value_bytes, ms, writer)
       order by id collate "C"
       on conflict on constraint ${escapeIdentifier(await this.#ensureTable(client))} do nothing`
-    return { connection, insert, isText }
+    return { connection, insert, rule }
   }
 
   /** The name of the constraint. It creates the table if there is none. */

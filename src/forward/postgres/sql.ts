@@ -14,8 +14,13 @@ const STRAINED_SERVER = /^(?:08|40|53|55P03|57|58)/
 /** PostgreSQL cuts a longer name. */
 const NAME_BYTES_MAX = 63
 
-/** Whether a column of type text can hold these bytes. */
-export type IsText = (bytes: Uint8Array) => boolean
+/** What the encoding of a database allows. */
+export interface TextRule {
+  /** Whether a column of type text can hold these bytes. */
+  isText(bytes: Uint8Array): boolean
+  /** Whether `jsonb` takes the escape of every character, and not only of ASCII. */
+  isUnicode: boolean
+}
 
 /** Whether the server works, and has refused the statement or its data. */
 export function isRefusal(error: unknown): error is DatabaseError {
@@ -37,10 +42,14 @@ export function quoteTable(table: string, suffix = ''): string {
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 
-export async function readTextRule(client: Client): Promise<IsText> {
+export async function readTextRule(client: Client): Promise<TextRule> {
   const { rows } = await client.query<{ server_encoding: string }>('show server_encoding')
-  const fits = ['UTF8', 'SQL_ASCII'].includes(rows[0]!.server_encoding) ? isUtf8 : isAscii
-  return (bytes) => fits(bytes) && !bytes.includes(0)
+  return textRuleOf(rows[0]!.server_encoding)
+}
+
+export function textRuleOf(encoding: string): TextRule {
+  const fits = ['UTF8', 'SQL_ASCII'].includes(encoding) ? isUtf8 : isAscii
+  return { isText: (bytes) => fits(bytes) && !bytes.includes(0), isUnicode: encoding === 'UTF8' }
 }
 
 /** The ids of types in PostgreSQL's catalogue. */

@@ -160,6 +160,32 @@ describe('hearsay mirror', () => {
     assert.deepEqual(await select('value', 'siblings = 2'), [{ f: 2 }, 2])
   })
 
+  it('stores as text the JSON whose escapes a database without UTF-8 refuses', async () => {
+    const euro = '"\\u20ac"'
+    await fleet.hub.write([put('a', euro), put('b', '"\\u0041"'), hset('c', 'f', euro)])
+    for (const encoding of ['latin1', 'sql_ascii']) {
+      await postgres.query(`create database ${encoding} encoding ${encoding} template template0`)
+      const url = postgres.url.replace(/postgres$/, encoding)
+      assert.equal((await type('mirror', '--once', '--to', url)).code, 0)
+      const sql = 'select value, value_text from hearsay_keys order by key'
+      assert.deepEqual(await postgres.query(sql, encoding), [
+        { value: null, value_text: euro },
+        { value: 'A', value_text: null },
+        { value: { f: euro }, value_text: null },
+      ])
+    }
+  })
+
+  it('keeps bytes apart from the texts and JSON strings that look like them', async () => {
+    const values = [Buffer.of(0xff), '\\xff', '"\\\\xff"', ' "\\u005cxyz"']
+    await fleet.hub.write(values.map((value, at) => hset('fields', `f${at}`, value)))
+    await copied()
+    assert.deepEqual(
+      await column('select one.value::bytea from hearsay_keys, jsonb_each_text(value) one'),
+      [Buffer.of(0xff), ...['\\xff', '\\xff', '\\xyz'].map((text) => Buffer.from(text))],
+    )
+  })
+
   it('goes on from its position, also after a restart of the daemon', async () => {
     await fleet.hub.write([put('p/a'), put('p/b'), put('p/c'), hset('p/d', 'f', '1'), put('p/e')])
     assert.equal(await copied('p/'), 5)
