@@ -169,7 +169,7 @@ export function createEngineComponents(
     reader?.earlyRemovals,
     reader?.resync,
     compactor,
-    engine.policy.isReadOnly ? undefined : new SharedDeadlines(engine, writes),
+    engine.policy.isReadOnly ? undefined : new SharedDeadlines(engine, writes, catchUpChecks),
     keyDeadlines,
     purge,
     { afterEvents: assumeFullySyncedIfAllowed },

@@ -5,10 +5,15 @@
  * The extension changes nothing before the earliest deadline, so it waits. A client that creates a
  * key usually sets its TTL with the next command, and that one must not be overruled.
  *
+ * The creator of an early incarnation may have seen the others deleted. So a daemon first catches up
+ * with each such creator to which it has a link.
+ *
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Now } from '../base/now.ts'
 import type { EngineContext } from '../context/engine-context.ts'
+import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
+import { keyIncarnationIdToDot } from '../data-types/incarnations/key-incarnation.ts'
 import { createCommittedView } from '../data-types/keys/map-view.ts'
 import { userKeyOf } from '../data-types/keys/subkeys.ts'
 import {
@@ -16,9 +21,11 @@ import {
   lacksFirstWrite,
   makeShareDeadlineCommand,
 } from '../data-types/write/shared-deadline.ts'
-import { compareBinaryStrings } from '../dots/bytes.ts'
+import { compareBinaryStrings, toBinaryString } from '../dots/bytes.ts'
+import { peerHashOfActor } from '../dots/dot.ts'
 import { RangeIndex } from '../items/range-index.ts'
 import type { Change } from '../map/change.ts'
+import type { Peer } from '../peers/peer.ts'
 import type { LocalWrites } from '../writes/local-writes.ts'
 
 /** The longest wait. A key with an earlier deadline waits for at most half of its remaining time. */
@@ -33,13 +40,15 @@ interface WaitingKey {
 export class SharedDeadlines {
   readonly #engine: EngineContext
   readonly #writes: LocalWrites
+  readonly #catchUpChecks: CatchUpChecks
   readonly #byKey = new Map<string, WaitingKey>()
   readonly #byTime = new RangeIndex<WaitingKey>({
     compare: (a, b) => a.dueAt - b.dueAt || compareBinaryStrings(a.key, b.key),
   })
 
-  constructor(engine: EngineContext, writes: LocalWrites) {
+  constructor(engine: EngineContext, writes: LocalWrites, catchUpChecks: CatchUpChecks) {
     this.#engine = engine
+    this.#catchUpChecks = catchUpChecks
     this.#writes = writes
     const { replica } = engine
     const now = engine.now()
@@ -94,7 +103,47 @@ export class SharedDeadlines {
       if (lacksFirstWrite(view, first.key, now.wall)) this.#schedule(first.key, now)
       else keys.push(first.key)
     }
-    if (keys.length > 0) this.#writes.submitMaintenanceWrite(makeShareDeadlineCommand(keys))
+    if (keys.length === 0) return
+    const peerByHash = this.#peerByHash()
+    const creatorsOf = (key: string): Peer[] => {
+      const { early } = findEarlyIncarnations(
+        createCommittedView(this.#engine.replica),
+        key,
+        now.wall,
+      )
+      return [...early.keys()].flatMap(
+        (id) => peerByHash.get(peerHashOfActor(keyIncarnationIdToDot(id).actor)) ?? [],
+      )
+    }
+    const waiting = keys.map((key) => ({ key, creators: creatorsOf(key) }))
+    // A silent peer delays only its own keys.
+    for (const group of Map.groupBy(waiting, ({ creators }) =>
+      creators.map(({ id }) => id).join(),
+    ).values())
+      this.#shareAfterCatchUp(
+        group.map(({ key }) => key),
+        group[0]!.creators,
+      )
+  }
+
+  #peerByHash(): Map<string, Peer> {
+    const {
+      peers,
+      options: { peerHashOf },
+    } = this.#engine
+    if (peerHashOf === undefined) return new Map()
+    const greeted = peers.values().filter(({ hello }) => hello !== undefined)
+    return new Map(greeted.map((peer) => [toBinaryString(peerHashOf(peer.id)), peer]))
+  }
+
+  #shareAfterCatchUp(keys: string[], [creator, ...others]: Peer[]): void {
+    if (creator === undefined)
+      return this.#writes.submitMaintenanceWrite(makeShareDeadlineCommand(keys))
+    this.#catchUpChecks.requestCheck(creator, this.#engine.now().mono + WAIT_MS_MAX, (outcome) => {
+      const linked = others.filter((one) => this.#engine.peers.get(one.id) === one)
+      if (outcome !== 'late' && outcome !== 'link-lost') this.#shareAfterCatchUp(keys, linked)
+      else for (const key of keys) this.#schedule(key, this.#engine.now())
+    })
   }
 
   #first(): WaitingKey {

@@ -94,6 +94,22 @@ describe('a key that two daemons create at once', () => {
     assert.deepEqual(shownAfter(LONG_MS), ['', ''])
   })
 
+  it('is not assumed by a daemon that has missed the DEL before the key was created again', () => {
+    world = new ExpiryFixture(3)
+    ;[a, b] = world.nodes
+    const { fleet } = world
+    world.do(a, 'SADD k tea')
+    fleet.pass(5_000)
+    fleet.faults = { ...fleet.faults, gossipLoss: 1 }
+    world.do(a, 'DEL k')
+    fleet.repair(b, a)
+    fleet.pass(100)
+    fleet.faults = { ...fleet.faults, gossipLoss: 0 }
+    world.do(b, 'SADD k milk', 'PEXPIRE k 1500')
+    assert.equal(world.shows(world.nodes[2], 'k'), 'milk,tea', 'the old member and the new one')
+    assert.deepEqual(shownAfter(LONG_MS), ['', ''])
+  })
+
   it('keeps a concurrent string only until its own deadline', () => {
     createApart(['SET k old'], ['SET k token PX 25000'])
     assert.deepEqual(shownAfter(30_000), ['old', 'old'])
