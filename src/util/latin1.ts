@@ -3,7 +3,7 @@
 import { Buffer } from 'node:buffer'
 
 /** V8 keeps an array of up to this length on its heap, and must move it out to give its `buffer`. */
-export const HEAP_ARRAY_BYTES_MAX = 64
+const HEAP_ARRAY_BYTES_MAX = 64
 
 /** Bytes as a string with one character of 0 to 255 for each. Eight times as fast as the means of the language itself. */
 export function latin1Of(bytes: Uint8Array): string {

@@ -10,12 +10,13 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { HearsayError } from '../../errors.ts'
-import { HEAP_ARRAY_BYTES_MAX, latin1Of } from '../../util/latin1.ts'
 import { findClosestName } from '../../util/nearest.ts'
 
 // Tab, line feed and carriage return are left out: they are text.
 // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
 export const CONTROL_CHARACTER = /[\u0000-\u0008\u000b\u000c\u000e-\u001f]/
+/** Up to this length, reading each byte is faster than making a `Buffer`. */
+const SHORT_BYTES_MAX = 64
 /** Printable ASCII that JSON does not escape. */
 const PLAIN_ASCII = /^[ !#-[\]-~]*$/
 
@@ -25,8 +26,8 @@ export type BytesName = 'key' | 'value' | 'field' | 'member' | 'folder'
 /** A field of bytes with its name, as it is written in an object. */
 export function formatBytesField(name: BytesName, bytes: Uint8Array): string {
   // Most keys and fields end here, in a quarter of the time.
-  if (bytes.length <= HEAP_ARRAY_BYTES_MAX) {
-    const text = latin1Of(bytes)
+  if (bytes.length <= SHORT_BYTES_MAX) {
+    const text = Reflect.apply(String.fromCharCode, undefined, bytes) as string
     if (PLAIN_ASCII.test(text)) return `"${name}":"${text}"`
   }
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
