@@ -94,45 +94,30 @@ export class SharedDeadlines {
   }
 
   afterEvents(now: Now): void {
+    if (this.nextWakeupAt() > now.mono) return
+    const view = createCommittedView(this.#engine.replica)
     const keys: string[] = []
     while (this.nextWakeupAt() <= now.mono) {
       const first = this.#first()
       this.#byTime.delete(first)
       this.#byKey.delete(first.key)
-      const view = createCommittedView(this.#engine.replica)
       if (lacksFirstWrite(view, first.key, now.wall)) this.#schedule(first.key, now)
       else keys.push(first.key)
     }
-    if (keys.length === 0) return
     const peerByHash = this.#peerByHash()
-    const creatorsOf = (key: string): Peer[] => {
-      const { early } = findEarlyIncarnations(
-        createCommittedView(this.#engine.replica),
-        key,
-        now.wall,
-      )
-      return [...early.keys()].flatMap(
+    const creatorsOf = (key: string): Peer[] =>
+      [...findEarlyIncarnations(view, key, now.wall).early.keys()].flatMap(
         (id) => peerByHash.get(peerHashOfActor(keyIncarnationIdToDot(id).actor)) ?? [],
       )
-    }
-    const waiting = keys.map((key) => ({ key, creators: creatorsOf(key) }))
     // A silent peer delays only its own keys.
-    for (const group of Map.groupBy(waiting, ({ creators }) =>
-      creators.map(({ id }) => id).join(),
-    ).values())
-      this.#shareAfterCatchUp(
-        group.map(({ key }) => key),
-        group[0]!.creators,
-      )
+    const groups = Map.groupBy(keys, (key) => String(creatorsOf(key).map(({ id }) => id)))
+    for (const group of groups.values()) this.#shareAfterCatchUp(group, creatorsOf(group[0]!))
   }
 
   #peerByHash(): Map<string, Peer> {
-    const {
-      peers,
-      options: { peerHashOf },
-    } = this.#engine
+    const { peerHashOf } = this.#engine.options
     if (peerHashOf === undefined) return new Map()
-    const greeted = peers.values().filter(({ hello }) => hello !== undefined)
+    const greeted = this.#engine.peers.values().filter(({ hello }) => hello !== undefined)
     return new Map(greeted.map((peer) => [toBinaryString(peerHashOf(peer.id)), peer]))
   }
 
