@@ -168,7 +168,7 @@ export interface WatchEvent {
 export interface WatchNotices {
   /** Send the notice `checkpoint` wherever the reader's copy is that of one moment. */
   checkpoints?: boolean | undefined
-  /** Read no entry, so every key looks deleted. */
+  /** Send no entry, so every key looks deleted. */
   keysOnly?: boolean | undefined
 }
 

@@ -107,6 +107,7 @@ class CollectionRow {
   #value(bytes: Buffer): string {
     const text = this.#rule.isText(bytes) ? bytes.toString() : ''
     if (!isJsonb(text, this.#rule)) return this.#string(bytes)
+    // A JSON string that looks like `bytea` gets that notation too, so that a reader can tell it from bytes.
     const embedded = /^\s*"\\/.test(text) ? (JSON.parse(text) as string) : ''
     return embedded.startsWith('\\x') ? this.#string(Buffer.from(embedded)) : text
   }

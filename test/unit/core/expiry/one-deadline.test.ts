@@ -25,6 +25,20 @@ describe('a key that two daemons create at once', () => {
     world.fleet.agree()
   }
 
+  /** In a fleet of three, all get the command `seen` of `a`, and only `b` gets `missed`. */
+  function letThirdDaemonMiss(seen: string, missed: string): void {
+    world = new ExpiryFixture(3)
+    ;[a, b] = world.nodes
+    const { fleet } = world
+    world.do(a, seen)
+    fleet.pass(5_000)
+    fleet.faults = { ...fleet.faults, gossipLoss: 1 }
+    world.do(a, missed)
+    fleet.repair(b, a)
+    fleet.pass(100)
+    fleet.faults = { ...fleet.faults, gossipLoss: 0 }
+  }
+
   function shownAfter(ms: number): string[] {
     world.fleet.pass(ms)
     return [a, b].map((node) => world.shows(node, 'k'))
@@ -79,32 +93,14 @@ describe('a key that two daemons create at once', () => {
   })
 
   it('is not assumed by a daemon that has missed the SET before an increment', () => {
-    world = new ExpiryFixture(3)
-    ;[a, b] = world.nodes
-    const { fleet } = world
-    world.do(a, 'INCRBY k 1')
-    fleet.pass(5_000)
-    fleet.faults = { ...fleet.faults, gossipLoss: 1 }
-    world.do(a, 'SET k 5 PX 2000')
-    fleet.repair(b, a)
-    fleet.pass(100)
-    fleet.faults = { ...fleet.faults, gossipLoss: 0 }
+    letThirdDaemonMiss('INCRBY k 1', 'SET k 5 PX 2000')
     world.do(b, 'INCRBY k 1')
     assert.equal(world.shows(world.nodes[2], 'k'), '2', 'the old count and the new one')
     assert.deepEqual(shownAfter(LONG_MS), ['', ''])
   })
 
   it('is not assumed by a daemon that has missed the DEL before the key was created again', () => {
-    world = new ExpiryFixture(3)
-    ;[a, b] = world.nodes
-    const { fleet } = world
-    world.do(a, 'SADD k tea')
-    fleet.pass(5_000)
-    fleet.faults = { ...fleet.faults, gossipLoss: 1 }
-    world.do(a, 'DEL k')
-    fleet.repair(b, a)
-    fleet.pass(100)
-    fleet.faults = { ...fleet.faults, gossipLoss: 0 }
+    letThirdDaemonMiss('SADD k tea', 'DEL k')
     world.do(b, 'SADD k milk', 'PEXPIRE k 1500')
     assert.equal(world.shows(world.nodes[2], 'k'), 'milk,tea', 'the old member and the new one')
     assert.deepEqual(shownAfter(LONG_MS), ['', ''])
