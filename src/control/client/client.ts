@@ -468,9 +468,9 @@ export class ControlClient extends DaemonClient {
     prefix: Uint8Array,
     options: ReconnectingWatchOptions = {},
   ): Promise<Stream<ReconnectingWatchEvent>> {
-    const { checkpoints } = options
+    const { checkpoints, keysOnly } = options
     return watchWithReconnect(
-      (after, signal) => this.watch(prefix, { signal, checkpoints, ...after }),
+      (after, signal) => this.watch(prefix, { signal, checkpoints, keysOnly, ...after }),
       options,
     )
   }
