@@ -88,10 +88,19 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     also: [
       {
         file: 'data-types/counter/increments.js',
-        find: `return clockInDoubt ? { plus, minus } : compactShards({ plus, minus }, peer, now);`,
-        replace: `return compactShards({ plus, minus }, peer, now);`,
+        find: `if (clockInDoubt)
+        return { plus, minus };`,
+        replace: `mayRollUp = true;`,
       },
     ],
+  },
+  {
+    name: 'K27',
+    test: 'expiry/silence',
+    what: 'a reset of what a rollup does not include is subtracted from it',
+    file: 'data-types/counter/shards.js',
+    find: `!precedesRollup(reset, plus)`,
+    replace: `true`,
   },
   {
     name: 'K7',

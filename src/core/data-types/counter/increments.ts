@@ -75,9 +75,10 @@ export function writeIncrementedShare(
   const unexpired = filterUnexpiredForWrite(txn, key, all)
   const items = selectCounterItemsToMerge(txn, unexpired, lifetime.incarnation)
   const state = mergeCounterStates(items.map(counterStateOfItem))
-  const counts = computeIncrementedState(txn, name, state, by)
+  const mayRollUp = !clockInDoubt && unexpired.length === all.length
+  const counts = computeIncrementedState(txn, name, state, by, mayRollUp)
   const times = shardTimesOf(shardsOfPeer(state.plus, peer))
-  const isRollupDue = !clockInDoubt && isLateRollupDue(times, wall)
+  const isRollupDue = mayRollUp && isLateRollupDue(times, wall)
   const { size } = counts.plus
   if (size <= 1 || size <= Math.min(isRollupDue ? Infinity : txn.shardsPerItemMax, SHARDS_MAX))
     return write({ counts, gone: items.filter((item) => hasOwnIncrements(txn, item)) })
@@ -165,12 +166,14 @@ export function selectCounterItemsToMerge(
  * The result also repeats the resets of this daemon's increments (`minus`). A running total still
  * includes the increments that were reset, so without `minus` they would count again once the
  * reset's tombstone has expired (K3 repeat-resets).
+ * @param mayRollUp false while the share has an expired item (K6 delayed-compaction)
  */
 export function computeIncrementedState(
   txn: WriteTransaction,
   internalKey: string,
   state: CounterState,
   by: Increment,
+  mayRollUp = true,
 ): CounterState {
   const { localPeerHash: peer, wall, clockInDoubt } = txn
   // A merge discards this daemon's shards that are older than the cutoff time (`at`) of its rollup,
@@ -180,7 +183,10 @@ export function computeIncrementedState(
   const shard = incrementShard(txn, internalKey, state.plus, now, by)
   const plus = new Map(shardsOfPeer(state.plus, peer)).set(shardId(shard), shard)
   const minus = shardsOfPeer(state.minus, peer)
-  return clockInDoubt ? { plus, minus } : compactShards({ plus, minus }, peer, now)
+  if (clockInDoubt) return { plus, minus }
+  return mayRollUp
+    ? compactShards({ plus, minus }, peer, now)
+    : timestampShards({ plus, minus }, now)
 }
 
 /** Returns the next version of this process's shard among `shards`, or a new shard. */

@@ -18,6 +18,7 @@ import type { CounterState, CounterShard, CounterShards } from './shards.ts'
 export const SHARDS_MAX = 65_536
 /** Protobuf tags (`fieldNumber << 3 | wireType`) of `Tallies` and `Shard` in messages.proto. */
 const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40, decimal: 50 }
+const ROLLUP_TAGS = { oldest: 58, oldestMs: 64 }
 
 /**
  * Encodes a counter's state for an item written by `actor`. To save space, that actor's shards omit
@@ -36,7 +37,7 @@ export function encodeCounterState(
 /** Encodes a shard by hand, because the protobuf runtime misencodes bigints from 2^31 to 2^32. */
 function writeShard(
   wire: Writer,
-  { actor, start, at, sum, ms, decimal }: CounterShard,
+  { actor, start, at, sum, ms, decimal, oldest }: CounterShard,
   itemActor: ActorId,
 ): void {
   const write = (tag: number, value: number | bigint): void => {
@@ -50,6 +51,8 @@ function writeShard(
   write(TAGS.sum, zigzag(sum))
   write(TAGS.ms, ms === Infinity ? 0 : ms)
   if (decimal !== undefined) wire.uint32(TAGS.decimal).string(decimal)
+  if (oldest) wire.uint32(ROLLUP_TAGS.oldest).bytes(fromBinaryString(oldest.id))
+  write(ROLLUP_TAGS.oldestMs, oldest?.ms ?? 0)
   wire.ldelim()
 }
 
@@ -74,7 +77,7 @@ function decodeShards(
   itemActor: ActorId,
 ): CounterShards | undefined {
   const shards = new Map<string, CounterShard>()
-  for (const { actor: name, start, at, sum, ms, decimal: text } of decoded) {
+  for (const { actor: name, start, at, sum, ms, decimal: text, oldest, oldestMs } of decoded) {
     const actor = name === undefined ? itemActor : toBinaryString(name)
     const isActorShard = actor.length === ACTOR_BYTES && isValidCounter(start) && isValidCounter(at)
     const isRollup = actor.length === PEER_HASH_BYTES && start === 0 && Number.isSafeInteger(at)
@@ -88,6 +91,7 @@ function decodeShards(
       sum: unzigzag(sum),
       ...(decimal && { decimal }),
       ms: ms === 0 ? Infinity : ms,
+      ...(oldest && oldestMs && { oldest: { id: toBinaryString(oldest), ms: oldestMs } }),
     }
     shards.set(shardId(shard), shard)
   }

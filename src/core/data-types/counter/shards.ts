@@ -56,6 +56,8 @@ export interface CounterShard {
    * no timestamp: either the clock was not trusted, or the shard is a rollup of old shards.
    */
   readonly ms: number
+  /** In a rollup: the oldest shard in `sum`. Absent if a release before 0.10.0 began or copied it. */
+  readonly oldest?: { readonly id: string; readonly ms: number } | undefined
 }
 
 export type Increment = Pick<CounterShard, 'sum' | 'decimal'>
@@ -81,6 +83,10 @@ export const EMPTY_COUNTER_STATE: CounterState = { plus: NO_SHARDS, minus: NO_SH
 
 export function shardId({ actor, start }: Pick<CounterShard, 'actor' | 'start'>): string {
   return `${actor}${start}`
+}
+
+function idInShare({ actor, start }: CounterShard): string {
+  return `${actor.slice(0, -PEER_HASH_BYTES)}${start}`
 }
 
 /**
@@ -127,7 +133,8 @@ export function mergeShards(lists: readonly CounterShards[]): CounterShards {
 function isNewerShardVersion(a: CounterShard, b: CounterShard): boolean {
   if (a.at !== b.at) return a.at > b.at
   if (a.decimal !== b.decimal) return (a.decimal ?? '') > (b.decimal ?? '')
-  return a.sum === b.sum ? a.ms < b.ms : a.sum > b.sum
+  if (a.sum !== b.sum) return a.sum > b.sum
+  return (a.oldest?.ms ?? a.ms) < (b.oldest?.ms ?? b.ms)
 }
 
 export function sumShards(shards: CounterShards): bigint {
@@ -142,7 +149,17 @@ export function sumShards(shards: CounterShards): bigint {
  */
 export function mergeCounterStates(states: readonly CounterState[]): CounterState {
   const minus = mergeShards(states.map((one) => one.minus))
-  return { plus: mergeShards([minus, ...states.map((one) => one.plus)]), minus }
+  const plus = mergeShards([minus, ...states.map((one) => one.plus)])
+  const kept = minus.size > 0 && [...minus].filter(([, reset]) => !precedesRollup(reset, plus))
+  return { plus, minus: kept && kept.length < minus.size ? new Map(kept) : minus }
+}
+
+/** Whether a rollup covers a shard without including it (K27 reset-before-rollup). */
+function precedesRollup(shard: CounterShard, shards: CounterShards): boolean {
+  const rollup = findRollupOfOldShards(shards, peerHashOfActor(shard.actor))
+  if (rollup?.oldest === undefined || rollup.oldest.id === idInShare(shard)) return false
+  const { ms } = rollup.oldest
+  return isRollupOfOldShards(shard) ? shard.at <= ms : shard.ms < ms
 }
 
 export function counterValue({ plus, minus }: CounterState): bigint {
@@ -317,14 +334,9 @@ function rollUpOldShards(shards: CounterShards, peer: string, wallMs: number): C
   const rest = new Map(shards)
   for (const shard of old) rest.delete(shardId(shard))
   const decimal = sumOfDecimals(old.map((shard) => shard.decimal))
-  const rollup = {
-    actor: peer,
-    start: 0,
-    at: cutoff,
-    sum,
-    ...(decimal && { decimal }),
-    ms: Infinity,
-  }
+  const first = old.find(isRollupOfOldShards) ?? old.reduce((a, b) => (b.ms < a.ms ? b : a))
+  const oldest = isRollupOfOldShards(first) ? first.oldest : { id: idInShare(first), ms: first.ms }
+  const rollup = { actor: peer, start: 0, at: cutoff, sum, decimal, ms: Infinity, oldest }
   return rest.set(shardId(rollup), rollup)
 }
 

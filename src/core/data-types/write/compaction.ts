@@ -50,7 +50,11 @@ import {
   timestampShards,
 } from '../counter/shards.ts'
 import type { CounterShards, CounterState } from '../counter/shards.ts'
-import { newResetExpiry, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
+import {
+  filterUnexpiredForWrite,
+  newResetExpiry,
+  hasOnlyCounterShardsOf,
+} from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from './item-rewrite.ts'
 import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 
@@ -74,7 +78,10 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
   const times = shardTimesOf(ownShards)
   const rollUp = (shards: CounterShards): CounterState =>
     compactShards({ plus: shards, minus: shardsOfPeer(merged.minus, self) }, self, wall)
-  const isMergeDue = isSplit && isLateRollupDue(times, wall)
+  const share = txn.counterShare(internalKey, self)
+  const mayRollUp = filterUnexpiredForWrite(txn, key, share).length === share.length
+  const onlyTimestamps = isSplit || !mayRollUp
+  const isMergeDue = isSplit && mayRollUp && isLateRollupDue(times, wall)
   const replaced = new ItemSet(isMergeDue ? mergeShare(txn, own, rollUp(ownShards)) : [])
   const now = Math.max(wall, times.rollupAt)
   const keyTtl = keyTtlOf(txn, key)
@@ -96,7 +103,7 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
       peers.size > 0 ? hasOnlyCounterShardsOf(item, self) : peerHashOfActor(item.actor) === self
     const needsShardCompaction =
       isOwn &&
-      (isSplit
+      (onlyTimestamps
         ? [...counts.plus.values()].some(lacksTimestamp)
         : !areShardsCompacted(counts.plus, wall))
     const shouldRewrite = isOwn
@@ -109,7 +116,7 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
       continue
     }
     let state = { plus: counts.plus, minus: mergeShards([counts.minus, resets]) }
-    if (needsShardCompaction && isSplit) state = timestampShards(state, now)
+    if (needsShardCompaction && onlyTimestamps) state = timestampShards(state, now)
     else if (needsShardCompaction) {
       const related = selectCounterItemsToMerge(txn, items, keyIncarnationIdOf(item))
       state = rollUp(shardsOfPeer(mergeCounterStates(related.map(counterStateOfItem)).plus, self))

@@ -267,6 +267,60 @@ describe('a member that is silent', () => {
       assert.equal(world.shows(hub, 'n'), '1')
     })
 
+    /** Leaves the daemon with a rollup of its earlier increments, and one more increment. */
+    function countWeeksLater(world: ExpiryFixture, node: SimNode, command: string): void {
+      sleep(world, 22 * DAY_MS)
+      world.do(node, command)
+    }
+
+    for (const [increment, total] of [
+      ['INCRBY n 1', '2'],
+      ['INCRBYFLOAT n 0.25', '0.5'],
+    ] as const) {
+      for (const age of ['young', 'old']) {
+        it(`shows ${total} after both sides have deleted its ${age} counter`, () => {
+          const world = new ExpiryFixture(2)
+          const [hub, device] = world.nodes
+          world.do(device, 'INCRBY n 1000', increment)
+          if (age === 'old') countWeeksLater(world, device, increment)
+          world.fleet.split([device])
+          for (const node of [hub, device]) world.do(node, 'DEL n')
+          countWeeksLater(world, device, increment)
+          countWeeksLater(world, device, increment)
+          world.fleet.heal()
+          world.fleet.agree()
+          assert.deepEqual([world.shows(hub, 'n'), world.shows(device, 'n')], [total, total])
+        })
+      }
+    }
+
+    it('loses what a delete has seen of a total that it has rolled up since', () => {
+      const world = new ExpiryFixture(2)
+      const [hub, device] = world.nodes
+      world.do(device, 'INCRBY n 1000')
+      world.fleet.split([device])
+      world.do(hub, 'DEL n')
+      sleep(world, DAY_MS)
+      world.do(device, 'INCR n')
+      countWeeksLater(world, device, 'INCR n')
+      world.fleet.heal()
+      world.fleet.agree()
+      assert.equal(world.shows(hub, 'n'), '2')
+    })
+
+    it('keeps a total that expired there while another member renewed it', () => {
+      const world = new ExpiryFixture(2)
+      const [hub, device] = world.nodes
+      world.do(device, 'INCRBY n 1000', 'EXPIRE n 100')
+      world.fleet.split([device])
+      world.do(hub, 'PERSIST n')
+      countWeeksLater(world, device, 'INCR n')
+      countWeeksLater(world, device, 'INCR n')
+      world.fleet.heal()
+      world.fleet.agree()
+      assert.deepEqual([world.shows(hub, 'n'), world.shows(device, 'n')], ['1002', '1002'])
+    })
+
     it('leaves no tombstone for good once it is removed', () => {
       const world = new ExpiryFixture(3)
       const [a, b, dead] = world.nodes
