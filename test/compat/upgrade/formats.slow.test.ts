@@ -55,9 +55,15 @@ describe('storage format upgrades:', () => {
 
     await converged([a, b])
     await b.kill()
-    await hearsay(a, 'expire', 'online', '1ms')
-    await until('a to name b', async () =>
-      /to be freed later: .* wait for b\n/.test((await hearsay(a, 'status')).out),
+    // A deadline that has passed by the commit is a delete, which waits for nobody.
+    await hearsay(a, 'expire', 'online', '5s')
+    const status = async (): Promise<string> => (await hearsay(a, 'status')).out
+    await until(
+      'a to name b',
+      async () => /to be freed later: .* wait for b\n/.test(await status()),
+      {
+        onFailure: status,
+      },
     )
     assert.match(await a.client.metrics(), /^hearsay_garbage_absent_members 1$/m)
     assert.equal((await hearsay(a, 'remove', 'b')).code, 0)
