@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Edit, Mutation } from './rules.ts'
 
-const PARTS = ['src', 'test/simulation', 'test/harness', 'test/tools/mutations', 'test/unit/core']
+/** The simulator reads the recorded data of old releases from `test`. */
+const LINKED = ['package.json', 'node_modules', 'test']
 /** A broken rule must be noticed from outside, not by an assertion of the core. */
 const INVARIANT: Edit = { file: 'base/invariant.js', find: 'if (!holds)', replace: 'if (false)' }
 
@@ -13,10 +14,8 @@ export async function withCopy<T>(root: string, work: (build: string) => Promise
   const directory = mkdtempSync(path.join(tmpdir(), 'hearsay-mutant-'))
   const build = path.join(directory, 'dist')
   try {
-    for (const part of PARTS)
-      cpSync(path.join(root, part), path.join(build, part), { recursive: true })
-    for (const name of ['package.json', 'node_modules'])
-      symlinkSync(path.join(root, '..', name), path.join(directory, name))
+    cpSync(root, build, { recursive: true })
+    for (const name of LINKED) symlinkSync(path.join(root, '..', name), path.join(directory, name))
     edit(build, INVARIANT)
     return await work(build)
   } finally {

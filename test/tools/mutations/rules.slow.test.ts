@@ -7,6 +7,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
 import { MUTATIONS } from './all.ts'
+import { withCopy } from './mutant.ts'
 import type { Mutation } from './rules.ts'
 
 const CORE = new URL('../../../src/core/', import.meta.url)
@@ -31,6 +32,16 @@ function applyEdits(mutation: Mutation): string[] {
   }
   return [...mutated.values()]
 }
+
+describe('the copy that takes the mutations', () => {
+  it('runs the simulator', async () => {
+    const args = ['test/simulation/simulate.js', '--replay', '1']
+    const { status, stderr } = await withCopy(fileURLToPath(new URL('../..', CORE)), async (cwd) =>
+      spawnSync(process.execPath, args, { cwd, stdio: ['ignore', 'ignore', 'pipe'] }),
+    )
+    assert.equal(status, 0, String(stderr))
+  })
+})
 
 describe('each patch for mutation testing', () => {
   it('still matches the compiled code, and yields valid JavaScript', () => {
