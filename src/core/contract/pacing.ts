@@ -15,7 +15,7 @@ type PacingOptions = Pick<EngineOptions, 'settings' | 'members'>
  * `factor`, up to `msMax`, and is never shortened.
  */
 const COMPARISON_SLOWDOWN = { factor: 12, msMax: 60_000 }
-const GC_SLOWDOWN = { factor: 20, msMax: 10 * 60_000 }
+const GC_SLOWDOWN = { factor: 5, msMax: 10 * 60_000 }
 
 /** The interval between digest comparisons with the same peer. */
 export function comparisonIntervalMs(options: PacingOptions): number {

@@ -45,7 +45,7 @@ for (const [kind, prefix] of [
         },
       })
       hour()
-      assert.ok(cost.commits < 400 && cost.messages < 700, JSON.stringify(cost))
+      assert.ok(cost.commits < 420 && cost.messages < 700, JSON.stringify(cost))
       assert.ok(member.live.replica.size < 200, `${member.live.replica.size} items`)
     })
 
@@ -87,3 +87,17 @@ for (const [kind, prefix] of [
     })
   })
 }
+
+describe('a map that leaves write', () => {
+  it('frees within a minute what an absent leaf cannot know (N5)', () => {
+    const world = new ExpiryFixture(3, { writers: 2 })
+    const [member, leaf, absent] = world.nodes
+    world.fleet.crash(absent)
+    world.fleet.pass(HOUR_MS)
+    for (let seconds = 1; seconds < 200; seconds += 13) {
+      world.do(leaf, `SET reading v EX ${seconds}`)
+      world.fleet.pass(1_000 * seconds + 60_000)
+      assert.deepEqual([member.live.replica.size, leaf.live.replica.size], [0, 0], `${seconds} s`)
+    }
+  })
+})
