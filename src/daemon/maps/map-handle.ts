@@ -2,34 +2,11 @@
  * A map as programs get it. A leaf may lose a map and get it again, in another role and with another engine. So a handle looks
  * its map up at each call, and never answers from one that was closed.
  */
-import type {
-  BlockOperation,
-  BlockWritten,
-  Candidates,
-  Completeness,
-  CountOptions,
-  DaemonMap,
-  EntryView,
-  HeldRemovals,
-  Kinds,
-  Operation,
-  OrderState,
-  PeerStatus,
-  RemovalDecision,
-  RepairReceipt,
-  Resynced,
-  ScanOptions,
-  SelectOptions,
-  SnapshotPart,
-  Status,
-  StoreCheck,
-  WatchEvent,
-  WatchNotices,
-  WriteOptions,
-  Written,
-} from '../../api/daemon.ts'
-import type { IndexQuery } from '../../api/indexes.ts'
-import type { PeerId } from '../../net/transport.ts'
+import type { DaemonMap } from '../../api/daemon.ts'
+
+type Method = Exclude<keyof DaemonMap, 'waits' | 'views' | 'kinds'>
+type Args<M extends Method> = Parameters<NonNullable<DaemonMap[M]>>
+type Result<M extends Method> = ReturnType<NonNullable<DaemonMap[M]>>
 
 export abstract class MapHandle implements DaemonMap {
   /** Throws NO_SUCH_MAP. */
@@ -43,100 +20,95 @@ export abstract class MapHandle implements DaemonMap {
     return this.resolveMap().views
   }
 
-  get kinds(): Kinds {
+  get kinds(): DaemonMap['kinds'] {
     return this.resolveMap().kinds
   }
 
-  async write(operations: readonly Operation[], stream?: object): Promise<Written[]> {
-    return this.resolveMap().write(operations, stream)
+  async write(...args: Args<'write'>): Result<'write'> {
+    return this.resolveMap().write(...args)
   }
 
-  async writeBlock(operations: readonly BlockOperation[], stream?: object): Promise<BlockWritten> {
-    return this.resolveMap().writeBlock(operations, stream)
+  async writeBlock(...args: Args<'writeBlock'>): Result<'writeBlock'> {
+    return this.resolveMap().writeBlock(...args)
   }
 
-  async put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written> {
-    return this.resolveMap().put(key, value, options)
+  async put(...args: Args<'put'>): Result<'put'> {
+    return this.resolveMap().put(...args)
   }
 
-  async delete(key: Uint8Array, options?: { token?: string }): Promise<Written> {
-    return this.resolveMap().delete(key, options)
+  async delete(...args: Args<'delete'>): Result<'delete'> {
+    return this.resolveMap().delete(...args)
   }
 
-  get(key: Uint8Array): EntryView | undefined {
-    return this.resolveMap().get(key)
+  get(...args: Args<'get'>): Result<'get'> {
+    return this.resolveMap().get(...args)
   }
 
-  scan(options: ScanOptions): EntryView[] {
-    return this.resolveMap().scan(options)
+  scan(...args: Args<'scan'>): Result<'scan'> {
+    return this.resolveMap().scan(...args)
   }
 
-  select(options: SelectOptions, query: IndexQuery): Candidates {
-    return this.resolveMap().select!(options, query)
+  select(...args: Args<'select'>): Result<'select'> {
+    return this.resolveMap().select!(...args)
   }
 
-  noteAppendProgress(producerId: string): void {
-    this.resolveMap().noteAppendProgress(producerId)
+  noteAppendProgress(...args: Args<'noteAppendProgress'>): Result<'noteAppendProgress'> {
+    this.resolveMap().noteAppendProgress(...args)
   }
 
-  quickCount(options: CountOptions): number | undefined {
-    return this.resolveMap().quickCount?.(options)
+  quickCount(...args: Args<'quickCount'>): Result<'quickCount'> {
+    return this.resolveMap().quickCount?.(...args)
   }
 
-  watch(
-    prefix: Uint8Array,
-    signal: AbortSignal,
-    after?: string,
-    notices?: WatchNotices,
-  ): AsyncIterable<WatchEvent> {
-    return this.resolveMap().watch(prefix, signal, after, notices)
+  watch(...args: Args<'watch'>): Result<'watch'> {
+    return this.resolveMap().watch(...args)
   }
 
-  completeness(): Completeness {
+  completeness(): Result<'completeness'> {
     return this.resolveMap().completeness()
   }
 
-  order(): OrderState {
+  order(): Result<'order'> {
     return this.resolveMap().order()
   }
 
-  ttlStart(): number {
+  ttlStart(): Result<'ttlStart'> {
     return this.resolveMap().ttlStart()
   }
 
-  room(): ReturnType<DaemonMap['room']> {
+  room(): Result<'room'> {
     return this.resolveMap().room()
   }
 
-  async status(): Promise<Status> {
+  async status(): Result<'status'> {
     return this.resolveMap().status()
   }
 
-  peers(): PeerStatus[] {
+  peers(): Result<'peers'> {
     return this.resolveMap().peers()
   }
 
-  async repair(peer?: PeerId): Promise<RepairReceipt[]> {
-    return this.resolveMap().repair(peer)
+  async repair(...args: Args<'repair'>): Result<'repair'> {
+    return this.resolveMap().repair(...args)
   }
 
-  removals(): HeldRemovals {
+  removals(): Result<'removals'> {
     return this.resolveMap().removals()
   }
 
-  decideRemovals(decision: RemovalDecision): number {
-    return this.resolveMap().decideRemovals(decision)
+  decideRemovals(...args: Args<'decideRemovals'>): Result<'decideRemovals'> {
+    return this.resolveMap().decideRemovals(...args)
   }
 
-  async resync(): Promise<Resynced> {
+  async resync(): Result<'resync'> {
     return this.resolveMap().resync()
   }
 
-  async verify(): Promise<StoreCheck> {
+  async verify(): Result<'verify'> {
     return this.resolveMap().verify()
   }
 
-  snapshot(): AsyncIterable<SnapshotPart> {
+  snapshot(): Result<'snapshot'> {
     return this.resolveMap().snapshot()
   }
 }
