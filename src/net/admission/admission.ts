@@ -189,6 +189,7 @@ export class Admission {
   }
 }
 
+type Secured = SecuredConnection<NoiseExtensions>
 type SecureOptions = Parameters<ConnectionEncrypter['secureOutbound']>[1]
 
 class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
@@ -212,36 +213,21 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
     this.#onHandshake = onHandshake
   }
 
-  async secureOutbound(
-    connection: MessageStream,
-    options?: SecureOptions,
-  ): Promise<SecuredConnection<NoiseExtensions>> {
-    return this.#finishHandshake(
-      'outbound',
-      connection,
-      await this.#noise.secureOutbound(coalesceWrites(connection), options),
-      options,
-    )
+  secureOutbound(connection: MessageStream, options?: SecureOptions): Promise<Secured> {
+    return this.#secure('outbound', connection, options)
   }
 
-  async secureInbound(
-    connection: MessageStream,
-    options?: SecureOptions,
-  ): Promise<SecuredConnection<NoiseExtensions>> {
-    return this.#finishHandshake(
-      'inbound',
-      connection,
-      await this.#noise.secureInbound(coalesceWrites(connection), options),
-      options,
-    )
+  secureInbound(connection: MessageStream, options?: SecureOptions): Promise<Secured> {
+    return this.#secure('inbound', connection, options)
   }
 
-  async #finishHandshake(
+  async #secure(
     direction: 'inbound' | 'outbound',
     connection: MessageStream,
-    secured: SecuredConnection<NoiseExtensions>,
     options: SecureOptions,
-  ): Promise<SecuredConnection<NoiseExtensions>> {
+  ): Promise<Secured> {
+    const method = direction === 'inbound' ? 'secureInbound' : 'secureOutbound'
+    const secured = await this.#noise[method](coalesceWrites(connection), options)
     await this.#roster?.exchangeInHandshake(
       secured.connection,
       secured.remotePeer.toString(),

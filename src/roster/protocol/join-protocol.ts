@@ -46,14 +46,12 @@ const FINAL_CODES: readonly ErrorCode[] = ['TICKET_REFUSED', 'BAD_ARGUMENT']
 
 const Request = z.object({
   ticket: TicketId,
-  /** The joining daemon accepts the roster of a later admin key than the ticket's. Releases up to 0.6.0 omit this. */
-  adopts: z.boolean().optional(),
   /** The daemon offers a compressed exchange. Only releases that are refused omit this. */
   compresses: z.boolean().optional(),
 })
 const Known = z.object({ isKnown: z.boolean() })
 const Answer = z.union([
-  /** `isTransient` says that the fault is the inviter's, so the ticket may work later. Releases up to 0.4.0 omit it. */
+  /** `isTransient` says that the fault is the inviter's, so the ticket may work later. */
   z.object({ refusal: z.string().max(1024), isTransient: z.boolean().optional() }),
   z.object({
     keyFile: z.string().max(4096),
@@ -169,6 +167,7 @@ async function sendJoinRequest(
   partial: PartialRoster | undefined,
 ): Promise<Joined | Refused> {
   const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
+  // The previous release reads `adopts`.
   plain.send({ ticket: ticket.id, adopts: true, compresses: true })
   // This answer is unauthenticated, so it fails only this dial, and the other addresses are still tried.
   if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(UNKNOWN_TICKET)
