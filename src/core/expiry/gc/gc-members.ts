@@ -46,10 +46,12 @@ export class GcMembers {
     return this.absent().some(({ shortId }) => this.#witness(shortId).confirmation !== undefined)
   }
 
-  /** The absent members for which this garbage waits. */
-  holdingUp(incarnation: KeyIncarnation): Readonly<MemberEntry>[] {
+  /** The absent members for which this garbage waits. A daemon that is alone also waits for forgotten ones. */
+  holdingUp(incarnation: KeyIncarnation): Pick<MemberEntry, 'record'>[] {
     const { creationTimes } = this.#keeper.ledger
     const holdsUp = createHoldsUpTest(this.#engine.replica, creationTimes, incarnation)
+    if (this.memberIds().size === 1 && holdsUp(this.#witness(ANY_NEIGHBOUR)))
+      return this.#engine.options.members?.silent() ?? []
     return this.absent().filter(({ shortId }) => holdsUp(this.#witness(shortId)))
   }
 

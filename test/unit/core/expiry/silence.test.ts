@@ -85,6 +85,19 @@ describe('a member that is silent', () => {
     assert.deepEqual([successor.live.replica.size, world.waitsFor(successor)], [1, [dead.id]])
   })
 
+  it('is named by a daemon that has forgotten it, has no other peer, and so keeps its keys', () => {
+    const world = new ExpiryFixture(2, { forgetAfterMs: HOUR_MS })
+    const [a, dead] = world.nodes
+    world.do(a, 'SET known v EX 100')
+    world.fleet.crash(dead)
+    sleep(world, 2 * HOUR_MS)
+    world.fleet.pass(2 * HOUR_MS)
+    assert.deepEqual([a.live.replica.size, world.waitsFor(a)], [1, [dead.id]])
+    world.forget(dead)
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(a.live.replica.size, 0)
+  })
+
   it('causes few rounds while the same keys wait for it', () => {
     const world = new ExpiryFixture(3)
     const [a, b, dead] = world.nodes
