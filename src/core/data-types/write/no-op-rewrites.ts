@@ -6,7 +6,6 @@
 import { toBinaryString } from '../../dots/bytes.ts'
 import type { Item } from '../../items/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
-import { keyIncarnationIdOf } from '../incarnations/key-incarnation.ts'
 import { counterFloatPart } from '../counter/shards.ts'
 import { hasVisibleValue, isTombstone, mergeSiblings } from '../read/reading.ts'
 import type { MergedValue } from '../read/reading.ts'
@@ -15,10 +14,9 @@ import type { MergedValue } from '../read/reading.ts'
 interface ChangeView {
   readonly subkeys: { readonly hasNonStringItems: boolean }
   readonly wall: number
-  readonly replica: Pick<ChangeView, 'siblings' | 'condensedSiblings'>
+  readonly replica: Pick<ChangeView, 'condensedSiblings'>
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
-  siblings(key: string): readonly Item[]
   condensedSiblings(key: string): readonly Item[]
   findOverwritingItem(removed: Item): Item | undefined
 }
@@ -38,29 +36,29 @@ export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<
     const after = successor ? [successor] : change.condensedSiblings(key)
     if (hasVisibleValue(before, wall) !== hasVisibleValue(after, wall)) continue
     if (!areMergedValuesEqual(mergeSiblings(before, wall), mergeSiblings(after, wall))) continue
-    const isSame =
-      isSingleKeyIncarnation([...before, ...after]) ||
-      contentsOf(change.replica.siblings(key)) === contentsOf(change.siblings(key))
-    if (isSame) rewritten.add(key)
+    if (isEachIncarnationEqual(before, after, wall)) rewritten.add(key)
   }
   return rewritten
 }
 
 /**
- * Whether all values belong to the same key incarnation (one lifetime of a key). `mergeSiblings`
- * ignores an incarnation's TTL, so an expired value and an equal value in a new incarnation would
- * look like a no-op rewrite. A tombstone has no value.
+ * Whether each key incarnation (one lifetime of a key) keeps its value. `mergeSiblings` ignores an
+ * incarnation's TTL, so an expired value and an equal value in a new incarnation would otherwise
+ * look like a no-op rewrite. A tombstone has no value, and applies to every incarnation.
  */
-function isSingleKeyIncarnation(items: readonly Item[]): boolean {
-  const withIncarnation = items.filter((one) => one.incarnation !== undefined && !isTombstone(one))
-  return new Set(withIncarnation.map(keyIncarnationIdOf)).size <= 1
-}
-
-/** Equal for two sets of siblings that differ only in the dots and expiries of their tombstones. */
-function contentsOf(items: readonly Item[]): string {
-  const nameOf = (one: Item): unknown[] =>
-    isTombstone(one) ? [one.incarnation, toBinaryString(one.value())] : [one.actor, one.counter]
-  return String(items.map((one) => JSON.stringify(nameOf(one))).sort())
+function isEachIncarnationEqual(
+  before: readonly Item[],
+  after: readonly Item[],
+  wall: number,
+): boolean {
+  const idOf = (one: Item): string | undefined => (isTombstone(one) ? undefined : one.incarnation)
+  const [old, now] = [Map.groupBy(before, idOf), Map.groupBy(after, idOf)]
+  const ids = [...new Set([...old.keys(), ...now.keys()])].filter((id) => id !== undefined)
+  const valueOf = (groups: typeof old, id: string): MergedValue | undefined =>
+    mergeSiblings([...(groups.get(id) ?? []), ...(groups.get(undefined) ?? [])], wall)
+  return (
+    ids.length <= 1 || ids.every((id) => areMergedValuesEqual(valueOf(old, id), valueOf(now, id)))
+  )
 }
 
 function areMergedValuesEqual(a: MergedValue | undefined, b: MergedValue | undefined): boolean {

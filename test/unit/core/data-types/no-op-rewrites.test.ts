@@ -101,6 +101,28 @@ describe('watch notifications', () => {
     for (const keys of told.values()) assert.deepEqual(keys, [])
   })
 
+  it('are not sent when a reset is repeated in one of two expired incarnations', () => {
+    const { fleet, a, told } = watchedFleet()
+    const b = fleet.nodes[1]!
+    const count = (node: SimNode): void => {
+      fleet.command(node, (txn) => increment(txn, KEY, 1n))
+      fleet.command(node, makeExpireCommand(KEY, fleet.now(node).wall + 10_000))
+      fleet.pass(1_000)
+    }
+    count(b)
+    fleet.partition(a, b)
+    fleet.write(a, [{ op: 'delete', key: KEY }])
+    count(a)
+    count(b)
+    fleet.pass(60_000)
+    fleet.heal()
+    const isWaiting = (): boolean => b.live.replica.waitingTombstones.items > 0
+    assert.ok(fleet.until(isWaiting, 60_000))
+    told.get(b)!.length = 0
+    assert.ok(fleet.until(() => !isWaiting(), 60_000))
+    assert.deepEqual(told.get(b), [])
+  })
+
   it('report a TTL change of a large key once on every daemon', () => {
     const { fleet, a, told } = watchedFleet()
     fleet.command(
