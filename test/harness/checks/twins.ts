@@ -138,7 +138,8 @@ function isPast(item: Item, { live }: SimNode, nowWall: number): boolean {
   const others = live.replica
     .siblings(item.key)
     .filter((one) => dotToLookupKey(one) !== dotToLookupKey(item))
-  return (item.expiry > 0 && item.expiry < nowWall) || others.length > 0
+  const isCollected = item.deadline() < nowWall && !live.replica.held(item.actor, item.counter)
+  return (item.expiry > 0 && item.expiry < nowWall) || isCollected || others.length > 0
 }
 
 function isHeld({ engine }: SimNode, { actor, counter }: Fact): boolean {
