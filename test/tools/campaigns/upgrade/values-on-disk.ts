@@ -15,10 +15,12 @@ const SYNC = { waitMs: 240_000 }
 const OVERWRITTEN = 100
 
 export async function rollWithValuesOnDisk(fleet: ProcessCluster, plan: Plan): Promise<number> {
-  const writer = await fleet.start({ name: 'writer', program: programOf(plan, PREVIOUS) })
+  const networkKey = fleet.networkKey().file
+  const program = programOf(plan, PREVIOUS)
+  const writer = await fleet.start({ name: 'writer', program, settings: { networkKey } })
   const small = await fleet.start({
     name: 'small',
-    settings: { ...SMALL_MEMORY, bootstrap: [writer.bootstrap], drainTimeout: '5m' },
+    settings: { ...SMALL_MEMORY, networkKey, bootstrap: [writer.bootstrap], drainTimeout: '5m' },
   })
   for (let id = 0; id < LARGE_VALUES; id++) await putLargeValue(writer, id)
   await converged([writer, small], SYNC)
