@@ -5,26 +5,28 @@
  * The extension changes nothing before the earliest deadline, so it waits. A client that creates a
  * key usually sets its TTL with the next command, and that one must not be overruled.
  *
- * The creator of an early incarnation may have seen the others deleted. So a daemon first catches up
- * with each such creator to which it has a link.
+ * The creator of an early incarnation may have seen the others deleted. So only that creator extends
+ * it, or a daemon that has caught up with the creator since.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import { evictOldest } from '../base/evict-oldest.ts'
 import type { Now } from '../base/now.ts'
 import type { EngineContext } from '../context/engine-context.ts'
 import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
-import { keyIncarnationIdToDot } from '../data-types/incarnations/key-incarnation.ts'
+import { INCARNATION_ZERO } from '../data-types/incarnations/key-incarnation.ts'
 import { createCommittedView } from '../data-types/keys/map-view.ts'
 import { userKeyOf } from '../data-types/keys/subkeys.ts'
 import {
+  creatorOf,
   findEarlyIncarnations,
   lacksFirstWrite,
   makeShareDeadlineCommand,
 } from '../data-types/write/shared-deadline.ts'
 import { compareBinaryStrings, toBinaryString } from '../dots/bytes.ts'
-import { peerHashOfActor } from '../dots/dot.ts'
 import { RangeIndex } from '../items/range-index.ts'
 import type { Change } from '../map/change.ts'
+import { MEMBERS_MAX } from '../members/record.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LocalWrites } from '../writes/local-writes.ts'
 
@@ -41,6 +43,8 @@ export class SharedDeadlines {
   readonly #engine: EngineContext
   readonly #writes: LocalWrites
   readonly #catchUpChecks: CatchUpChecks
+  /** For the hash of each former neighbour: the time by its clock up to which its changes are here. */
+  readonly #caughtUpUntil = new Map<string, number>()
   readonly #byKey = new Map<string, WaitingKey>()
   readonly #byTime = new RangeIndex<WaitingKey>({
     compare: (a, b) => a.dueAt - b.dueAt || compareBinaryStrings(a.key, b.key),
@@ -64,6 +68,13 @@ export class SharedDeadlines {
     const keys = new Set<string>()
     for (const item of change.added) if (item.actor !== ownActor) keys.add(userKeyOf(item.key))
     for (const key of keys) this.#schedule(key, now)
+  }
+
+  onLinkDown({ id, caughtUpAt, clockOffset }: Peer): void {
+    const hash = this.#engine.options.peerHashOf?.(id)
+    if (hash === undefined || caughtUpAt === undefined || clockOffset === undefined) return
+    this.#caughtUpUntil.set(toBinaryString(hash), caughtUpAt.wall + clockOffset)
+    evictOldest(this.#caughtUpUntil, MEMBERS_MAX)
   }
 
   #schedule(key: string, { wall, mono }: Now): void {
@@ -105,13 +116,11 @@ export class SharedDeadlines {
       else keys.push(first.key)
     }
     const peerByHash = this.#peerByHash()
-    const creatorsOf = (key: string): Peer[] =>
-      [...findEarlyIncarnations(view, key, now.wall).early.keys()].flatMap(
-        (id) => peerByHash.get(peerHashOfActor(keyIncarnationIdToDot(id).actor)) ?? [],
-      )
-    // A silent peer delays only its own keys.
-    const groups = Map.groupBy(keys, (key) => String(creatorsOf(key).map(({ id }) => id)))
-    for (const group of groups.values()) this.#shareAfterCatchUp(group, creatorsOf(group[0]!))
+    const keysByCreator = new Map<string, string[]>()
+    for (const key of keys)
+      for (const id of findEarlyIncarnations(view, key, now.wall).early.keys())
+        keysByCreator.getOrInsert(creatorOf(id), []).push(key)
+    for (const [creator, own] of keysByCreator) this.#share(own, creator, peerByHash.get(creator))
   }
 
   #peerByHash(): Map<string, Peer> {
@@ -121,12 +130,16 @@ export class SharedDeadlines {
     return new Map(greeted.map((peer) => [toBinaryString(peerHashOf(peer.id)), peer]))
   }
 
-  #shareAfterCatchUp(keys: string[], [creator, ...others]: Peer[]): void {
-    if (creator === undefined)
-      return this.#writes.submitMaintenanceWrite(makeShareDeadlineCommand(keys))
-    this.#catchUpChecks.requestCheck(creator, this.#engine.now().mono + WAIT_MS_MAX, (outcome) => {
-      const linked = others.filter((one) => this.#engine.peers.get(one.id) === one)
-      if (outcome !== 'late' && outcome !== 'link-lost') this.#shareAfterCatchUp(keys, linked)
+  /** Extends the incarnations of one creator. If it is absent, it does the rest when it returns. */
+  #share(keys: string[], creator: string, link: Peer | undefined): void {
+    const submit = (createdBefore: number): void =>
+      this.#writes.submitMaintenanceWrite(makeShareDeadlineCommand(keys, creator, createdBefore))
+    // Data format 1 names no creator, and is older than every other incarnation.
+    if (creator === this.#engine.peerHash || creator === creatorOf(INCARNATION_ZERO))
+      return submit(Infinity)
+    if (link === undefined) return submit(this.#caughtUpUntil.get(creator) ?? 0)
+    this.#catchUpChecks.requestCheck(link, this.#engine.now().mono + WAIT_MS_MAX, (outcome) => {
+      if (outcome === 'has-all') submit(Infinity)
       else for (const key of keys) this.#schedule(key, this.#engine.now())
     })
   }

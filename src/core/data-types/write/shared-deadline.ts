@@ -4,6 +4,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import { peerHashOfActor } from '../../dots/dot.ts'
 import {
   expiryRecordSubkey,
   keyIncarnationIdOf,
@@ -60,7 +61,17 @@ function lastWrittenAt(view: MapView, key: string, id: string): number {
   return Math.max(elements?.lastWrittenAt ?? 0, ...strings.map(({ ms }) => ms))
 }
 
-export function makeShareDeadlineCommand(keys: readonly string[]): Command<void> {
+/** The hash of the daemon that began an incarnation. */
+export function creatorOf(incarnation: string): string {
+  return peerHashOfActor(keyIncarnationIdToDot(incarnation).actor)
+}
+
+/** Returns a command that extends those early incarnations that `creator` began before a time by its clock. */
+export function makeShareDeadlineCommand(
+  keys: readonly string[],
+  creator: string,
+  createdBefore: number,
+): Command<void> {
   let at = 0
   return (txn) => {
     for (; at < keys.length; at++) {
@@ -69,7 +80,11 @@ export function makeShareDeadlineCommand(keys: readonly string[]): Command<void>
       if (lacksFirstWrite(txn, key, txn.wall)) continue
       const { deadline, early } = findEarlyIncarnations(txn, key, txn.wall)
       for (const [incarnation, own] of early) {
-        if (own <= txn.committed.gcLedger.frozenUntil) continue
+        if (own <= txn.committed.gcLedger.frozenUntil || creatorOf(incarnation) !== creator)
+          continue
+        const { actor, counter } = keyIncarnationIdToDot(incarnation)
+        const first = txn.committed.held(actor, counter)
+        if ((first?.ms ?? lastWrittenAt(txn, key, incarnation)) >= createdBefore) continue
         txn.budget.requireRoomForExpiryRecord()
         writeExpiryRecord(txn, key, { incarnation, deadline })
       }

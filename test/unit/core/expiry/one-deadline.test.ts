@@ -106,6 +106,29 @@ describe('a key that two daemons create at once', () => {
     assert.deepEqual(shownAfter(LONG_MS), ['', ''])
   })
 
+  it('is not assumed by such a daemon that is then cut off from the creator', () => {
+    letThirdDaemonMiss('SADD k tea', 'DEL k')
+    world.do(b, 'SADD k milk', 'PEXPIRE k 90000')
+    world.fleet.split([world.nodes[2]])
+    world.fleet.pass(60_000)
+    assert.equal(world.shows(world.nodes[2], 'k'), 'milk,tea', 'the old member and the new one')
+    world.fleet.heal()
+    assert.deepEqual(shownAfter(LONG_MS), ['', ''])
+  })
+
+  it('gets the later deadline on a hub that its creators visit in turn', () => {
+    world = new ExpiryFixture(3)
+    const [hub, first, second] = world.nodes
+    world.fleet.split([second])
+    world.do(first, 'SADD k tea', `PEXPIRE k ${LONG_MS}`)
+    world.do(second, 'SADD k milk')
+    world.fleet.pass(60_000)
+    world.fleet.crash(first)
+    world.fleet.heal()
+    world.fleet.pass(2 * LONG_MS)
+    assert.equal(world.shows(hub, 'k'), 'milk,tea')
+  })
+
   it('keeps a concurrent string only until its own deadline', () => {
     createApart(['SET k old'], ['SET k token PX 25000'])
     assert.deepEqual(shownAfter(30_000), ['old', 'old'])
