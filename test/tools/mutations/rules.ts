@@ -291,7 +291,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'an item from the far future is refused',
     file: 'items/item.js',
     find: `        fields.ms <= MS_MAX &&`,
-    replace: `        fields.ms <= 1_750_000_000_000 &&`,
+    replace: `        fields.ms <= 1_950_000_000_000 &&`,
   },
   {
     name: 'R12',
