@@ -7,8 +7,7 @@ import { fromBinaryString } from '../../core/dots/bytes.ts'
 import type { CoreStatus } from '../../core/engine/status.ts'
 import type { EngineView } from '../../core/engine/view.ts'
 import { userKeyOf } from '../../core/data-types/index.ts'
-import type { Doubts } from '../../api/daemon.ts'
-import type { HeldRemovals } from '../../api/daemon.ts'
+import type { Doubts, HeldRemovals } from '../../api/daemon.ts'
 
 /** Keys that one answer lists. */
 const KEYS_NAMED_MAX = 1000

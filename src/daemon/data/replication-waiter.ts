@@ -23,10 +23,9 @@ import {
   toLeafConvergenceReport,
   toPeerConvergenceReport,
 } from './convergence.ts'
-import type { RemoteWriter } from './convergence.ts'
+import type { LeafSyncState, RemoteWriter } from './convergence.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { convergenceCheckAgeMs, ConvergenceCheckCache } from './convergence-check-cache.ts'
-import type { LeafSyncState } from './convergence.ts'
 import { readSystemClocks } from '../base/now.ts'
 import { awaitSession, findMissingPositions, issueSessionToken } from './sessions.ts'
 import { WriteDependencyWaiter } from './write-dependency-waiter.ts'

@@ -8,9 +8,13 @@ type Method = Exclude<keyof DaemonMap, 'waits' | 'views' | 'kinds'>
 type Args<M extends Method> = Parameters<NonNullable<DaemonMap[M]>>
 type Result<M extends Method> = ReturnType<NonNullable<DaemonMap[M]>>
 
-export abstract class MapHandle implements DaemonMap {
+export class MapHandle implements DaemonMap {
   /** Throws NO_SUCH_MAP. */
-  protected abstract readonly resolveMap: () => DaemonMap
+  protected readonly resolveMap: () => DaemonMap
+
+  constructor(resolveMap: () => DaemonMap) {
+    this.resolveMap = resolveMap
+  }
 
   get waits(): DaemonMap['waits'] {
     return this.resolveMap().waits
@@ -110,14 +114,5 @@ export abstract class MapHandle implements DaemonMap {
 
   snapshot(): Result<'snapshot'> {
     return this.resolveMap().snapshot()
-  }
-}
-
-export class NamedMapHandle extends MapHandle {
-  protected readonly resolveMap: () => DaemonMap
-
-  constructor(resolveMap: () => DaemonMap) {
-    super()
-    this.resolveMap = resolveMap
   }
 }

@@ -8,8 +8,7 @@ import { parseCopyOptions } from '../../redis/commands/copying.ts'
 import { Failure } from '../../redis/resp/reply.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
 import { COMMANDS, lookupCommand } from '../../redis/commands/table.ts'
-import { ARRAY, FIELD_TTL, HYPERLOGLOG, MODULE_VALUE } from './keys.ts'
-import { makeSkipReason, STREAM } from './keys.ts'
+import { ARRAY, FIELD_TTL, HYPERLOGLOG, makeSkipReason, MODULE_VALUE, STREAM } from './keys.ts'
 import type { SkipReason } from './keys.ts'
 
 /** A command of the daemon, with its name in lower case. */

@@ -9,7 +9,7 @@ import {
 } from '../../../core/data-types/index.ts'
 import type { ListEnd, RankedElement } from '../../../core/data-types/index.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { existsOrThrowIfWrongType } from '../../db/values.ts'
+import { existsOrThrowIfWrongType, readValueBytes } from '../../db/values.ts'
 import { readRankRange } from '../../db/results.ts'
 import { aggregateReply, Failure, OK } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
@@ -24,7 +24,6 @@ import {
   defineMultiPopCommand,
   rankIndexOfKey,
 } from './ranks.ts'
-import { readValueBytes } from '../../db/values.ts'
 import type { PopEnd } from './ranks.ts'
 
 const readListElement = (view: ReadView, key: string, part: RankedElement): Uint8Array =>
