@@ -187,8 +187,9 @@ class Run {
     const { gaps } = (await this.#positions()).find(({ key }) => key.endsWith(id))!
     const surplus = [...stored].filter(([name]) => !this.#shown.has(name))
     assert.equal(surplus.length, 0, `stored too often: ${JSON.stringify(surplus[0])}`)
+    // A torn page can zero the hash of an entry, which is then known under both names.
     const missing = [...this.#shown].filter(
-      ([name, one]) => appender.selects(one) && !stored.has(name),
+      ([name, one]) => appender.selects(one) && !stored.has(name) && !name.endsWith(';x=0'),
     )
     const silent = missing.filter(([, entry]) => !gaps.some((gap) => covers(gap, entry)))
     assert.equal(silent.length, 0, `${silent.length} lost in silence: ${JSON.stringify(silent[0])}`)
