@@ -56,7 +56,7 @@ export interface CounterShard {
    * no timestamp: either the clock was not trusted, or the shard is a rollup of old shards.
    */
   readonly ms: number
-  /** In a rollup: the oldest shard in `sum`. Absent if a release before 0.10.0 began or copied it. */
+  /** In a rollup: the oldest shard that it knew. Absent if a release before 0.10.0 began or copied it. */
   readonly oldest?: { readonly id: string; readonly ms: number } | undefined
 }
 
@@ -159,7 +159,7 @@ function precedesRollup(shard: CounterShard, shards: CounterShards): boolean {
   const rollup = findRollupOfOldShards(shards, peerHashOfActor(shard.actor))
   if (rollup?.oldest === undefined || rollup.oldest.id === idInShare(shard)) return false
   const { ms } = rollup.oldest
-  return isRollupOfOldShards(shard) ? shard.at <= ms : shard.ms < ms
+  return isRollupOfOldShards(shard) ? shard.at <= ms : shard.ms < ms && !shards.has(shardId(shard))
 }
 
 export function counterValue({ plus, minus }: CounterState): bigint {
@@ -270,7 +270,7 @@ export function compactShards(state: CounterState, peer: string, wallMs: number)
   // shard with an earlier timestamp as already counted in the rollup (K6 delayed-compaction).
   const now = Math.max(wallMs, findRollupOfOldShards(state.plus, peer)?.at ?? 0)
   const { plus, minus } = timestampShards(state, now)
-  return { plus: rollUpOldShards(plus, peer, now), minus }
+  return { plus: rollUpOldShards({ plus, minus }, peer, now), minus }
 }
 
 /**
@@ -323,18 +323,17 @@ function mapShards(
  * Replaces one daemon's counter shards that have been idle for `ROLLUP_AFTER_MS` with a single
  * shard that holds their sum (K6 delayed-compaction). Changes nothing if the sum would overflow.
  */
-function rollUpOldShards(shards: CounterShards, peer: string, wallMs: number): CounterShards {
-  const cutoff = wallMs - ROLLUP_AFTER_MS
-  const old = [...shards.values()].filter(
-    (shard) => isRollupOfOldShards(shard) || shard.ms < cutoff,
-  )
-  if (old.every(isRollupOfOldShards)) return shards
+function rollUpOldShards({ plus, minus }: CounterState, peer: string, now: number): CounterShards {
+  const cutoff = now - ROLLUP_AFTER_MS
+  const old = [...plus.values()].filter((shard) => isRollupOfOldShards(shard) || shard.ms < cutoff)
+  if (old.every(isRollupOfOldShards)) return plus
   const sum = old.reduce((all, shard) => all + shard.sum, 0n)
-  if (!fitsInt64(sum)) return shards
-  const rest = new Map(shards)
+  if (!fitsInt64(sum)) return plus
+  const rest = new Map(plus)
   for (const shard of old) rest.delete(shardId(shard))
   const decimal = sumOfDecimals(old.map((shard) => shard.decimal))
-  const first = old.find(isRollupOfOldShards) ?? old.reduce((a, b) => (b.ms < a.ms ? b : a))
+  const earliest = [...old, ...minus.values()].reduce((a, b) => (b.ms < a.ms ? b : a))
+  const first = old.find(isRollupOfOldShards) ?? earliest
   const oldest = isRollupOfOldShards(first) ? first.oldest : { id: idInShare(first), ms: first.ms }
   const rollup = { actor: peer, start: 0, at: cutoff, sum, decimal, ms: Infinity, oldest }
   return rest.set(shardId(rollup), rollup)
