@@ -52,10 +52,12 @@ export class MapHandle implements DaemonMap {
     return this.resolveMap().scan(...args)
   }
 
+  /** @internal */
   select(...args: Args<'select'>): Result<'select'> {
     return this.resolveMap().select!(...args)
   }
 
+  /** @internal */
   noteAppendProgress(...args: Args<'noteAppendProgress'>): Result<'noteAppendProgress'> {
     this.resolveMap().noteAppendProgress(...args)
   }
@@ -76,6 +78,7 @@ export class MapHandle implements DaemonMap {
     return this.resolveMap().order()
   }
 
+  /** @internal */
   ttlStart(): Result<'ttlStart'> {
     return this.resolveMap().ttlStart()
   }
