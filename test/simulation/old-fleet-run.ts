@@ -22,7 +22,8 @@ const WRITTEN_KEYS = 8
 const STEPS = 40
 /** A daemon that has caught up, and trusts its clock, extends its elements within this time. */
 const EXTENDED_MS = 5_000
-const FOR_ALL = ['DEL', 'PERSIST', 'PEXPIRE 20000', `PEXPIRE ${30 * DAY_MS}`, 'SET 7']
+const SHORT_TTL = 'PEXPIRE 20000'
+const FOR_ALL = ['DEL', 'PERSIST', SHORT_TTL, `PEXPIRE ${30 * DAY_MS}`, 'SET 7']
 const BY_TYPE: Record<string, string[]> = {
   counter: ['INCRBY 1000'],
   hash: ['HSET new x', 'HDEL last', 'HINCRBY writes 1000'],
@@ -35,6 +36,8 @@ export class OldFleetRun {
   readonly fleet: RedisFleet
   readonly #old: OldFleet
   readonly #keys = new Set<string>()
+  /** The keys to which a client of this run has given the short TTL. */
+  readonly #shortened = new Set<string>()
 
   constructor(seed: number, trace = false) {
     this.fleet = new RedisFleet({ seed, nodes: 3 }, trace, { first: false })
@@ -107,12 +110,22 @@ export class OldFleetRun {
     else {
       const key = random.pick(written)
       const commands = [...FOR_ALL, ...(BY_TYPE[key.split(',')[0]!] ?? [])]
-      const [name, ...rest] = random.pick(commands).split(' ')
-      fleet.send(node, [[name!, key, ...rest]], ([exchange]) => checkAsRedis(exchange!))
+      const command = random.pick(commands)
+      const [name, ...rest] = command.split(' ')
+      fleet.send(node, [[name!, key, ...rest]], ([exchange]) => {
+        checkAsRedis(exchange!, this.#hasConcurrentTtls(key, exchange!.before))
+        if (command === SHORT_TTL) this.#shortened.add(key)
+      })
     }
     fleet.pass(random.pick([10, 100, 3_000]))
     for (const one of fleet.running)
       checkCounts(one.live.replica, keysIn(one.live.replica), fleet.now(one).wall)
+  }
+
+  /** Whether a shorter TTL, from the recording or from this run, is concurrent with one of data format 1. */
+  #hasConcurrentTtls(key: string, { deadline }: View): boolean {
+    if (/extend|shorten|persist|recreate/.test(key)) return true
+    return this.#shortened.has(key) && deadline === this.#old.now.get(key)?.deadline
   }
 
   /** Returns what all nodes show. */
@@ -151,13 +164,14 @@ function settledText(key: string, view: View): string {
   return viewText(subkeys.size === 0 ? NO_KEY : { ...view, subkeys, deadline })
 }
 
-function checkAsRedis({ words, wall, before, answer, after }: Exchange): void {
+function checkAsRedis(exchange: Exchange, hasConcurrentTtls: boolean): void {
+  const { words, wall, before, answer, after } = exchange
   const [effect, expected] = modelDoes(words, before, wall)
   const view = viewAfter(before, effect, typeFor(words) ?? 'string')
   // A key that daemons have created concurrently can be left with the parts that expire earlier.
   const hasDeadline = after.deadline === view.deadline || effect.does === 'remove'
   // A new TTL also reaches the values that a shorter one had hidden beside a concurrent, longer TTL of data format 1.
-  const mayUncover = effect.does === 'expire' && /extend|shorten|persist|recreate/.test(words[1]!)
+  const mayUncover = effect.does === 'expire' && hasConcurrentTtls
   const hasElements = mayUncover
     ? [...view.subkeys.keys()].every((name) => after.subkeys.has(name))
     : elementsText(after) === elementsText(view)
