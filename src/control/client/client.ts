@@ -58,10 +58,9 @@ import { formatMutationJson } from '../format/mutation-json.ts'
 import type { SentOperation } from '../format/mutation-json.ts'
 import { percentEncode, formatQueryString } from '../format/percent.ts'
 
-export type { Stream } from './requests.ts'
+export type { Stream, Found } from './requests.ts'
 export type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
 export type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconnecting-watch.ts'
-export type { Found } from './requests.ts'
 export type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 
 export interface ExportOptions extends KeyRange {

@@ -6,8 +6,7 @@
  * Rules: docs/internals/maps.md#readers
  */
 import type { EngineContext } from '../context/engine-context.ts'
-import type { ReaderSyncState } from '../contract/query-results.ts'
-import type { ReaderState } from '../contract/query-results.ts'
+import type { ReaderSyncState, ReaderState } from '../contract/query-results.ts'
 import {
   PEER_TIMEOUT_FRACTION,
   CHECKS_MAX,

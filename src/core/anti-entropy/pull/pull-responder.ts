@@ -24,13 +24,12 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
-import type { CausalContextSnapshot } from '../../dots/context.ts'
+import type { CausalContextSnapshot, DotsByActor } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Dot } from '../../items/item.ts'
 import { MutableDotSet } from '../../dots/mutable-sets.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
-import type { DotsByActor } from '../../dots/context.ts'
 import type { Replica } from '../../map/replica.ts'
 import { dotToRange, groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'

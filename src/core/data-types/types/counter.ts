@@ -11,7 +11,7 @@ import { KIND_COUNTER } from '../../items/item.ts'
 import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem } from '../counter/item-state.ts'
-import { computeIncrementedState } from '../counter/increments.ts'
+import { computeIncrementedState, writeIncrementedShare } from '../counter/increments.ts'
 import type { Increment } from '../counter/shards.ts'
 import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
 import { counterFloatPart, fitsInt64, counterValue } from '../counter/shards.ts'
@@ -27,7 +27,6 @@ import { RefusedWrite } from '../write/refusals.ts'
 import type { WriteTarget } from '../write/item-writes.ts'
 import type { TypedWriteHandlers } from './module.ts'
 import { chooseKeyLifetime } from '../write/item-writes.ts'
-import { writeIncrementedShare } from '../counter/increments.ts'
 
 export const COUNTER_OPERATIONS: TypedWriteHandlers<'incr' | 'incrfloat'> = {
   incrfloat: (txn, key, { by }) => ({ value: incrementFloat(txn, key, by) }),
