@@ -138,9 +138,10 @@ export class JournalReader {
       }
     }
     const all = this.#walk(view, evidence)
+    const known = { damaged: this.#damaged, currentBoot: this.#currentBoot }
     const steps = selectsAll(this.#filters)
       ? all
-      : await selectEntries(this.#journalctl, this.#filters, all, this.#damaged)
+      : await selectEntries(this.#journalctl, this.#filters, all, known)
     const isLast = view.isLast && steps.length === all.length
     const isJudged = isLast && !canGrow
     return {

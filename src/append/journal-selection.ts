@@ -21,18 +21,20 @@ export interface Step {
 
 /**
  * Gives the steps the entries that pass the filters. In a damaged file a match may fail in silence, so all its steps are
- * doubted. `damaged` has the paths of such files, and gets new ones.
+ * doubted. `damaged` has the paths of such files, and gets new ones. A power cut can tear an index without any error in a
+ * listing, so the files of earlier boots are verified.
  */
 export async function selectEntries(
   journalctl: Journalctl,
   filters: JournalFilters,
   all: Step[],
-  damaged: Set<string>,
+  { damaged, currentBoot }: { damaged: Set<string>; currentBoot: string },
 ): Promise<Step[]> {
   if (all.length === 0) return all
   const steps = all.map(({ mark, loss }): Step => ({ mark, loss }))
   let outcome = await listSelected(journalctl, filters, steps, [])
-  if (damaged.size + outcome.abandoned.size === 0 && !outcome.isAborted) return steps
+  const seemsIntact = damaged.size + outcome.abandoned.size === 0 && !outcome.isAborted
+  if (seemsIntact && steps[0]!.mark.cursor.boot === currentBoot) return steps
   const holds = (file: FileHeader) => (step: Step) => spans(file, step.mark.cursor)
   const files = (await journalctl.headers()).filter((file) => steps.some(holds(file)))
   // Damage in an unrelated file can make journalctl fail to expand a pattern.
@@ -42,6 +44,8 @@ export async function selectEntries(
   if (outcome.isAborted && chosen.length > 0)
     outcome = await listSelected(journalctl, filters, steps, chosen)
   for (const file of outcome.abandoned) damaged.add(file)
+  for (const file of files.filter(({ boot }) => boot !== currentBoot))
+    if (await journalctl.failsVerification(file)) damaged.add(file.path)
   for (const file of files.filter((one) => outcome.isAborted || damaged.has(one.path)))
     for (const step of steps.filter(holds(file))) step.isDoubted = true
   // A listing ends at a damaged page. The next round seeks beyond it.

@@ -35,7 +35,7 @@ const FLUSH_REPORT = /^Time spent on flushing to .* for (\d+) entries/
 const LOG_LINE = /^(?:<(\d+)>)?(.*)$/s
 const DEBUG_PRIORITY = 7
 const ABANDONED_FILE = /^Can't iterate through (.*), ignoring/
-const DAMAGE = /: (?:Bad message|Cannot assign requested address)$/
+const DAMAGE = /^FAIL: |: (?:Bad message|Cannot assign requested address)$/
 const NO_SUCH_UNIT = /^Failed to add filter for units: No data available/
 /** Each listing would repeat the same warnings. */
 const WARNINGS_REMEMBERED = 100
@@ -62,6 +62,7 @@ export class Journalctl {
   readonly #stop: AbortSignal
   readonly #silenceMs: number
   readonly #warnings = new Set<string>()
+  readonly #verified = new Map<string, Promise<Outcome>>()
 
   constructor({ journal, fields }: JournalFilters, stop: AbortSignal, silenceMs = SILENCE_MS) {
     const chosen = `--output-fields=${[...fields, ...NEEDED_FIELDS].join(',')}`
@@ -97,6 +98,12 @@ export class Journalctl {
 
   async headers(): Promise<FileHeader[]> {
     return parseHeaders((await this.#lines(['--header', '--quiet'])).join('\n'))
+  }
+
+  /** Reads the whole file, once. journald must not be writing it. */
+  async failsVerification({ path, tailNumber }: FileHeader): Promise<boolean> {
+    const verify = (): Promise<Outcome> => this.#run(['--verify', `--file=${path}`], () => true)
+    return (await this.#verified.getOrInsertComputed(`${tailNumber}${path}`, verify)).isAborted
   }
 
   /** The last entry of a boot, whatever the filters. */
@@ -245,7 +252,7 @@ export class Journalctl {
 
   #warn(text: string): void {
     if (NO_SUCH_UNIT.test(text)) text = 'no unit of the filters has logged yet'
-    if (this.#warnings.has(text)) return
+    if (this.#warnings.has(text) || text.startsWith('PASS: ')) return
     if (this.#warnings.size >= WARNINGS_REMEMBERED) this.#warnings.clear()
     this.#warnings.add(text)
     printToStderr(text)
@@ -263,6 +270,8 @@ function environment(): NodeJS.ProcessEnv {
     SYSTEMD_LOG_COLOR: '0',
     SYSTEMD_LOG_LEVEL: 'debug',
     SYSTEMD_LOG_TARGET: 'console-prefixed',
+    // --verify needs temporary files, also if the disk is full or the unit may not write it.
+    TMPDIR: '/dev/shm',
   }
 }
 

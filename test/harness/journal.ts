@@ -25,6 +25,8 @@ const CONFINED = 'unshare --net setpriv --bounding-set -audit_control,-audit_rea
 const SETTINGS =
   'ReadKMsg=no ForwardToSyslog=no ForwardToWall=no RateLimitBurst=0 SystemMaxUse=150M'
 const PAGE_BYTES = 4096
+/** Of a data object in a file of systemd's compact format. */
+const DATA_HEADER_BYTES = 72
 
 export interface JournalOptions {
   hasNamespace?: boolean
@@ -216,6 +218,18 @@ export class Journal {
       return () => write(whole.subarray(start))
     }
     return () => undefined
+  }
+
+  /** Zeroes the pointers to a field in the hash table of its file, as a torn page of that table does. */
+  dropFromIndex(field: string): void {
+    for (const file of this.archivedFiles()) {
+      const whole = fs.readFileSync(file)
+      if (!whole.includes(field)) continue
+      const pointer = Buffer.alloc(8)
+      pointer.writeBigUInt64LE(BigInt(whole.indexOf(field) - DATA_HEADER_BYTES))
+      for (let at = 0; (at = whole.indexOf(pointer, at)) !== -1; ) whole.fill(0, at, at + 8)
+      fs.writeFileSync(file, whole)
+    }
   }
 
   /** What a plain journalctl shows. */

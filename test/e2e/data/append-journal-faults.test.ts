@@ -79,6 +79,23 @@ describe('append --journal, with a faulty journal', () => {
       )
     })
 
+  it('reports a match that a damaged index hides without an error', async () => {
+    const { journal } = rig
+    await storeFirstEntry('-t app -t hidden')
+    await rig.stop()
+    await journal.log('hidden', ['lost'])
+    const [lost] = journal.entries('MESSAGE=lost')
+    await journal.shutDown('SIGKILL')
+    await journal.boot()
+    await journal.log('app', ['next'])
+    journal.dropFromIndex('SYSLOG_IDENTIFIER=hidden')
+    assert.deepEqual(journal.entries('-t', 'hidden'), [])
+    rig.start('-t app -t hidden')
+    await rig.consume('next')
+    const ms = Number(lost!['__REALTIME_TIMESTAMP']) / 1000
+    assert.ok((await rig.gaps()).some(({ from, to }) => from <= ms && ms <= to))
+  })
+
   it('reports the end of a boot that is damaged in a file which the next boot has continued', async () => {
     const { journal } = rig
     await storeFirstEntry()
