@@ -112,18 +112,11 @@ export function latestRecordedExpiry(ttlItems: readonly Item[]): number {
   return Math.max(0, ...expiries)
 }
 
-export function expiryEncodesAnyIncarnationId(
-  expiry: number,
-  incarnationIds: ReadonlySet<number>,
-): boolean {
-  return expiry !== 0 && incarnationIds.has(extractKeyIncarnationId(expiry))
-}
-
 export function extractKeyIncarnationIds(expiries: readonly number[]): ReadonlySet<number> {
   return new Set(expiries.map(extractKeyIncarnationId))
 }
 
-function extractKeyIncarnationId(expiry: number): number {
+export function extractKeyIncarnationId(expiry: number): number {
   return expiry % INCARNATION_ID_COUNT
 }
 

@@ -4,7 +4,7 @@ import { isTombstone } from '../counter/item-state.ts'
 import {
   findLatestTtl,
   findLiveAndEndedIncarnations,
-  expiryEncodesAnyIncarnationId,
+  extractKeyIncarnationId,
   extractKeyIncarnationIds,
 } from './layout.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
@@ -65,14 +65,7 @@ export function isHiddenByKeyTtl(
   return (isKeyExpired || isInKeyIncarnations(item, expiredIncarnationIds)) && !isTombstone(item)
 }
 
-/**
- * Whether an item of data format 1 belongs to one of these key incarnations (lifetimes of a key).
- * Such an item has no field for the id, so its expiry time is rounded up by less than 10 s to end
- * in the id. For example, the expiry 1700000004321 ms means incarnation 4321.
- */
-export function isInKeyIncarnations(
-  { expiry }: Item,
-  incarnationIds: ReadonlySet<number>,
-): boolean {
-  return incarnationIds.size > 0 && expiryEncodesAnyIncarnationId(expiry, incarnationIds)
+/** Whether an item of data format 1 belongs to one of these key incarnations, by its expiry (`layout.ts`). */
+export function isInKeyIncarnations({ expiry }: Item, ids: ReadonlySet<number>): boolean {
+  return ids.size > 0 && expiry !== 0 && ids.has(extractKeyIncarnationId(expiry))
 }

@@ -1,5 +1,5 @@
 /**
- * Removes a key's TTL of data format 1 (`expiry.ts` has the layout), and deletes the
+ * Removes a key's TTL of data format 1 (`layout.ts` has the layout), and deletes the
  * items that an expired key leaves behind.
  *
  * Rules: docs/internals/data-types.md#the-rules
@@ -51,7 +51,7 @@ function readKeyIncarnations(txn: WriteTransaction, key: string): KeyIncarnation
 
 /**
  * Returns an expiry for a new item, at or just after `until`. The result's last four digits are not
- * the id of an ended key incarnation, because reads would hide such an item (see `expiry.ts`).
+ * the id of an ended key incarnation, because reads would hide such an item (see `layout.ts`).
  */
 export function pickExpiryAvoidingEndedIncarnations(
   txn: WriteTransaction,
