@@ -134,6 +134,10 @@ export class LedgerKeeper {
     const now = this.#now
     this.followMembers()
     for (const peer of this.#engine.peers.keys()) this.ledger.raise(this.idOf(peer), now)
+    // The collector may have forgotten an absent member, and then never supplies its horizon.
+    const { options, policy } = this.#engine
+    for (const { shortId: id } of policy.isWritingLeaf ? [] : (options.members?.expected() ?? []))
+      if (!this.ledger.entries.has(id)) this.ledger.raise(id, now)
     this.#correctFutureHorizons()
   }
 
