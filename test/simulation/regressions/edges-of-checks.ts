@@ -359,6 +359,26 @@ export const EDGES_OF_CHECKS: Regression[] = [
     ]),
   ],
   [
+    'a member that expects one which the collector has forgotten holds up nothing new (E7)',
+    formedScenario(
+      468_878_207,
+      {
+        nodes: 3,
+        endMs: 482_794,
+        repair: { interval: 30_000 },
+        expiry: { grace: 2_000, purgeInterval: 5_000, fixedPrefixes: ['sensor'] },
+      },
+      [
+        [26, 385, { do: 'leave', node: 1 }],
+        [28, 1_724, { do: 'clockJump', node: 2, ms: 1_000 }],
+        [33, 2_794, { do: 'partition', side: [1, 0], ms: 480_000 }],
+        [39, 3_818, { do: 'putBack', node: 2, downMs: 3_000 }],
+        [25, 4_058, { do: 'command', node: 0, line: 'SET sensor * PX 2000' }],
+        [32, 4_473, { do: 'forget', node: 1, by: [0] }],
+      ],
+    ),
+  ],
+  [
     'a member says `complete` right after a sleep that neither of its clocks has shown',
     formedScenario(9_807_950, { nodes: 2, endMs: 60_000 }, [
       [1, 10, { do: 'sleep', node: 0, ms: 27_809 }],
