@@ -227,7 +227,7 @@ export class Journal {
       if (!whole.includes(field)) continue
       const pointer = Buffer.alloc(8)
       pointer.writeBigUInt64LE(BigInt(whole.indexOf(field) - DATA_HEADER_BYTES))
-      for (let at = 0; (at = whole.indexOf(pointer, at)) !== -1; ) whole.fill(0, at, at + 8)
+      for (let at = 0; (at = whole.indexOf(pointer, at)) !== -1;) whole.fill(0, at, at + 8)
       fs.writeFileSync(file, whole)
     }
   }
