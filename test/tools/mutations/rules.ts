@@ -204,6 +204,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R5 announced',
     features: ['large values'],
+    test: 'rules',
     what: 'what a large item supersedes goes when the item is announced',
     file: 'map/delta.js',
     find: `    if (delta.announcedBytes > 0)

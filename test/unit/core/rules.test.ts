@@ -317,6 +317,19 @@ describe('protocol rule', () => {
     })
   })
 
+  it('R5: a value stays while its large replacement is only announced', () => {
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
+    const [node] = fleet.nodes
+    fleet.startAll()
+    const old = forged({ actor: 'x'.repeat(16), counter: 1 })
+    gossipTo(fleet, node!, [old])
+    fleet.pass(100)
+    const dot = { actor: old.dot.actor, counter: 2 }
+    gossipTo(fleet, node!, [{ dot, supersedes: [old.dot], announcedBytes: 100_000 }])
+    fleet.pass(100)
+    assert.ok(isSameItem(old.item, node!.live.replica.siblings(KEY)[0]))
+  })
+
   it('R11: no item is rejected or held back because of its timestamp', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes
