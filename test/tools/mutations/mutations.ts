@@ -122,6 +122,12 @@ function describeOutcome(outcome: Outcome): string {
   return `${outcome.kind} by ${outcome.trial}: ${outcome.property}`
 }
 
+/** A search can take minutes, so its result must outlast a run that is stopped. */
+function saveKillers(killers: Record<string, string>): void {
+  const known = Object.fromEntries(MUTATIONS.map(({ name }) => [name, killers[name]]))
+  writeFileSync(KILLERS, `${JSON.stringify(known, undefined, 2)}\n`)
+}
+
 async function main(): Promise<void> {
   const { seeds, jobs, only, random, seed } = optionsOf()
   const mutations =
@@ -144,14 +150,12 @@ async function main(): Promise<void> {
       const outcome = await withMutation(build, mutation, () => runTrials(build, request))
       outcomes.push(outcome)
       if (outcome.kind !== 'survived') failed.add(outcome.trial)
-      if (outcome.kind === 'caught') killers[name] = outcome.trial
+      if (outcome.kind === 'caught') saveKillers(Object.assign(killers, { [name]: outcome.trial }))
       console.log(`${name.padEnd(14)} ${describeOutcome(outcome)}\n${' '.repeat(15)}${what}`)
     }
     await checkOriginalPasses(build, failed)
   }
   await Promise.all(Array.from({ length: jobs }, () => withCopy(ROOT, job)))
-  const known = Object.fromEntries(MUTATIONS.map(({ name }) => [name, killers[name]]))
-  writeFileSync(KILLERS, `${JSON.stringify(known, undefined, 2)}\n`)
   const count = (kind: Outcome['kind']): number =>
     outcomes.filter((one) => one.kind === kind).length
   const noticed = outcomes.length - count('survived')
