@@ -26,7 +26,7 @@ export const PARTS: readonly Part[] = [
   campaign('package-check'),
   campaign('upgrade'),
   campaign('lifecycle'),
-  campaign('lifecycle --self-test', 'lifecycle-self-test'),
+  campaign('lifecycle --self-test --rounds 2', 'lifecycle-self-test'),
   campaign('guarantees --seeds 10'),
   campaign('guarantees --power-loss', 'guarantees-power-loss'),
   campaign('guarantees --self-test', 'guarantees-self-test'),
