@@ -6,12 +6,14 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
+import { hasFeatures } from '../../simulation/batch.ts'
 import { MUTATIONS } from './all.ts'
 import { withCopy } from './mutant.ts'
 import type { Mutation } from './rules.ts'
 
 const CORE = new URL('../../../src/core/', import.meta.url)
 const OXLINT = fileURLToPath(new URL('../../../../node_modules/.bin/oxlint', import.meta.url))
+const SEEDS = Array.from({ length: 50_000 }, (_, index) => index + 1)
 const NO_UNDEF = {
   categories: { correctness: 'off' },
   env: { builtin: true, 'shared-node-browser': true },
@@ -55,6 +57,16 @@ describe('each patch for mutation testing', () => {
       }
     })
     assert.deepEqual(stale, [])
+  })
+
+  it('asks for features that some seed has, or its search would never end', () => {
+    const impossible = MUTATIONS.filter(
+      ({ features = [] }) => !SEEDS.some((seed) => hasFeatures(seed, features)),
+    )
+    assert.deepEqual(
+      impossible.map(({ name }) => name),
+      [],
+    )
   })
 
   it('uses no undefined identifier, which would crash the mutant before it breaks its rule', () => {

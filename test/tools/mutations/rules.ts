@@ -296,7 +296,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12',
-    features: ['leases', 'format 1', 'jump of ten years'],
+    features: ['leases', 'jump of ten years'],
     what: 'expired items are purged also while the clock is in doubt',
     file: 'expiry/expiry-purger.js',
     find: `        if (this.#engine.isClockInDoubt())
@@ -305,7 +305,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12 grace',
-    features: ['leases', 'format 1'],
+    features: ['leases'],
     what: 'expired items are purged at once',
     file: 'expiry/expiry-purger.js',
     find: `return skew + (hasFixedTtl ? Math.min(grace, FIXED_TTL_GRACE_MS) : grace);`,
@@ -313,7 +313,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12 doubt',
-    features: ['leases', 'format 1'],
+    features: ['leases'],
     what: 'the clock is in doubt for ever',
     file: 'self/clock.js',
     find: `Math.abs(drift) <= this.#allowedSkewMs`,
@@ -321,7 +321,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12 purges',
-    features: ['leases', 'format 1', 'skew'],
+    features: ['leases', 'skew'],
     what: 'what a peer has purged counts as removed where the clock is slow',
     file: 'anti-entropy/apply-key-state.js',
     find: `checks.mayHavePurged(own) ? result.expiredAtPeer : inferred`,
