@@ -321,7 +321,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12 purges',
-    features: ['leases', 'skew'],
+    test: 'anti-entropy/clocks',
     what: 'what a peer has purged counts as removed where the clock is slow',
     file: 'anti-entropy/apply-key-state.js',
     find: `checks.mayHavePurged(own) ? result.expiredAtPeer : inferred`,
