@@ -13,7 +13,6 @@ import { gcIntervalMs } from '../contract/pacing.ts'
 import type { CoreSettings } from '../contract/settings.ts'
 import { collectExpiredKeysBetween } from '../map/change-log/missed-changes.ts'
 import type { Item } from '../items/item.ts'
-import { isSameItem } from '../items/item-identity.ts'
 import { rangeBoundAtTime, itemToBound, compareBounds } from '../items/range-bound.ts'
 import type { RangeBound } from '../items/range-bound.ts'
 import type { Replica } from '../map/replica.ts'
@@ -133,9 +132,7 @@ export class ExpiryPurger {
       bytes: 0,
       needsSync: true,
       run: (change) => {
-        const stillStored = due.filter((item) =>
-          isSameItem(change.findItemByDot(item.actor, item.counter), item),
-        )
+        const stillStored = due.filter((item) => change.isStored(item))
         for (const item of stillStored) change.purgeExpiredItem(item)
         if (isTentative) change.tentative.logPurgedDots(stillStored, last.expiry)
       },

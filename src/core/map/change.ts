@@ -136,6 +136,10 @@ export class Change {
     return item !== undefined && !this.removed.has(item) ? item : undefined
   }
 
+  isStored(item: Item): boolean {
+    return isSameItem(this.findItemByDot(item.actor, item.counter), item)
+  }
+
   /** The stored items of a key after this change, the winner first. */
   siblings(key: string): Item[] {
     const before = this.replica.siblings(key)

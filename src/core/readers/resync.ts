@@ -17,7 +17,7 @@ import type { CatchUpChecks } from '../convergence/catch-up-checks.ts'
 import { countDots } from '../dots/context.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../items/item.ts'
-import { isSameItem, ItemSet } from '../items/item-identity.ts'
+import { ItemSet } from '../items/item-identity.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { DivergenceDetector } from './divergence.ts'
 
@@ -111,9 +111,7 @@ export class ReaderResync {
       bytes: 0,
       needsSync: true,
       run: (change) => {
-        const stored = items.filter((item) =>
-          isSameItem(change.findItemByDot(item.actor, item.counter), item),
-        )
+        const stored = items.filter((item) => change.isStored(item))
         for (const item of stored) change.remove(item)
         run.itemsDropped = stored.length
         change.resetContextToStoredDots()

@@ -6,7 +6,6 @@
  */
 import type { QuarantinedKey } from './removal-guard.ts'
 import type { CommitWork } from '../commits/work.ts'
-import { isSameItem } from '../items/item-identity.ts'
 
 /** Maximum number of keys whose approved removals go into one commit. */
 const KEYS_PER_COMMIT = 256
@@ -34,11 +33,8 @@ function buildRemovalCommit(keys: readonly QuarantinedKey[]): Omit<CommitWork, '
     bytes: 0,
     needsSync: true,
     run: (change) => {
-      for (const { items } of keys) {
-        for (const item of items) {
-          if (isSameItem(change.findItemByDot(item.actor, item.counter), item)) change.remove(item)
-        }
-      }
+      for (const { items } of keys)
+        for (const item of items) if (change.isStored(item)) change.remove(item)
     },
   }
 }
