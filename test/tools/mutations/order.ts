@@ -62,7 +62,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'O5 reach',
-    features: ['batches', 'short logs'],
+    test: 'map/superseded-log',
     what: 'a log that does not reach back far enough is used all the same',
     file: 'map/watermarks/superseded-log.js',
     find: `if (missing.size > 0)`,

@@ -215,9 +215,12 @@ export class ChangeLog {
    * (`map/watermarks/superseded-log.ts`). Yields undefined for a commit by a release that did not log them.
    */
   *supersededDotsNewestFirst(): Generator<Uint8Array | undefined, undefined> {
-    for (let at = this.#entries.length - 1; at >= this.#evictedCount; at--) {
+    for (let at = this.#entries.length - 1; at >= this.#evictedCount; at--)
       yield extractSupersededDots(this.#entries[at]!)
-    }
+  }
+
+  get oldestSupersededDots(): Uint8Array | undefined {
+    return extractSupersededDots(this.#entries[this.#evictedCount] ?? '')
   }
 
   /** How many of the oldest log entries must be evicted to make room for the given new entry. */
@@ -233,8 +236,7 @@ export class ChangeLog {
   }
 
   #wrapSlot(slot: number): number {
-    const { entries } = this.#limits
-    return (slot + entries) % entries
+    return (slot + this.#limits.entries) % this.#limits.entries
   }
 
   /**

@@ -50,6 +50,10 @@ export function findSupersededDots(
   replica: Replica,
   mutations: ReadonlyMap<ActorId, Range>,
 ): DotsByActor | undefined {
+  // Reading a full log blocks clients, and is in vain for a peer that is behind its oldest commit.
+  const oldest = replica.changes.oldestSupersededDots
+  for (const [actor, logged] of (oldest && decodeSupersededLogEntry(oldest))?.by ?? [])
+    if (logged[0]! > (mutations.get(actor)?.from ?? Infinity)) return undefined
   const missing = new Map(mutations)
   const found: DotRange[] = []
   for (const bytes of replica.changes.supersededDotsNewestFirst()) {
