@@ -133,15 +133,14 @@ export class PullResponder {
   /** The size of the items to send, or undefined if the pull does not fit in one commit. */
   #bytesIfOneCommit(): number | undefined {
     const { atomic = ATOMIC } = this.#sizes
+    const replica = this.#replica
     let [count, bytes] = [0, 0]
-    for (const item of this.#replica.heldOf(this.dotsToSend)) {
-      bytes += item.envelopeBytes
-      if (++count > atomic.items || bytes > atomic.bytes) return undefined
-    }
     for (const { actor, from, to } of this.#pendingRanges) {
-      count += this.#replica.removals.countInRange(actor, from, to)
+      count += replica.countHeld(actor, from, to) + replica.removals.countInRange(actor, from, to)
+      if (count > atomic.items) return undefined
     }
-    return count <= atomic.items ? bytes : undefined
+    for (const item of replica.heldOf(this.dotsToSend)) bytes += item.envelopeBytes
+    return bytes <= atomic.bytes ? bytes : undefined
   }
 
   /** Whether the pull covers all actors, so that the session needs no further pull. */

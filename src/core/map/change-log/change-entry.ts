@@ -19,6 +19,7 @@
  * Sections 1 and 2 are each in write order. Section 5 lets a reader merge the two into one
  * sequence. Releases up to 0.4.0 ignore it.
  */
+import { bytesOfLatin1 } from '../../../util/latin1.ts'
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
@@ -157,7 +158,9 @@ function coalesceDots(added: readonly KeyMutation[]): DotRange[] {
 
 export function parseLogEntrySections(entry: string): string[][] {
   const sections: string[][] = [[]]
-  for (const field of splitEntryFields(entry)) {
+  for (let at = 2 * STATE_ID_BYTES; at < entry.length;) {
+    const field = fieldAt(entry, at)
+    at += LENGTH_BYTES + field.length
     if (field === '') sections.push([])
     else if (sections.length > 1 || !field.startsWith(ZERO_ACTOR)) sections.at(-1)!.push(field)
   }
@@ -169,10 +172,8 @@ export function parseLogEntrySections(entry: string): string[][] {
  * if the entry is from a release without write ordering.
  */
 export function extractSupersededDots(entry: string): Uint8Array | undefined {
-  const [first] = splitEntryFields(entry)
-  return first?.startsWith(ZERO_ACTOR) === true
-    ? fromBinaryString(first.slice(ACTOR_BYTES))
-    : undefined
+  const first = fieldAt(entry, 2 * STATE_ID_BYTES)
+  return first.startsWith(ZERO_ACTOR) ? bytesOfLatin1(first.slice(ACTOR_BYTES)) : undefined
 }
 
 export function parseNoOpRewrites(logEntry: string): NoOpRewrite[] {
@@ -197,13 +198,8 @@ export function decodeDotsPerActor(fields: readonly string[]): DotsByActor {
   )
 }
 
-function* splitEntryFields(entry: string): Generator<string> {
-  let at = 2 * STATE_ID_BYTES
-  while (at < entry.length) {
-    const length = decodeLength(entry, at)
-    at += LENGTH_BYTES
-    yield entry.slice(at, (at += length))
-  }
+function fieldAt(entry: string, at: number): string {
+  return entry.slice(at + LENGTH_BYTES, at + LENGTH_BYTES + decodeLength(entry, at))
 }
 
 function decodeLength(text: string, at: number): number {
