@@ -1,4 +1,4 @@
-/** What is tried against a mutant: what killed it last, the regressions, those of its rule first, and then generated scenarios. */
+/** What is tried against a mutant: what killed it last, the regressions of its rule, and then the others and generated scenarios. */
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { runSeed as runModel } from '../../unit/core/data-types/model/seeds.ts'
@@ -19,13 +19,19 @@ export function* trialsOf({ first, search }: TrialRequest): Generator<string> {
   yield* first
   if (search === undefined) return
   const { mutation, seeds } = search
-  const { world, features = [], test } = mutation
-  if (test !== undefined) yield `test ${test}`
+  if (mutation.test !== undefined) yield `test ${mutation.test}`
   const citesRule = new RegExp(`\\b${ruleOf(mutation)}\\b`)
   const titles = REGRESSIONS.map(([title]) => title)
   yield* titles.filter((title) => citesRule.test(title))
+  // The other regressions take minutes. What a seed has killed, another seed kills sooner.
+  const isSeedFirst = first.some((name) => name.startsWith('seed '))
+  if (isSeedFirst) yield* seedsFor(mutation, seeds)
   yield* titles.filter((title) => !citesRule.test(title))
-  for (let seed = 1, left = seeds; left > 0; seed++) {
+  if (!isSeedFirst) yield* seedsFor(mutation, seeds)
+}
+
+function* seedsFor({ world, features = [] }: Mutation, count: number): Generator<string> {
+  for (let seed = 1, left = count; left > 0; seed++) {
     if (!hasFeatures(seed, features)) continue
     left--
     yield world === 'counting' ? `seed ${seed} of the model` : `seed ${seed}`
