@@ -26,7 +26,7 @@ const SETTINGS: Settings = {
 export interface Age {
   days: number
   seed: number
-  /** The `hearsayd` of another checkout. Its history has the layout of counters of 0.8.0. */
+  /** The `hearsayd` of another checkout. */
   program: string | undefined
 }
 
@@ -155,7 +155,6 @@ async function replaceStores(directories: readonly string[], past: Past) {
     hash,
     random: new Seeded(age.seed, 'history'),
     beginsAt: now - age.days * DAY_MS - 60_000,
-    ...(age.program !== undefined && { shardsPerItem: Infinity }),
   })
   const hashes = writers.map(({ peerId }) => toBinaryString(peerHash(peerId)))
   const visits = writes(history, age.days, hashes)
