@@ -13,7 +13,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E1 join',
     what: 'a write to a key that exists begins an incarnation',
     file: 'data-types/write/item-writes.js',
-    find: `return hasOtherDeadline ? newKeyLifetime(best.deadline) : best;`,
+    find: `checkNotFrozen(txn.committed, best.deadline);`,
     replace: `return { ...best, incarnation: OWN_INCARNATION };`,
   },
   {
@@ -25,6 +25,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E1 cancelled',
+    test: 'data-types/cancelled-incarnation',
     what: 'an incarnation whose increments are all cancelled counts as visible',
     file: 'data-types/read/reading.js',
     find: `candidates.length > 1 ?`,
@@ -107,10 +108,11 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E5 outlive',
+    test: 'expiry/tombstones',
     what: 'an increment takes the trace of a reset into its incarnation',
     file: 'data-types/counter/increments.js',
-    find: `hasOnlyCounterShardsOf(item, txn.localPeerHash) && !isTombstone(item)`,
-    replace: `hasOnlyCounterShardsOf(item, txn.localPeerHash)`,
+    find: `gone: items.filter((item) => hasOwnIncrements(txn, item))`,
+    replace: `gone: items`,
   },
   {
     name: 'E5 apart',
@@ -296,6 +298,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E9',
+    test: 'expiry/collector',
     what: 'a peer removes the last record from under values',
     file: 'expiry/gc/write-commands.js',
     find: `if (lost.size === 0)`,
@@ -362,6 +365,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E14 convert',
+    test: 'data-types/old-ttl',
     what: 'EXPIRE does not convert a key with an old TTL',
     file: 'data-types/write/item-writes.js',
     find: `        upgradeTtl(txn);`,
@@ -383,6 +387,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E17 hello',
+    test: 'expiry/collector',
     what: 'a member that returns is not told the mark',
     file: 'expiry/gc/collector.js',
     find: `this.#forcedGcMark.sendTo(peer);`,
@@ -397,6 +402,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E17 gossip',
+    test: 'expiry/collector',
     what: 'gossip does not say that a delete is garbage collection',
     file: 'expiry/gc/write-commands.js',
     find: `txn.isCollecting = true;`,
@@ -425,6 +431,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E19',
+    test: 'expiry/wrong-clock',
     what: 'an eviction by a fast clock is never revoked',
     file: 'links/tentative-removal-checker.js',
     find: `? 'drop' : 'revoke'`,

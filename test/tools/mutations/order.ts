@@ -18,6 +18,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'O2 superseded',
+    test: 'order/order',
     what: 'a write does not wait for what it supersedes',
     file: 'order/hold-back.js',
     find: `return deltas.every(({ supersedes }) => supersedes.every(isReady));`,
@@ -25,6 +26,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'O3',
+    test: 'order/order',
     features: ['batches', 'crash'],
     what: 'the first write of a run does not name the run before',
     file: 'writes/local-writes.js',
@@ -107,10 +109,18 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'O7',
+    test: 'order/order',
     what: 'a search takes keys of writes that came after its pull',
     file: 'anti-entropy/ranges/key-reconciliation-phase.js',
     find: `const predatesPull = (dot) => this.#peerView.hasSeen(dot) === true;`,
     replace: `const predatesPull = () => true;`,
+    also: [
+      {
+        file: 'anti-entropy/ranges/key-reconciliation.js',
+        find: `this.#options.hasPulledAll === true ? [] :`,
+        replace: ``,
+      },
+    ],
   },
   {
     name: 'O7 removed',
@@ -135,6 +145,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'O9 proof',
+    test: 'anti-entropy/clocks',
     features: ['backlog', 'short logs'],
     what: 'without a list, no search advances the watermarks',
     file: 'anti-entropy/pull/pull-phase.js',
@@ -158,6 +169,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'O9 clock',
+    test: 'anti-entropy/clocks',
     what: 'a proof leaves out what has expired by the clock of the peer',
     file: 'anti-entropy/repair-session.js',
     find: `Math.min(this.#comparisonClock, this.#channel.now.wall, this.#peerView.clock)`,

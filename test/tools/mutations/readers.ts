@@ -4,6 +4,7 @@ import type { Mutation } from './rules.ts'
 const MUTATIONS: readonly Mutation[] = [
   {
     name: 'L5',
+    test: 'readers/member',
     what: 'a reader is a peer',
     file: 'links/peer-links.js',
     find: `return this.readers.addLink(peerId);`,
@@ -25,6 +26,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'L8 ahead',
+    test: 'readers/reader',
     features: ['reader', 'fleet restored'],
     what: 'a reader does not notice dots that its member lacks',
     file: 'anti-entropy/pull/pull-phase.js',
@@ -33,6 +35,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'L8 dead',
+    test: 'readers/reader',
     features: ['reader loses items'],
     what: 'a reader does not notice items of its member that are dead here',
     file: 'anti-entropy/ranges/range-reconciliation-phase.js',
@@ -41,6 +44,7 @@ const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'L8 resync',
+    test: 'readers/reader',
     features: ['reader', 'fleet restored'],
     what: 'a resync keeps the context',
     file: 'readers/resync.js',

@@ -54,6 +54,6 @@ function runUnitTest(name: string): object {
     encoding: 'utf8',
   })
   if (status === 0) return {}
-  const cause = stdout.includes('AssertionError') ? 'CheckFailure' : 'Error'
+  const cause = /AssertionError|CheckFailure/.test(stdout) ? 'CheckFailure' : 'Error'
   return { failure: 'an assertion of the test', message: `${cause}: ${stdout}` }
 }

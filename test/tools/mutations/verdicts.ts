@@ -74,6 +74,7 @@ export const VERDICT_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'verdict stored',
+    test: 'self/completeness',
     what: 'a restart forgets that the copy was complete',
     file: 'self/completeness.js',
     find: `this.syncedAsOf = assumesSynced || isResyncing ? 0 : completeAsOf;`,

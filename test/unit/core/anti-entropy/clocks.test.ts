@@ -49,6 +49,23 @@ describe('range reconciliation', () => {
       assert.equal(replica.size, 1)
     })
 
+  it('does not say "kept" while it shows an item that has expired by the peer\'s fast clock, and was deleted (O9)', () => {
+    const world = new ExpiryFixture(2)
+    const { fleet, nodes } = world
+    const [writer, holder] = nodes
+    world.do(writer, `SET ${FIXED_PREFIX}1 1 PXAT ${fleet.now(writer).wall + HOUR_MS}`)
+    fleet.pass(1_000)
+    fleet.split([holder])
+    world.do(writer, `DEL ${FIXED_PREFIX}1`, 'SET revoked 1')
+    writer.wallAhead = 2 * HOUR_MS
+    fleet.restartWithoutLogs(writer)
+    fleet.network.heal()
+    fleet.pass(MINUTE_MS)
+    const { replica } = holder.live
+    assert.equal(world.shows(holder, 'revoked'), '1')
+    assert.deepEqual([replica.size, replica.watermarks.isOrderGuaranteed], [2, false])
+  })
+
   it('asks about items that have expired only at the peer once a minute', () => {
     const world = new ExpiryFixture(2)
     const { fleet, nodes } = world

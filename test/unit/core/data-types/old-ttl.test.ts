@@ -24,6 +24,15 @@ describe('a hash with a TTL of data format 1', () => {
     change.apply()
   }
 
+  it('keeps its fields beyond that TTL once EXPIRE has extended it', async () => {
+    const until = Date.now() + 10 * HOUR_MS
+    receive('a', Date.now() + 5 * HOUR_MS)
+    assert.equal(await redis.client().say(`PEXPIREAT k ${until}; PEXPIRETIME k`), `:1; :${until}`)
+    const view = createCommittedView(redis.driver.map)
+    assert.ok(readMergedValue(view, 'k', encodeSubkey('k', 'f', 'a'), until - 1))
+    assert.ok(!readMergedValue(view, 'k', encodeSubkey('k', 'f', 'a'), until))
+  })
+
   it('gives a new field the TTL that it reports, although a shorter one was set concurrently', async () => {
     const client = redis.client()
     const until = Date.now() + 10 * HOUR_MS

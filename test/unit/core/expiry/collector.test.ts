@@ -1,8 +1,10 @@
 /** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/concepts/expiry.md). */
 import assert from 'node:assert/strict'
 import type { KeyIncarnation } from '../../../../src/core/data-types/incarnations/key-incarnation-entry.ts'
+import { isExpiryRecordSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
 import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
+import type { Payload } from '../../../harness/sim-gossip.ts'
 import { HOUR_MS, ROUNDS_MS, ExpiryFixture } from './world.ts'
 
 describe('garbage collection', () => {
@@ -197,6 +199,46 @@ describe('garbage collection', () => {
       one.type === 'log' && one.level === 'error' ? [one.fields] : [],
     )
     assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
+  })
+
+  it('logs a lost extension if the delete arrives by gossip, before the mark of forced collection (E17)', () => {
+    const world = new ExpiryFixture(3)
+    const { fleet } = world
+    const [a, , away] = world.nodes
+    world.do(a, 'SET k v EX 100')
+    fleet.split([away])
+    world.do(away, 'EXPIRE k 100000')
+    world.forget(away)
+    const published: Payload<SimNode>[] = []
+    fleet.observers.push({
+      after: (author, _event, effects) => {
+        for (const one of effects)
+          if (one.type === 'publish')
+            published.push({ id: -1, author, bytes: one.bytes, isPubsub: false })
+      },
+    })
+    assert.ok(fleet.until(() => a.live.replica.size === 0, HOUR_MS))
+    fleet.pass(1_000)
+    for (const payload of published) fleet.take(away, payload, payload.author)
+    fleet.pass(1_000)
+    assert.equal(world.shows(away, 'k'), '')
+    assert.deepEqual(
+      world.logged('EXTENSION_LOST').map(({ keys }) => keys),
+      [['k']],
+    )
+  })
+
+  it('keeps the TTL of a hash whose expiry record a peer removes before the fields (E9)', () => {
+    const world = new ExpiryFixture(2)
+    const [a, b] = world.nodes
+    world.do(a, 'HSET h f 1', 'EXPIRE h 100')
+    const record = [...a.live.replica.fromKey('')].find(({ key }) => isExpiryRecordSubkey(key))!
+    world.fleet.command(a, (txn) => txn.replaceItems(record.key, [record]))
+    world.fleet.pass(1_000)
+    assert.equal(b.live.replica.held(record.actor, record.counter), undefined)
+    assert.equal(world.shows(b, 'h'), 'f1')
+    world.fleet.pass(100_000)
+    assert.deepEqual([world.shows(a, 'h'), world.shows(b, 'h')], ['', ''])
   })
 
   for (const hasValue of [true, false]) {

@@ -30,6 +30,20 @@ describe('tombstones of deleted counters', () => {
     assert.equal(world.shows(a, 'n0'), '100')
   })
 
+  it('stay apart from later increments, which may expire (E5)', () => {
+    const world = new ExpiryFixture(2)
+    const [a, b] = world.nodes
+    world.do(a, 'INCR n')
+    world.fleet.split([a])
+    world.do(a, 'INCRBY n 10')
+    world.do(b, 'DEL n')
+    world.fleet.heal()
+    world.fleet.agree()
+    world.do(a, 'INCRBY n 100')
+    assert.equal(world.shows(b, 'n'), '110')
+    assert.equal(b.live.replica.siblings('n').filter(isTombstone).length, 1)
+  })
+
   it('can be removed too early without making the deleted increments reappear', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes

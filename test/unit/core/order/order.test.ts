@@ -56,6 +56,14 @@ class OrderCluster extends SimCluster {
     this.faults.gossipLoss = 0
   }
 
+  /** Hands `to` the latest gossip of `author`, as a relay would that has missed the earlier. */
+  gossipsLatest(author: SimNode, to: SimNode): void {
+    const own = this.effects.flatMap(({ node, effect }) => (node === author ? effect : []))
+    const { bytes } = own.findLast((effect) => effect.type === 'publish')!
+    this.take(to, { id: -1, author, bytes, isPubsub: false }, author)
+    this.pass(50)
+  }
+
   keys({ live }: SimNode): string[] {
     return Array.from(live.replica.fromKey(''), ({ key }) => key)
   }
@@ -149,6 +157,61 @@ describe('causal write order:', () => {
     world.do(a, put('later'))
     world.shows(c, ['before', 'later'])
     assert.equal(world.oracle.commits.notKept, 0)
+  })
+
+  it('a delete waits for the overwrite that it removes, and so does the rest of its write (O2)', () => {
+    const world = new OrderCluster({ nodes: 3 })
+    const { a, b, c } = world
+    world.do(a, put('order'))
+    world.partition(a, c)
+    world.partition(b, c)
+    world.do(a, put('order'))
+    world.do(b, del('order'), put('shipped'))
+    world.gossipsLatest(b, c)
+    assert.deepEqual([world.keys(c), world.order(c).waitingWrites], [['order'], 1])
+    world.connect(b, c)
+    world.shows(c, ['shipped'])
+  })
+
+  it("the first write after a restart waits for the previous run's last write (O3)", () => {
+    const world = new OrderCluster({ nodes: 3 })
+    const { a, b, c } = world
+    world.partition(a, c)
+    world.partition(b, c)
+    world.do(a, put('before'))
+    world.crash(a, a.disk.batches)
+    world.restart(a)
+    world.pass(3_000)
+    world.do(a, put('later'))
+    world.gossipsLatest(a, c)
+    assert.deepEqual([world.keys(c), world.order(c).waitingWrites], [[], 1])
+    world.connect(b, c)
+    world.shows(c, ['before', 'later'])
+  })
+
+  it('range reconciliation takes no single key of a write that is later than its pull (O7)', () => {
+    const world = new OrderCluster({ faults: { linkDelay: [100, 100] } })
+    const { a, b } = world
+    world.do(a, put('x'))
+    world.shows(b, ['x'])
+    world.partition(a, b)
+    world.do(a, del('x'))
+    world.restartWithoutLogs(a)
+    world.faults.gossipLoss = 1
+    const old = b.live.replica.siblings('x')[0]!
+    let hasWritten = false
+    world.observers.push({
+      after: (node, event) => {
+        const message = event.type === 'message' && decodeLinkMessage(event.bytes)
+        const isAsked = node === a && typeof message === 'object' && message.type === 'rangesAsk'
+        if (isAsked && !hasWritten) world.schedule(0, () => world.write(a, [put('x'), put('y')]))
+        hasWritten ||= isAsked
+        const hasNewX = b.live.replica.siblings('x').some(({ actor }) => actor !== old.actor)
+        assert.equal(hasNewX, world.keys(b).includes('y'))
+      },
+    })
+    world.connect(a, b)
+    world.shows(b, ['x', 'y'])
   })
 
   it('a replica applies missed deletes and puts atomically, even if their writer has restarted since', () => {
