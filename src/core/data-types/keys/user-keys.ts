@@ -2,7 +2,6 @@
  * Lists user keys and counts their elements. One key can have a million elements, each stored under
  * an internal key (a subkey).
  */
-import type { Item } from '../../items/item.ts'
 import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
 import { subkeyPrefix, isSubkey, parseSubkey, sumOverTypes } from './subkeys.ts'
@@ -17,7 +16,6 @@ import {
   visibleElements,
   elementsWithCancelledItems,
   hasVisibleElements,
-  hasVisibleValue,
   areAllElementsUnexpired,
   isTombstone,
   mergeSiblings,
@@ -271,33 +269,19 @@ export function estimateElementCount(view: MapView, key: string, wallMs = -Infin
 
 /** A snapshot of a set's visible members, in byte order. Later writes do not affect it. */
 export function snapshotSetMembers(view: MapView, key: string, wallMs: number): Iterable<string> {
-  const isChanged = (['m', 'e', 't'] as const).some((tag) => view.logs(key, tag).length > 0)
-  if (isChanged || !areAllElementsUnexpired(view, key, wallMs)) {
-    return Array.from(visibleElementsSorted(view, key, 'm', wallMs), ({ field }) => field)
-  }
-  // Items are immutable, so collect references now, which is cheap, and decode them lazily.
   const { committed } = view
+  const areAllVisible =
+    (['m', 'e', 't'] as const).every((tag) => view.logs(key, tag).length === 0) &&
+    areAllElementsUnexpired(view, key, wallMs) &&
+    countElementsHiddenByReset(committed, key, 'm', wallMs) === 0
+  if (!areAllVisible)
+    return Array.from(visibleElementsSorted(view, key, 'm', wallMs), ({ field }) => field)
+  // This runs in one step, so it reads only names: to unpack each item would stall the daemon.
   const prefix = subkeyPrefix(key, 'm')
-  let left = committed.ranksWith(prefix).count
-  const items: Item[] = []
-  for (const item of committed.fromKey(prefix)) {
-    if (left-- === 0) break
-    items.push(item)
-  }
-  return decodeVisibleMembers(items, prefix.length, wallMs)
-}
-
-function* decodeVisibleMembers(
-  items: readonly Item[],
-  prefixLength: number,
-  wallMs: number,
-): Generator<string> {
-  for (let at = 0; at < items.length;) {
-    const first = at
-    const { key: name } = items[at]!
-    while (items[at]?.key === name) at++
-    if (hasVisibleValue(items.slice(first, at), wallMs)) yield name.slice(prefixLength)
-  }
+  const { first, count } = committed.ranksWith(prefix)
+  const names = Array.from({ length: count }, (_, at) => committed.nameAtRank(first + at)!)
+  const withoutSiblings = names.values().filter((name, at) => name !== names[at - 1])
+  return withoutSiblings.map((name) => name.slice(prefix.length))
 }
 
 /**

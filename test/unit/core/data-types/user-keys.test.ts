@@ -15,6 +15,7 @@ import { DATABASES_PREFIX } from '../../../../src/core/data-types/keys/databases
 import {
   storedKeysFrom,
   countVisibleElements,
+  snapshotSetMembers,
 } from '../../../../src/core/data-types/keys/user-keys.ts'
 import {
   addMember,
@@ -140,6 +141,9 @@ describe('reading the keys of a replica', () => {
                 entries.length,
                 `seed ${seed}`,
               )
+              if (tag === 'f') continue
+              const members = [...snapshotSetMembers(createCommittedView(replica), key, wall)]
+              assert.deepEqual(members, entries.map(({ field }) => field).sort(), `seed ${seed}`)
             }
           }
         }
@@ -164,6 +168,24 @@ describe('reading the keys of a replica', () => {
     assert.equal(countVisibleElements(world.replica, 's', 'm', NOW), 100)
     assert.equal(countVisibleElements(world.replica, 'h', 'f', NOW), 100)
     assert.ok(reads < 10, `${reads} subkeys were read`)
+  })
+
+  it('takes a snapshot of a set without reading its items, and lists a member with siblings once', () => {
+    const [world, other] = [new UserKeysFixture(), new UserKeysFixture()]
+    const members = Array.from({ length: 100 }, (_, n) => String(100 + n))
+    world.do((txn) => members.forEach((member) => addMember(txn, 's', member)))
+    other.do(() => undefined)
+    other.do((txn) => addMember(txn, 's', '150'))
+    for (const item of other.replica.fromKey('')) world.replica.insert(item)
+    assert.equal(world.replica.size, 101)
+
+    let reads = 0
+    const fromKey = world.replica.fromKey.bind(world.replica)
+    world.replica.fromKey = (key) => Iterator.from(fromKey(key)).filter(() => ++reads)
+    const snapshot = snapshotSetMembers(createCommittedView(world.replica), 's', NOW)
+    assert.ok(reads < 10, `${reads} items were read`)
+    world.do((txn) => removeKey(txn, 's'))
+    assert.deepEqual([...snapshot], members)
   })
 
   it('gets the data type of a hash without visiting the tombstones of its deleted fields', () => {
