@@ -5,6 +5,8 @@ import type { CommitWork } from './work.ts'
 /** The limits of one batch, so that no commit blocks the event loop or the disk for long. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
 const BATCH_WORKS_MAX = 4096
+/** Gossip that has piled up waits for the next commit once this one changes so many items. */
+const GOSSIP_ITEMS_MAX = 2048
 
 export class CommitQueue {
   readonly #waiting: CommitWork[] = []
@@ -56,7 +58,12 @@ export class CommitQueue {
   ): boolean {
     const works = this.#takeBatch()
     let count = 0
-    while (count < works.length && !change.isFull) works[count++]!.run(change)
+    for (const work of works) {
+      const items = change.added.size + change.removed.size
+      if (change.isFull || (!work.needsSync && items >= GOSSIP_ITEMS_MAX)) break
+      work.run(change)
+      count++
+    }
     this.#waiting.unshift(...works.splice(count))
     const finalWork = getFinalWork()
     finalWork?.run(change)

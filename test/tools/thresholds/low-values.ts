@@ -12,6 +12,7 @@ export const LOW_VALUES: Readonly<Record<string, number>> = {
   'anti-entropy/repair-session.ts PARALLEL_PULL_DOTS_MAX': 2,
   'commits/commit-queue.ts BATCH_BYTES_MAX': 2_000,
   'commits/commit-queue.ts BATCH_WORKS_MAX': 2,
+  'commits/commit-queue.ts GOSSIP_ITEMS_MAX': 2,
   'convergence/fleet-convergence-check.ts JOINED_IDS_MAX': 2,
   'convergence/fleet-convergence-check.ts LAGGARDS_MAX': 1,
   'convergence/peer-convergence-check.ts CATCH_UP_CHECKS_MAX': 1,

@@ -50,6 +50,25 @@ describe('gossip that is applied but not yet fsynced', () => {
     assert.ok(fleet.until(() => isSynced(receiver), 50))
   })
 
+  it('is applied in commits of a bounded size when it has piled up', () => {
+    const sizes: number[] = []
+    fleet.observers.push({
+      after: (node, _event, effects) => {
+        for (const one of effects)
+          if (node === receiver && one.type === 'commit') sizes.push(one.batch.puts.length)
+      },
+    })
+    // Payloads that overtake others would wait in the hold-back queue instead.
+    fleet.faults.gossipDelay = [1, 1]
+    fleet.stop(receiver)
+    const puts = Array.from({ length: 6_000 }, (_, n) => ({ op: 'put' as const, key: `k${n}` }))
+    while (puts.length > 0) fleet.write(writer, puts.splice(0, 500))
+    fleet.pass(100)
+    fleet.resume(receiver)
+    assert.ok(fleet.until(() => receiver.live.replica.keys === 6_001, 100))
+    assert.ok(Math.max(...sizes) < 4_000, `commits of ${sizes.join(', ')} records`)
+  })
+
   it('ends a link whose answers pile up behind an fsync that hangs', () => {
     const reasons: string[] = []
     fleet.observers.push({
