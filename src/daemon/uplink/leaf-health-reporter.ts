@@ -9,6 +9,8 @@ import { runEverySecond } from '../../util/every-second.ts'
 import { truncateText, encode } from '../leaf-monitoring/messages.ts'
 import { readSystemClocks } from '../base/now.ts'
 
+/** Asking for the problems checks every map. Done every second, that would be a large share of an idle leaf's CPU time. */
+const PROBLEMS_EVERY_MS = 5_000
 const DISK_EVERY_MS = 10_000
 /** A disk is low with less free than both of these, so that a small one is not low while it is empty. */
 const DISK_LOW = { bytes: 64 * 1024 * 1024, share: 1 / 4 }
@@ -30,6 +32,7 @@ export class LeafHealthReporter {
   #volume = { freeBytes: Infinity, totalBytes: Infinity }
   /** Monotonic; Infinity while the disk is being asked. */
   #diskDueAt = 0
+  #problemsDueAt = 0
 
   constructor(host: LeafHealthReporterHost) {
     this.#host = host
@@ -48,6 +51,8 @@ export class LeafHealthReporter {
     if (mono >= this.#diskDueAt) void this.#measureDisk()
     const sent = this.#sent
     const hasStepped = Math.abs(wall - mono - sent.clockBase) >= CLOCK_STEP_MS
+    if (!hasStepped && mono < this.#problemsDueAt) return
+    this.#problemsDueAt = mono + PROBLEMS_EVERY_MS
     if (!hasStepped && joinProblemKinds(this.#collectProblems()) === sent.kinds) return
     if (!this.#host.send()) this.#sent = sent
   }
