@@ -168,11 +168,12 @@ function connectAndReset(
   closing: AbortSignal,
 ): Promise<ProbeResult> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port, localPort: source.port })
+    const localPort = source.port
+    const socket = connect({ host, port, localPort })
     // Node connects in the next tick, and a socket that has failed no longer tells its port.
     process.nextTick(() => (source.port = socket.localPort ?? source.port))
     const { signal, clear } = timeoutSignal(timeoutMs, closing)
-    const end = (result: ProbeResult): void => {
+    const end = (result: ProbeResult | Promise<ProbeResult>): void => {
       clear()
       // A reset leaves no socket in TIME_WAIT, and no request in the log of a web server.
       if (result === 'answered') socket.resetAndDestroy()
@@ -181,9 +182,11 @@ function connectAndReset(
     }
     socket.on('connect', () => end('answered'))
     socket.on('error', (error) => {
-      // Another socket has taken the port between two probes.
-      if (['EADDRINUSE', 'EADDRNOTAVAIL'].includes(errorCodeOf(error) ?? '')) source.usedUntil = 0
-      end(isRefusal(error) ? 'refused' : 'silent')
+      const isTaken = ['EADDRINUSE', 'EADDRNOTAVAIL'].includes(errorCodeOf(error) ?? '')
+      if (!isTaken || localPort === undefined) return end(isRefusal(error) ? 'refused' : 'silent')
+      // Another socket has taken the port between two probes. Nothing was sent, so this is no silence.
+      source.port = undefined
+      end(connectAndReset(host, port, source, timeoutMs, closing))
     })
     // Timers run before sockets are read, so a busy process may not have seen the answer yet.
     signal.addEventListener('abort', () => setImmediate(end, 'silent'))

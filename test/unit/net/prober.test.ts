@@ -20,7 +20,15 @@ describe('a probe', () => {
   const probe = (address: string) =>
     prober.probe({ address, beganAt: performance.now(), timeoutMs: 30_000 })
 
+  /** Of the latest probe. */
+  let localPort: number | undefined
+  const onSocket = (message: unknown): void => {
+    const { socket } = message as { socket: Socket }
+    socket.on('connectionAttempt', () => queueMicrotask(() => (localPort = socket.localPort)))
+  }
+
   beforeEach(async () => {
+    subscribe('net.client.socket', onSocket)
     ended = []
     lookups = 0
     server = createServer((socket) => {
@@ -42,6 +50,7 @@ describe('a probe', () => {
   })
 
   afterEach(() => {
+    unsubscribe('net.client.socket', onSocket)
     delete process.env['HTTPS_PROXY']
     server.close()
   })
@@ -59,14 +68,8 @@ describe('a probe', () => {
   /** Probes the addresses twice a second for two minutes. Returns for each the times at which a new source port was used. */
   async function timesOfNewPorts(addresses: string[]): Promise<number[][]> {
     let now = 0
-    let localPort: number | undefined
-    const onSocket = (message: unknown): void => {
-      const { socket } = message as { socket: Socket }
-      socket.on('connectionAttempt', () => queueMicrotask(() => (localPort = socket.localPort)))
-    }
     const seen = addresses.map(() => ({ port: undefined as typeof localPort, at: [] as number[] }))
     const clock = mock.method(performance, 'now', () => now)
-    subscribe('net.client.socket', onSocket)
     try {
       for (; now < 120_000; now += 500) {
         for (const [index, one] of seen.entries()) {
@@ -76,7 +79,6 @@ describe('a probe', () => {
         }
       }
     } finally {
-      unsubscribe('net.client.socket', onSocket)
       clock.mock.restore()
     }
     return seen.map(({ at }) => at)
@@ -99,6 +101,20 @@ describe('a probe', () => {
     const times = await timesOfNewPorts([await closedAddress(), await closedAddress()])
     assert.ok(Math.max(...times.map(longestPause)) < 10_000, times.join())
     assert.ok(times.flat().length <= 35, times.join())
+  })
+
+  it('takes a new source port if another socket has taken its own', async () => {
+    const address = await closedAddress()
+    await probe(address)
+    assert.ok(localPort !== undefined)
+    // If this fails, a socket of another process has the port, which serves as well.
+    const other = createServer().on('error', () => undefined)
+    other.listen(localPort)
+    try {
+      assert.equal(await probe(address), 'refused')
+    } finally {
+      other.close()
+    }
   })
 
   it('stays with the IP address of a name that has answered', async () => {
