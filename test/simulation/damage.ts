@@ -1,6 +1,7 @@
 /** Injects the faults after which a replica has lost data: on its disk, or in its memory. */
 import * as intervals from '../../src/core/dots/intervals.ts'
 import type { FleetChecks } from '../harness/fleet-checks.ts'
+import { flipCounter } from '../harness/flip-counter.ts'
 import type { RedisFleet } from '../harness/redis-fleet.ts'
 import { Seeded } from '../harness/seeded.ts'
 import type { DiskImage } from '../harness/sim-disk.ts'
@@ -173,9 +174,7 @@ export class DamageInjector {
     // The hash must differ from that of every peer, so that they pull, and must not follow the flip itself.
     const { context } = node.live.replica
     context.add(actor, [from, from + 2 ** bit - 1])
-    context.hash()
-    const counters = context.get(actor) as number[]
-    counters[counters.length - 1]!++
+    flipCounter(context, actor, 1)
     const repairFault = (): void => {
       if (!node.broken || node.gone) return
       this.#host.crash(node)

@@ -7,6 +7,7 @@ import { bucketOf, BUCKETS, CausalContext } from '../../../../src/core/dots/cont
 import type { CausalContextView } from '../../../../src/core/dots/context.ts'
 import * as intervals from '../../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../../src/core/dots/intervals.ts'
+import { flipCounter } from '../../../harness/flip-counter.ts'
 import { SCALE } from '../../../harness/scale.ts'
 
 /** Any good hash will do. A daemon's hash has a key. */
@@ -317,11 +318,6 @@ describe('the causal context', () => {
       return context
     }
 
-    function flip(context: CausalContext, actor: ActorId): void {
-      context.hash()
-      ;(context.get(actor) as number[])[1]! += 2 ** 40
-    }
-
     it('has the dots and hashes of the others when one is removed', () => {
       const context = filled()
       context.remove(new Set([a]))
@@ -334,11 +330,20 @@ describe('the causal context', () => {
 
     it('has the hashes of an empty context when it is cleared, also after a flipped bit', () => {
       const context = filled()
-      flip(context, a)
+      flipCounter(context, a, 2 ** 40)
       context.clear()
       check(context, new Map())
       assert.deepEqual(context.hash(), new Uint8Array(16))
       assert.ok(context.isBucketIntact(bucketOf(a)))
+    })
+
+    it('notices a flipped bit in the packed version vector (R15)', () => {
+      const context = filled()
+      for (let i = 0; i < 2_000; i++) context.add(String(i).padStart(16, '0'), [1, 1])
+      assert.notEqual(context.get(a), context.get(a), 'the actor is not packed')
+      assert.ok(context.isBucketIntact(bucketOf(a)))
+      flipCounter(context, a, 2 ** 40)
+      assert.ok(!context.isBucketIntact(bucketOf(a)))
     })
 
     for (const [which, removed] of [
@@ -347,7 +352,7 @@ describe('the causal context', () => {
     ] as const) {
       it(`still notices a flipped bit after the dots of ${which} were replaced (R15)`, () => {
         const context = filled()
-        flip(context, a)
+        flipCounter(context, a, 2 ** 40)
         const fewer = intervals.subtract(context.get(removed), [1, 1])
         context.remove(new Set([removed]))
         context.grow(removed, fewer)
