@@ -10,15 +10,15 @@ const MiB = 1024 * 1024
 /** Whether the heap sizes and the options of this V8 are known. Node 26 has V8 14. */
 export const IS_KNOWN_V8 = Number.parseInt(process.versions.v8, 10) === 14
 
-/** V8 chooses it at the start. Asking again would read the files of the cgroup every second. */
-let defaultSemiSpace: number | undefined
+let limit: number | undefined
+/** V8 chooses it at the start. Asking again would parse Node's options and read the files of the cgroup every second. */
+export const oldGenerationLimit = (): number => (limit ??= readOldGenerationLimit())
 
-export function oldGenerationLimit(): number {
+function readOldGenerationLimit(): number {
   const whole = getHeapStatistics().heap_size_limit
   const given = readNodeSizeFlag('max-old-space-size')
   if (given !== undefined && given < whole) return given
-  const semiSpace =
-    readNodeSizeFlag('max-semi-space-size') ?? (defaultSemiSpace ??= defaultSemiSpaceBytes())
+  const semiSpace = readNodeSizeFlag('max-semi-space-size') ?? defaultSemiSpaceBytes()
   return Math.max(whole - 3 * 2 ** Math.ceil(Math.log2(semiSpace)), whole / 3)
 }
 
