@@ -51,6 +51,7 @@ import type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-js
 import { watchWithReconnect } from './reconnecting-watch.ts'
 import type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconnecting-watch.ts'
 import { VALUE_KINDS } from '../../api/data-types.ts'
+import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 import * as header from '../format/headers.ts'
 import { formatBytesField, parseObject } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
@@ -468,8 +469,12 @@ export class ControlClient extends DaemonClient {
     options: ReconnectingWatchOptions = {},
   ): Promise<Stream<ReconnectingWatchEvent>> {
     const { checkpoints, keysOnly } = options
+    // After a shorter wait of its session, the daemon could give up each time before it has caught up.
+    const sessionTimeoutMs = Math.max(this.#options.session?.timeoutMs ?? 0, WAIT_TIMEOUT_MS)
+    const reopening = this.forAttempt({ ...this.#options.attempt, sessionTimeoutMs })
     return watchWithReconnect(
-      (after, signal) => this.watch(prefix, { signal, checkpoints, keysOnly, ...after }),
+      (after, signal, isReopened) =>
+        (isReopened ? reopening : this).watch(prefix, { signal, checkpoints, keysOnly, ...after }),
       options,
     )
   }

@@ -85,11 +85,6 @@ export class CollectionsClient {
     return this.#streamElements(setKey, 'members', parseSetMemberJson)
   }
 
-  /** Every member of a set, also where a value of another type is shown. */
-  membersOfAny(setKey: Uint8Array): Promise<Stream<Uint8Array>> {
-    return this.#keys.stream(setKey, { parts: 'members', all: true }, parseSetMemberJson)
-  }
-
   /** Whether a set has a member. */
   async has(
     setKey: Uint8Array,

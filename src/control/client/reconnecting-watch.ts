@@ -37,7 +37,8 @@ export type ReconnectingWatchEvent = Omit<WatchEvent, 'notice'> & {
   notice?: NonNullable<WatchEvent['notice']> | 'waiting'
 }
 
-type Watch = (after: { after?: string }, signal: AbortSignal) => Promise<Stream<WatchEvent>>
+type Cursor = { after?: string }
+type Watch = (after: Cursor, signal: AbortSignal, isReopened?: true) => Promise<Stream<WatchEvent>>
 
 export async function watchWithReconnect(
   watch: Watch,
@@ -92,7 +93,7 @@ async function reopenWatch(
   while (performance.now() < until) {
     await setTimeout(RETRY_MS, undefined, { signal })
     try {
-      return await watch({ after }, signal)
+      return await watch({ after }, signal, true)
     } catch (error) {
       // The daemon of a session may have to catch up after its restart.
       if (!isOutage(error) && !hasCode(error, 'NOT_HERE_YET')) throw error

@@ -1,5 +1,6 @@
 /** The sessions of a web service on a bad day: in a partition, across restarts, and behind a proxy that drops trailers. */
 import assert from 'node:assert/strict'
+import { channel } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { Agent, createServer, request } from 'node:http'
 import type { IncomingMessage, Server } from 'node:http'
@@ -20,6 +21,18 @@ import { until } from '../../harness/waits.ts'
 const times = <T>(count: number, make: (at: number) => T): T[] =>
   Array.from({ length: count }, (_, at) => make(at))
 const isExact = (token: unknown): boolean => !splitSessionToken(String(token)).some(isOpenPosition)
+
+function sessionHeaderOfNextWatch(): Promise<string> {
+  const started = channel('http.server.request.start')
+  return new Promise((resolve) => {
+    started.subscribe(function onRequest(message) {
+      const { url, headers } = (message as { request: IncomingMessage }).request
+      if (!url!.startsWith('/v1/watch')) return
+      started.unsubscribe(onRequest)
+      resolve(String(headers['hearsay-session']))
+    })
+  })
+}
 
 describe('Node client: sessions on a bad day', () => {
   let fleet: MapFleet
@@ -261,18 +274,13 @@ describe('Node client: sessions on a bad day', () => {
     await daemon.stop()
     await fleet.hub.stop()
     const next = watch.next().catch(({ code }: HearsayError) => ({ value: code }))
+    const header = sessionHeaderOfNextWatch()
     await fleet.restart('hub', { networkKey: fleet.path('fleet.key'), listen })
+    // The proof takes a round trip, so a daemon that may not wait finds it only by chance.
+    assert.doesNotMatch(await header, /timeout=0$/)
     await hub.put('k', 'second')
     await assert.rejects(session.get('k'), { code: 'NOT_HERE_YET' })
-    // Long enough for the watch to be refused too.
-    await assert.rejects(hub.session(session.token, { timeoutMs: 1_000 }).get('k'))
     await fleet.restart('away', { listen: [] })
-    await until('the session to catch up', () =>
-      hub
-        .session(session.token)
-        .get('k')
-        .then(Boolean, () => false),
-    )
     assert.deepEqual((await next).value, { key: 'k', value: 'second' })
   })
 

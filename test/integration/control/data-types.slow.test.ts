@@ -61,10 +61,17 @@ describeEachMap('control API: a large hash and a large set', (world) => {
         return { name: text(name), value: siblings.map(({ value }) => text(value)).join(' and ') }
       }),
     )
-    for (const members of [await kinds.members(set), await kinds.membersOfAny(set)]) {
-      const names = (await collect(members)).map((member) => ({ name: text(member) }))
-      areAll('members', names)
-    }
+    const { body } = await world.raw('GET', '/v1/keys/set?parts=members&all=true')
+    const lines = String(body).trim().split('\n')
+    areAll(
+      'members of any type',
+      lines.map((line) => ({ name: (JSON.parse(line) as { member: string }).member })),
+    )
+    const members = await collect(await kinds.members(set))
+    areAll(
+      'members',
+      members.map((member) => ({ name: text(member) })),
+    )
   })
 
   it('are exported completely, each element once, over several lines that are marked as continued', async () => {

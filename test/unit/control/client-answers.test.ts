@@ -42,7 +42,6 @@ const SENT: [(client: ControlClient) => Promise<unknown>, ...string[]][] = [
   [(c) => c.follow(key, { after: 'C' }), 'GET /v1/watch?prefix=k&after=C'],
   [(c) => c.kinds.field(key, value), 'GET /v1/keys/k?field=v'],
   [(c) => c.kinds.fieldsWithAll(key), 'GET /v1/keys/k?parts=fields&all=true'],
-  [(c) => c.kinds.membersOfAny(key), 'GET /v1/keys/k?parts=members&all=true'],
   [(c) => c.forget('a/b'), 'DELETE /v1/peers/a%2Fb'],
   [(c) => c.changeAllowList({ off: true }), 'DELETE /v1/allow'],
   [(c) => c.repair('far'), 'POST /v1/repair', JSON_TYPE, '{"peer":"far"}'],

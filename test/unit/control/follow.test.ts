@@ -65,13 +65,14 @@ describe('a reconnecting watch', () => {
       [notice('caught-up', '1'), change('a', '2'), ended],
       gone,
       ended,
+      new HearsayError('NOT_HERE_YET', 'the daemon lacks writes of the session'),
       [change('b', '3'), notice('caught-up', '3'), ended],
       [change('end', '4')],
     )
     const events = await watchWithReconnect(watch, {})
     const expected = ['caught-up', 'a', 'waiting', 'b', 'caught-up', 'waiting', 'end']
     assert.deepEqual(await readUntil('end', events), expected)
-    assert.deepEqual(asked, ['now', '2', '2', '2', '3'])
+    assert.deepEqual(asked, ['now', '2', '2', '2', '2', '3'])
   })
 
   it('requests all keys again if it was interrupted during the initial listing', async () => {
