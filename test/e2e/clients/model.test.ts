@@ -8,7 +8,7 @@ import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { pipeline } from 'node:stream'
-import { until, useFleet } from '../../harness/daemons.ts'
+import { until, useFleet, WAIT_MS } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { SCALE } from '../../harness/scale.ts'
 import { SEED } from '../../harness/seed.ts'
@@ -18,6 +18,8 @@ import type { Report, Setting } from './model-client.ts'
 type Fault = 'stop' | 'kill' | 'partition' | 'lossy proxy'
 
 const ROUNDS_PER_STEP = 4
+/** The client starts, and then makes twelve rounds at once, in daemons whose code is still cold. */
+const FIRST_ROUND = { waitMs: 4 * WAIT_MS }
 
 /** As nginx, it drops trailers, and answers 502 if the daemon does not. */
 function createProxy(socketPath: string, losesAnswer: () => boolean): Server {
@@ -76,6 +78,7 @@ describe('the Node client, compared with a model', () => {
       return far.client.changeAllowList(isCut ? { add: [far.peerId], force: true } : { off: true })
     }
 
+    await until('the first round', () => said.out !== '' || said.hasExited, FIRST_ROUND)
     await work()
     for (const fault of new Seeded(seed, 'faults').some(faults, faults.length)) {
       if (fault === 'partition') await cut(!state.isCut)

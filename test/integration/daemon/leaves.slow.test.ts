@@ -136,7 +136,8 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
       return connected && complete && waitingWrites === 0
     }
     await till.put('delivered', '1')
-    await until('the confirmation', isInSync)
+    // Only a comparison confirms a write, and the next one of this map is a minute away.
+    await until('the confirmation', () => leaf.map('own').repair().then(isInSync))
     await fleet.hub.stop()
     const offlineAt = Date.now()
     await till.put('sale', '1')
