@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { COMPILE_CACHE } from './compile-cache.ts'
+import { compileCacheOf } from './compile-cache.ts'
 import { USER_STATE } from './user-secret.ts'
 
 export type Program = 'hearsay' | 'hearsayd'
@@ -71,7 +71,7 @@ export class Home {
     options: RunOptions = {},
   ): ChildProcessWithoutNullStreams {
     const child = spawn(process.execPath, [path.join(bin, program), ...args], {
-      env: { ...COMPILE_CACHE, ...this.env, ...options.env },
+      env: { ...compileCacheOf(program), ...this.env, ...options.env },
       cwd: options.cwd ?? this.dir,
     })
     this.#running.push(child)

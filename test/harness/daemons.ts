@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import type { NetworkKey } from '../../src/config/key-file.ts'
+import { compileCacheOf } from './compile-cache.ts'
 import { digestText } from './daemon-maps.ts'
 import { EmbeddedTestDaemon } from './embedded-test-daemon.ts'
 import { freePort } from './free-port.ts'
@@ -172,7 +173,8 @@ export async function synced(daemons: readonly TestDaemon[]): Promise<void> {
 /** The `wrap` of a daemon whose wall clock is ahead by the milliseconds in `file`: see `moved-clock.ts`. */
 export function clockMovedBy(file: string): string[] {
   const preload = path.join(import.meta.dirname, 'moved-clock.js')
-  return ['env', `CLOCK_OFFSET_FILE=${file}`, `NODE_OPTIONS=--import=${preload}`]
+  const cache = `NODE_COMPILE_CACHE=${compileCacheOf('hearsayd').NODE_COMPILE_CACHE}`
+  return ['env', cache, `CLOCK_OFFSET_FILE=${file}`, `NODE_OPTIONS=--import=${preload}`]
 }
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text)

@@ -27,6 +27,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { compileCacheOf } from './compile-cache.ts'
 import { freePort, PROJECT_ROOT, until } from './daemons.ts'
 
 export interface Block {
@@ -226,6 +227,7 @@ class Shell {
       // Its own process group, so that it ends together with the daemons that it has started.
       detached: true,
       env: {
+        ...compileCacheOf('hearsay'),
         ...env,
         PATH: [path.join(PROJECT_ROOT, 'bin'), env['PATH'] ?? process.env['PATH']].join(':'),
         HOME: this.#dir,
@@ -262,7 +264,8 @@ scp() { to=\${2#127.0.0.}; mkdir -p "${parent}/\${to%:}"; cp -p "$1" "${parent}/
   /** Returns a wait for its readiness, so that several daemons can start at the same time. */
   async startDaemon(command: string): Promise<() => Promise<void>> {
     const log = path.join(this.#dir, `log${this.#daemons++}`)
-    await this.run(`: > ${log}; { ${command}\n} > ${log} 2>&1 &`)
+    const cache = `NODE_COMPILE_CACHE=${compileCacheOf('hearsayd').NODE_COMPILE_CACHE}`
+    await this.run(`: > ${log}; { ${cache} ${command}\n} > ${log} 2>&1 &`)
     return async () => {
       await until(`a daemon: ${command}`, () => {
         const said = readFileSync(log, 'utf8')

@@ -9,7 +9,7 @@ import { statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { ControlClient } from '../../src/control/client/client.ts'
 import type { DigestView, PeerStatus } from '../../src/api/daemon.ts'
-import { COMPILE_CACHE } from './compile-cache.ts'
+import { compileCacheOf } from './compile-cache.ts'
 import { USER_STATE } from './user-secret.ts'
 import { until, WAIT_MS, within } from './waits.ts'
 
@@ -199,7 +199,7 @@ export class TestDaemon {
       config,
     ]
     // A wrapper may trace, limit or fail the accesses to files, and the test counts on which there are.
-    const cache = this.#options.wrap === undefined && COMPILE_CACHE
+    const cache = this.#options.wrap === undefined && compileCacheOf('hearsayd')
     const child = spawn(command[0]!, command.slice(1), {
       cwd: this.dir,
       env: { PATH: process.env['PATH'], HOME: this.dir, ...USER_STATE, ...cache },
