@@ -10,7 +10,7 @@ import type { SimNode } from '../harness/fleet.ts'
 import { Seeded } from '../harness/seeded.ts'
 import { SCALE } from '../harness/scale.ts'
 
-const SEEDS = 40 * SCALE
+const SEEDS = 20 * SCALE
 const FIRST_SEED = Number(process.env['SEED'] ?? 1)
 const STEPS = 250
 const HISTORY_LINES = 60

@@ -6,15 +6,16 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { clockMovedBy, converged, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
+import { SCALE } from '../../harness/scale.ts'
 import { DIVERGED, divergedPath, settledValues, timesOf } from './diverged.ts'
 import { exported, privateCopy } from './stored.ts'
 
-/** The last member opens after the other two have merged. */
+/** The last member opens after the other two have merged. The fleets take these in turn, and each takes both in `npm run test:full`. */
 const ORDERS = ['abc', 'bca']
 /** A daemon extends its elements on a timer, seconds after it has caught up. No read shows that before they would expire. */
 const EXTENDED_MS = 4_000
 
-for (const { name } of DIVERGED) {
+for (const [at, { name }] of DIVERGED.entries()) {
   describe(`the diverged fleet ${name}`, () => {
     const fleet = useFleet()
     const { recordedAt, laterAt } = timesOf(name)
@@ -31,7 +32,7 @@ for (const { name } of DIVERGED) {
       }
     }
 
-    for (const order of ORDERS) {
+    for (const order of SCALE > 1 ? ORDERS : [ORDERS[at % ORDERS.length]!]) {
       it(`converges to the recorded values and deadlines if it opens in the order ${order}`, async () => {
         const clock = path.join(fleet().dir, 'clock')
         const setClock = (at: number): void => writeFileSync(clock, String(at - Date.now()))

@@ -8,9 +8,9 @@ import { cpSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node
 import path from 'node:path'
 
 import { resolveConfig } from '../../../src/config/resolve.ts'
-import { Home } from '../../harness/cli.ts'
 import { clockMovedBy, PROJECT_ROOT, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
+import { InProcessHome } from '../../harness/in-process.ts'
 import { VERSIONS } from './releases.ts'
 import { exported, privateCopy, values, withoutWriter } from './stored.ts'
 
@@ -42,7 +42,7 @@ function describeRelease(version: string): void {
     assert.equal(config.repair.interval, 5_000)
   })
 
-  it('its data directory opens completely, with the same peer id', async () => {
+  it('its data directory opens completely, with the same peer id, and its keys accept new TTLs', async () => {
     const daemon = await daemonAfter(HOUR_MS)
     cpSync(kept('data'), daemon.data, { recursive: true })
     await daemon.start()
@@ -50,19 +50,7 @@ function describeRelease(version: string): void {
     assert.equal((await daemon.client.status()).store.loss, undefined)
     const writers = [...map.matchAll(/"writer":"(12D3\w+)"/g)].map(([, writer]) => writer)
     assert.deepEqual(new Set(writers), new Set([daemon.peerId]))
-  })
 
-  it('its data directory has the same values ten years later', async () => {
-    const daemon = await daemonAfter(10 * YEAR_MS)
-    cpSync(kept('data'), daemon.data, { recursive: true })
-    await daemon.start()
-    assert.deepEqual(values(await exported(daemon.client)), values(map))
-  })
-
-  it('its stored keys accept new TTLs after the upgrade to storage format 2', async () => {
-    const daemon = await daemonAfter(HOUR_MS)
-    cpSync(kept('data'), daemon.data, { recursive: true })
-    await daemon.start()
     const expiresAt = Date.UTC(2300, 0, 1)
     for await (const { key } of await daemon.client.list({})) {
       await daemon.client.batch([{ op: 'expire', key, expiresAt }])
@@ -72,10 +60,17 @@ function describeRelease(version: string): void {
     assert.deepEqual(values(await exported(daemon.client)), values(map, expiresAt))
   })
 
+  it('its data directory has the same values ten years later', async () => {
+    const daemon = await daemonAfter(10 * YEAR_MS)
+    cpSync(kept('data'), daemon.data, { recursive: true })
+    await daemon.start()
+    assert.deepEqual(values(await exported(daemon.client)), values(map))
+  })
+
   it('its backup is restored completely, and is not changed', async () => {
     const before = filesOf(kept('backup'))
     const daemon = await daemonAfter(HOUR_MS)
-    const home = new Home()
+    const home = new InProcessHome()
     try {
       await home.ok('restore', kept('backup'), '--data', daemon.data)
     } finally {
@@ -88,8 +83,8 @@ function describeRelease(version: string): void {
   })
 
   it('its export is imported completely', async () => {
-    const daemon = await fleet().start()
-    const home = new Home()
+    const daemon = await fleet().embed()
+    const home = new InProcessHome()
     try {
       await home.ok('--socket', daemon.socket, 'import', kept('map.jsonl'))
     } finally {

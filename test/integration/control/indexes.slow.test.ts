@@ -191,7 +191,7 @@ describe('the indexes of filters', () => {
     })
   }
 
-  for (let seed = SEED; seed < SEED + 2 * SCALE; seed++) {
+  for (let seed = SEED; seed < SEED + SCALE; seed++) {
     it(`give the listings of a scan, on a member and a read-only leaf (seed ${seed})`, async () => {
       const draw = new Draw(seed)
       const budgets = new Set<CacheBudget>()

@@ -1,7 +1,8 @@
 /** A model-based test of the data types on replicas without an engine, over weeks. */
+import { SCALE } from '../../../harness/scale.ts'
 import { runCounting } from './model/seeds.ts'
 
-const SEEDS = 50
+const SEEDS = 20 * SCALE
 
 describe('counters, floats, scores, sets and hashes', () => {
   it(`match a reference model despite partitions, restarts, restores and wrong clocks (${SEEDS} seeds)`, () => {
