@@ -3,9 +3,8 @@
  * `dist/program`. Then it builds the client as CommonJS, the web UI and the help topics.
  *
  * A daemon loads some 900 modules. Two thirds of the CPU time of its start went into finding, reading and linking
- * them, and a bundle saves most of that. V8's compile cache saves
- * about a tenth of the rest. Only the tests use it: it is code in a directory that the user can write, which root must not trust. With
- * `node --enable-source-maps bin/hearsayd` stack traces name the source files.
+ * them, and a bundle saves most of that. Only the tests use V8's compile cache: it is code in a directory that the user can
+ * write, which root must not trust. With `node --enable-source-maps bin/hearsayd` stack traces name the source files.
  *
  * A process keeps the text of its program in memory, with two bytes for each character if a single one is not Latin-1. So
  * comments are left out, and licences are in files of their own. Names stay, and lines are short, for stack traces.

@@ -59,7 +59,8 @@ export class MemoryBudget {
   readonly requests = new RequestMemoryBudget()
   /** A collection that has begun still counts a dropped cache. As with the peak of requests, that must lower no limit. */
   readonly caches = new CacheBudget((bytes) => (this.requests.ledger.peakBytes += bytes))
-  readonly #limit: number | undefined
+  readonly #setting: number | undefined
+  readonly #limit: number
   readonly #memory: typeof processMemory
   readonly #disk: MeasuredValueDisk | undefined
   /** What all maps together may keep in memory, by the latest measurement. */
@@ -83,11 +84,11 @@ export class MemoryBudget {
    */
   constructor(limit: number | undefined, memory = processMemory, disk?: MeasuredValueDisk) {
     this.#disk = disk
-    this.#limit = limit
+    this.#setting = limit
+    this.#limit = memoryLimit(limit, memory)
     this.#memory = memory
-    const limitBytes = memoryLimit(limit, memory)
-    this.#tighterLimit = Math.min(limitBytes, memory.heapLimit())
-    this.requests.ledger.setLimit(limitBytes)
+    this.#tighterLimit = Math.min(this.#limit, memory.heapLimit())
+    this.requests.ledger.setLimit(this.#limit)
   }
 
   /** Keeps the bounds of a map up to date, until `stop`. */
@@ -162,14 +163,13 @@ export class MemoryBudget {
 
   /** Runs the load of a further map. Loads that overlap share what the open maps leave. */
   async withSpillPlan<T>(load: (plan: SpillPlan | undefined) => Promise<T>): Promise<T> {
-    const limit = memoryLimit(this.#limit, this.#memory)
     let ownBytes = 0
     const excessBytes = (bytes: number): number => {
       this.caches.takeRoom(bytes - ownBytes)
       this.#loadingBytes += bytes - ownBytes
       ownBytes = bytes
-      const total = this.#openBytes + this.#loadingBytes
-      return excessOfLoad(this.#disk!, total, SPILL_SHARES.commit * this.#residentBound, limit)
+      const bound = SPILL_SHARES.commit * this.#residentBound
+      return excessOfLoad(this.#disk!, this.#openBytes + this.#loadingBytes, bound, this.#limit)
     }
     try {
       return await load(this.#disk && { disk: this.#disk, excessBytes })
@@ -197,7 +197,7 @@ export class MemoryBudget {
 
   #startMonitor(): MemoryMonitor {
     const host = {
-      limit: this.#limit,
+      limit: this.#setting,
       mapBytes: () => this.#sum(memoryBytesOf),
       diskBytes: () => this.#sum(diskBytesOf),
       everySecond: () => this.#spill(),

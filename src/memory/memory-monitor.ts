@@ -110,11 +110,12 @@ export class MemoryMonitor {
     this.#limit = memoryLimit(host.limit, memory)
     this.#requestsHeapMin = REQUESTS_MIN.heapShare * memory.heapLimit()
     this.#endObserving = memory.onCollections((collections) => {
+      if (collections.includes('young')) this.#busyAt = performance.now()
+      if (!collections.includes('full')) return
       const hadRoom = this.#bounds.writes > host.mapBytes()
-      if (collections.includes('full')) this.#measure(true)
+      this.#measure(true)
       // The measurement includes the garbage that was made meanwhile, as by building an index. That must refuse no write.
       if (hadRoom && this.#bounds.writes <= host.mapBytes()) this.collectGarbageIfDue()
-      if (collections.includes('young')) this.#busyAt = performance.now()
     })
     this.#stopPolling = runEverySecond(() => {
       host.everySecond?.()
