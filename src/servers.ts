@@ -2,7 +2,7 @@
 import { DEFAULT_MAP } from './api/maps.ts'
 import { formatExportLines } from './control/format/export-lines.ts'
 import type { HttpPort } from './control/port/port.ts'
-import { startControlServer } from './control/server/server.ts'
+import { prepareControlServer } from './control/server/server.ts'
 import { memoryLimit } from './memory/memory-monitor.ts'
 import type { HttpServers, RedisPort, Server, ServerHost, Servers } from './daemon/server-ports.ts'
 import { configuredExtraUnixSockets } from './listeners/extra-sockets.ts'
@@ -14,7 +14,7 @@ export const SERVERS: Servers = {
   exportedLines: formatExportLines,
   startRedis,
   startMetrics,
-  startHttp,
+  prepareHttp,
 }
 
 async function startRedis(host: ServerHost): Promise<RedisPort> {
@@ -62,8 +62,7 @@ async function startMetrics(host: ServerHost): Promise<Server | undefined> {
   return startMetricsPort({ ...host, daemon, address })
 }
 
-/** The control socket opens last: if it answers, all do. Throws as `startHttpPort` and `startControlServer`. */
-async function startHttp({ daemon, maps, config, log }: ServerHost): Promise<HttpServers> {
+async function prepareHttp({ daemon, maps, config, log }: ServerHost): Promise<HttpServers> {
   const { http = {}, limits } = config
   const { path: socketPath, ...rights } = config.socket
   const api = {
@@ -73,27 +72,27 @@ async function startHttp({ daemon, maps, config, log }: ServerHost): Promise<Htt
     memory: maps.default.driver.map.memory.requests,
     opening: (map?: string) => maps.waitWhileOpening(map),
   }
+  const extra = configuredExtraUnixSockets(config, 'http').map((one) => ({
+    ...one,
+    isConfined: 'map' in one,
+  }))
+  const sockets = await Promise.all(
+    [...extra, { socketPath, ...rights }].map(({ map: mapName = DEFAULT_MAP, ...socket }) =>
+      prepareControlServer({ ...socket, mapName, ...api }),
+    ),
+  )
+  const opened: Server[] = []
   let port: HttpPort | undefined
-  // Tokens or a certificate without an address are a mistake, which the port reports.
-  if ((http.listen ?? http.tokens?.[0] ?? http.tlsCertFile ?? http.tlsKeyFile) !== undefined) {
-    const { startHttpPort } = await import('./control/port/port.ts')
-    port = await startHttpPort({ ...api, http, watchersMax: limits.watchersMax })
+  return {
+    async open() {
+      // Tokens or a certificate without an address are a mistake, which the port reports.
+      if ((http.listen ?? http.tokens?.[0] ?? http.tlsCertFile ?? http.tlsKeyFile) !== undefined) {
+        const { startHttpPort } = await import('./control/port/port.ts')
+        opened.push((port = await startHttpPort({ ...api, http, watchersMax: limits.watchersMax })))
+      }
+      for (const openSocket of sockets) opened.push(await openSocket())
+    },
+    close: async (isWriting) => void (await Promise.all(opened.map((one) => one.close(isWriting)))),
+    portStatus: () => port?.status(),
   }
-  const servers: Server[] = port === undefined ? [] : [port]
-  const close = async (isWriting?: () => boolean): Promise<void> => {
-    await Promise.all(servers.map((server) => server.close(isWriting)))
-  }
-  try {
-    const extra = configuredExtraUnixSockets(config, 'http').map((one) => ({
-      ...one,
-      isConfined: 'map' in one,
-    }))
-    for (const { map: mapName = DEFAULT_MAP, ...socket } of [...extra, { socketPath, ...rights }]) {
-      servers.push(await startControlServer({ ...socket, mapName, ...api }))
-    }
-  } catch (error) {
-    await close()
-    throw error
-  }
-  return { close, portStatus: () => port?.status() }
 }

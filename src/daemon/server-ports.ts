@@ -27,6 +27,8 @@ export interface RedisPort extends Server {
 
 /** The unix sockets of the HTTP API, and its TCP port. */
 export interface HttpServers extends Server {
+  /** The control socket opens last. After a failure, `close` closes those that did open. */
+  open(): Promise<void>
   /** Undefined if the settings name no port. */
   portStatus(): HttpStatus | undefined
 }
@@ -46,5 +48,5 @@ export interface Servers {
   startRedis(host: ServerHost): Promise<RedisPort>
   /** Undefined if the settings name no port for metrics. */
   startMetrics(host: ServerHost): Promise<Server | undefined>
-  startHttp(host: ServerHost): Promise<HttpServers>
+  prepareHttp(host: ServerHost): Promise<HttpServers>
 }

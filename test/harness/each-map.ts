@@ -3,7 +3,7 @@
  * alike. The setting `socket.map` chooses the map, so a suite names none.
  */
 import { ControlClient } from '../../src/control/client/client.ts'
-import { startControlServer } from '../../src/control/server/server.ts'
+import { prepareControlServer } from '../../src/control/server/server.ts'
 import type { ControlServerOptions } from '../../src/control/server/server.ts'
 import { DATABASE_COUNT, databasePrefix } from '../../src/core/data-types/index.ts'
 import { fromBinaryString } from '../../src/core/dots/bytes.ts'
@@ -151,7 +151,8 @@ function serve(kind: Kind, options: ServeOptions): ServedMap {
   const listen: ServedMap['listen'] = async (more) => {
     const socketPath = fleet.path(`socket-${closers.length}`)
     const defaults = { daemon: served.daemon, mapName: kind.map, version: VERSION, log: silent }
-    const server = await startControlServer({ ...defaults, socketPath, ...more })
+    const open = await prepareControlServer({ ...defaults, socketPath, ...more })
+    const server = await open()
     let closing: Promise<void> | undefined
     const close = (): Promise<void> => (closing ??= server.close())
     closers.push(close)

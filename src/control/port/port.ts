@@ -14,7 +14,7 @@ import { listenOnPort, parseTcpAddress } from '../../listeners/tcp.ts'
 import type { TcpAddress } from '../../listeners/tcp.ts'
 import { loadCertificate } from '../../listeners/tls.ts'
 import type { Log } from '../../log.ts'
-import { serveApi } from '../server/server.ts'
+import { createApiServer } from '../server/server.ts'
 import type { ApiOptions, ControlServer } from '../server/server.ts'
 import { Connections } from './connections.ts'
 import { setCorsHeadersIfAllowed } from './cors.ts'
@@ -64,12 +64,10 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
       onDrained: () => connections.stopAccepting(),
     },
   }
-  let port = 0
-  const server = await serveApi(api, async (listener) => {
-    certificate?.attachTo(listener as unknown as TlsServer)
-    installConnectionHandlers(listener, connections, origins)
-    port = await listenOnPort(listener, tcp)
-  })
+  const server = await createApiServer(api)
+  certificate?.attachTo(server.listener as unknown as TlsServer)
+  installConnectionHandlers(server.listener, connections, origins)
+  const port = await listenOnPort(server.listener, tcp)
   const checks = setInterval(() => {
     tokens.reload()
     connections.closeOverdue()

@@ -114,20 +114,22 @@ export interface ControlServer {
   close(isWriting?: () => boolean): Promise<void>
 }
 
-/** Throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
-export async function startControlServer(options: ControlServerOptions): Promise<ControlServer> {
+/** Returns the step that opens the socket, which throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
+export async function prepareControlServer(options: ControlServerOptions) {
   const { socketPath, group, mode = 0o600, isExtra = false, log } = options
   const file = { socketPath, mode, isExtra, ...(group === undefined ? {} : { group }) }
-  const server = await serveApi(options, (listener) => listenOnSocket(listener, file))
-  log.info({ socket: socketPath }, `${options.isReadOnly ? 'read-only' : 'control'} socket open`)
-  return server
+  const server = await createApiServer(options)
+  return async (): Promise<ControlServer> => {
+    await listenOnSocket(server.listener, file)
+    log.info({ socket: socketPath }, `${options.isReadOnly ? 'read-only' : 'control'} socket open`)
+    return server
+  }
 }
 
-/** Creates a server of the API, and lets `listen` open it. Throws what `listen` throws. */
-export async function serveApi(
+/** It holds nothing until it listens. Close it only if it does: the file of its socket may be another daemon's. */
+export async function createApiServer(
   options: ApiOptions,
-  listen: (server: Server) => Promise<void>,
-): Promise<ControlServer> {
+): Promise<ControlServer & { listener: Server }> {
   const { daemon, mapName = DEFAULT_MAP, version, memory, tcp } = options
   const {
     watchHeartbeatMs = WATCH_HEARTBEAT_MS,
@@ -140,16 +142,13 @@ export async function serveApi(
   )
   const app = createApp(context, options)
   const connections = new ConnectionDrain(app.server, version)
-  try {
-    await app.ready()
-    await listen(app.server)
-  } catch (error) {
-    await app.close()
-    throw error
-  }
+  await app.ready()
   const drain = () => connections.drain().then(tcp?.onDrained)
   let closed: Promise<void> | undefined
-  return { close: (isWriting) => (closed ??= close(app, context, drain, isWriting)) }
+  return {
+    listener: app.server,
+    close: (isWriting) => (closed ??= close(app, context, drain, isWriting)),
+  }
 }
 
 async function close(

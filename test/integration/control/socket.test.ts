@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ControlClient } from '../../../src/control/client/client.ts'
 import { listenOnSocket, SOCKET_PATH_BYTES_MAX } from '../../../src/listeners/socket-file.ts'
-import { startControlServer, type ControlServer } from '../../../src/control/server/server.ts'
+import { prepareControlServer, type ControlServer } from '../../../src/control/server/server.ts'
 import { HearsayError, type ErrorCode } from '../../../src/errors.ts'
 import { collect, rawRequest, silent, utf8 } from '../../harness/control.ts'
 import { within } from '../../harness/daemons.ts'
@@ -48,13 +48,14 @@ describeOneMap('control API: the Unix socket', (served) => {
     options: { mode?: number; group?: string; at?: string } = {},
   ): Promise<ControlServer> {
     const { at = socketPath, ...rest } = options
-    const server = await startControlServer({
+    const open = await prepareControlServer({
       daemon: served.daemon,
       socketPath: at,
       version: '1',
       log: silent,
       ...rest,
     })
+    const server = await open()
     servers.push(server)
     return server
   }
