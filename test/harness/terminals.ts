@@ -264,7 +264,7 @@ scp() { to=\${2#127.0.0.}; mkdir -p "${parent}/\${to%:}"; cp -p "$1" "${parent}/
   /** Returns a wait for its readiness, so that several daemons can start at the same time. */
   async startDaemon(command: string): Promise<() => Promise<void>> {
     const log = path.join(this.#dir, `log${this.#daemons++}`)
-    const cache = `NODE_COMPILE_CACHE=${compileCacheOf('hearsayd').NODE_COMPILE_CACHE}`
+    const cache = `NODE_COMPILE_CACHE='${compileCacheOf('hearsayd').NODE_COMPILE_CACHE}'`
     await this.run(`: > ${log}; { ${cache} ${command}\n} > ${log} 2>&1 &`)
     return async () => {
       await until(`a daemon: ${command}`, () => {
