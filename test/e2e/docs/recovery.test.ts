@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { copyFileSync, existsSync, rmSync } from 'node:fs'
+import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import type { Daemon } from '../../../src/index.ts'
@@ -216,6 +216,19 @@ describe('the procedures for backups and the admin key:', () => {
       assert.match(await ok('new', 'fleet status'), /pump may read orders/)
     })
   }
+
+  it('an admin key whose lineage is cut short is refused for a backup without a roster, and the whole one then works', async () => {
+    await backUp()
+    rmSync(fleet.path('monday', 'roster.json'))
+    await changeKey()
+    await loseHub('network.key', 'admin.key')
+    const whole = readFileSync(fleet.path('admin.key'), 'utf8')
+    writeFileSync(fleet.path('admin.key'), whole.replace(/^(lineage:.*).{9}$/m, '$1'))
+    await assert.rejects(type(withAdminKey), /the lineage in \S*admin.key is damaged/)
+    writeFileSync(fleet.path('admin.key'), whole)
+    await type(withAdminKey)
+    await assertFleetIsBack()
+  })
 
   const making = procedure(/^hearsay fleet recovery-key recovery.key$/)
   const planned = procedure(/^hearsay fleet rotate-key$/)

@@ -197,6 +197,18 @@ describe('send queue', () => {
     assert.ok(queue.push('control', costing(CONTROL_RESERVE_BYTES)))
   })
 
+  it('lets one message exceed its backlog, and has no more room once that has left', () => {
+    const queue = new SendQueue(10_000)
+    const smallOnesTaken = (): number =>
+      Array.from({ length: 100 }).filter(() => queue.push('bulk', pattern(1_000))).length
+    const atFirst = smallOnesTaken()
+    assert.ok(atFirst <= 10)
+    framed(queue)
+    assert.ok(queue.push('bulk', pattern(50_000)))
+    framed(queue)
+    assert.equal(smallOnesTaken(), atFirst)
+  })
+
   it('sends small messages in chunks of 32 KiB, in order, while more are added', () => {
     const queue = new SendQueue()
     // With its length and its header, each is a frame of 1 KiB.

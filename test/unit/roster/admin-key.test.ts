@@ -447,6 +447,16 @@ describe('a change of the admin key', () => {
     assert.notEqual(second.roster.label, label)
   })
 
+  it('is refused if its recovery key has a certificate that the admin key did not sign (A1)', async () => {
+    const [forger, next] = [await newKey(), await newKey()]
+    const recovered = async (certifier: PrivateKey): Promise<Lineage> => {
+      const certificate = await certify(certifier, keyToText(forger.publicKey))
+      return hub.roster.lineage.endorse(forger, { admin: next, statements: 1 }, certificate, 1)
+    }
+    await (await recovered(hub.admin)).verify()
+    await assert.rejects((await recovered(forger)).verify(), /wrong signature/)
+  })
+
   it('is fetched over several connections if the link breaks, and is adopted only when complete (A6)', async () => {
     for (let index = 0; index < 400; index++)
       await hub.roster.append(hub.admin, { type: 'map', map: `m${index}`, bytesMax: 1 })

@@ -23,6 +23,11 @@ describe('the measurement of a volume', () => {
     assert.equal(volumeOf(FULL, '.', false).freeBytes, 0)
   })
 
+  it('counts as used only the blocks that are not free, whoever may take the free ones', () => {
+    const { totalBytes, usedBytes } = volumeOf(FULL, '.', false)
+    assert.deepEqual([totalBytes, usedBytes], [20_480 * MiB, 19_880 * MiB])
+  })
+
   it('gives root no more than others on a file system without blocks for root', () => {
     assert.equal(volumeOf({ ...FULL, type: BTRFS }, '.', true).freeBytes, 0)
   })
